@@ -21,6 +21,7 @@ import (
 	"jetmesh/admin/console"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -142,7 +143,7 @@ func New(cfg Config) (*Admin, error) {
 		notifier, err = notify.New(cfg.Notify)
 		errs = append(errs, err)
 	}
-	copies, err := backup.New(backup.Config{DB: cfg.DB, Schema: cfg.Schema, Mesh: cfg.Mesh, Key: cfg.BackupKey, Logger: cfg.Logger})
+	copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: cfg.DB}, Schema: cfg.Schema, Mesh: cfg.Mesh, Key: cfg.BackupKey, Logger: cfg.Logger})
 	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

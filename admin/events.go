@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -55,6 +56,9 @@ func (s *service) enqueueEvent(ctx context.Context, r in[client.EnqueueEventPara
 	}
 	var written outbox.Written
 	err = s.Schema.InTx(ctx, s.DB, func(tx pgx.Tx) (err error) {
+		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
+			return err
+		}
 		written, err = s.Schema.Write(ctx, tx, e)
 		if taken := (*outbox.TakenError)(nil); errors.As(err, &taken) {
 			return nil // the answer says so: it differs

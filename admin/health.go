@@ -114,6 +114,14 @@ func (h *Health) checkSchema(ctx context.Context) error {
 	}
 	defer conn.Release()
 	err = h.Schema.ValidateMigrations(ctx, conn.Conn())
+	var readOnly bool
+	if err == nil {
+		err = conn.QueryRow(ctx, `select current_setting('transaction_read_only')::bool`).Scan(&readOnly)
+	}
+	if readOnly {
+		h.DB.Reset() // these sessions stay read-only when the database is writable again
+		return errors.New("the database is read-only: it is a standby, or default_transaction_read_only is on")
+	}
 	if wrong := (*outbox.SchemaError)(nil); err == nil || errors.As(err, &wrong) {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/read"
+	"jetmesh/internal/readcommitted"
 )
 
 const (
@@ -52,7 +53,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	m := minute{Outbox: seen.relay.Source, Subs: map[string]counters{}}
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
-	if err := r.s.DB.QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
+	if err := (readcommitted.DB{Pool: r.s.DB}).QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
 		return // told by the next look
 	}
 	failing := r.s.Failures.Parked()

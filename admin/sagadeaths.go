@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 )
@@ -64,7 +65,7 @@ func (d *sagaDeaths) look(ctx context.Context) error {
 		return err
 	}
 	var now time.Time // by the clock that deaths are noted by
-	if err := d.sagas.DB.QueryRow(ctx, `select now()`).Scan(&now); err != nil {
+	if err := (readcommitted.DB{Pool: d.sagas.DB}).QueryRow(ctx, `select now()`).Scan(&now); err != nil {
 		return fmt.Errorf("saga: ask Postgres for the time: %w", err)
 	}
 	if !found {

@@ -16,7 +16,7 @@ var allowed = map[string][]string{
 	"outbox":  {"mesh", "internal/version", "internal/commit", "internal/readcommitted"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
 	"webhook": {"mesh", "outbox", "internal/read"},
-	"admin":   {"mesh", "outbox", "saga", "webhook", "internal/version", "internal/read"},
+	"admin":   {"mesh", "outbox", "saga", "webhook", "internal/readcommitted", "internal/version", "internal/read"},
 }
 
 // foreign lists modules that a package must not know.

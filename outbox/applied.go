@@ -89,12 +89,12 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 	if additions {
 		query = additionsQuery
 	}
-	rows, err := conn.Query(ctx, s.sql(query+` order by version`))
+	rows, err := conn.Query(ctx, s.sql(`select version, name, checksum, `+portableTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read applied migrations: %w", err)
 	}
 	list, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (m Migration, err error) {
-		err = row.Scan(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
+		err = portable(row.Scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
 		return m, err
 	})
 	if err != nil {

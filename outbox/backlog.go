@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
 )
 
 // A Backlog is what an outbox holds that is not done, and who works on it.
@@ -79,7 +81,7 @@ func (s Schema) Backlog(ctx context.Context, db snapshots) (b Backlog, err error
 // survey reads the lease, and measures in the same transaction. Whatever the statistics of the table are worth, no
 // statement may read the whole of it.
 func (s Schema) survey(ctx context.Context, db snapshots, measure func(tx pgx.Tx, low int64) error, b *Backlog) error {
-	err := pgx.BeginTxFunc(ctx, db, pgx.TxOptions{IsoLevel: pgx.ReadCommitted, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	err := pgx.BeginTxFunc(ctx, db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`); err != nil {
 			return err
 		}

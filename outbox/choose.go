@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -52,7 +53,7 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 	}
 	query, args := q.choice()
 	var stopped error
-	err := pgx.BeginTxFunc(ctx, o.DB, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // it takes longer than the statement
 			return err
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
 )
 
 // failures reads one page of failed and skipped events, from the table that holds nothing else.
@@ -161,7 +163,7 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 	}
 	var c clauses
 	q.addTo(&c, func(string) bool { return false })
-	err = pgx.BeginTxFunc(ctx, db, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('statement_timeout', '5s', true)`); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -19,7 +20,7 @@ import (
 // relies on that order when it forgets the number of a transaction that never came.
 //
 // {{input}} is how the events come from a driver, with parameters from $3 on.
-const insert = `
+var insert = `
 with me as materialized (select pg_current_xact_id(), ` + survive + `),
 meta as materialized (select max_payload, relay_asleep from {{schema}}.meta),
 input (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, size, occurred_at, ord) as materialized (
@@ -37,19 +38,17 @@ written as (
 woken as (
 	select pg_notify($1, '') from meta where relay_asleep and $2::boolean and exists (select from written)
 )
-select i.ord, w.seq, w.created_at, (select max_payload from meta), (select count(*) from woken)
+select i.ord, w.seq, ` + portableTimes("w.created_at") + `, (select max_payload from meta), (select count(*) from woken)
 from input i left join written w on w.id = i.id
 order by i.ord`
 
-// survive makes the transaction wait until its own server has written it down. With synchronous_commit = off others see it before that: an
-// event could be handled, and a crash of Postgres would take its transaction back. Whoever accepts this sets jetmesh.synchronous_commit = off.
-const survive = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
-	then set_config('synchronous_commit', 'local', true) end`
+// survive keeps an event from being handled before its transaction is on disk.
+const survive = readcommitted.Durable
 
 // existing finds events by key or by id. Lists come as JSON, which every driver can send.
-const existing = `select ` + rowColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
+var existing = `select ` + portableColumns + ` from {{schema}}.outbox o where o.idempotency_key = any(array(select json_array_elements_text($1::json)))
 	union all
-	select ` + rowColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
+	select ` + portableColumns + ` from {{schema}}.outbox o where o.id = any(array(select json_array_elements_text($2::json)::uuid))`
 
 // A driver runs statements in the caller's transaction.
 type driver interface {
@@ -79,9 +78,22 @@ func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(
 	return rows.Err()
 }
 
+// input sends no null in an array: with array_nulls = off the text protocols would make the key "NULL" of it.
 func (d pgxTx) input(in *input) (string, []any, error) {
-	return `select * from unnest($3::uuid[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[], $9::bytea[], $10::text[], $11::jsonb[], $12::text[], $13::int[], $14::int[], $15::timestamptz[]) with ordinality`,
-		[]any{uuids(in.ids), in.consumers, in.types, in.aggTypes, in.aggIDs, in.keys, in.payloads, in.contentTypes, in.headers, in.traceIDs, in.maxRetries, in.sizes, in.occurred}, nil
+	return `select * from unnest($3::uuid[], $4::text[], $5::text[], $6::text[], $7::text[], array_replace($8::text[], '', null), $9::bytea[], $10::text[], $11::jsonb[], $12::text[],
+		array_replace($13::int[], -1, null), $14::int[], array_replace($15::timestamptz[], '0001-01-01 00:00+00', null)) with ordinality`,
+		[]any{uuids(in.ids), in.consumers, in.types, in.aggTypes, in.aggIDs, withoutNulls(in.keys, ""), in.payloads, in.contentTypes, in.headers, in.traceIDs,
+			withoutNulls(in.maxRetries, -1), in.sizes, withoutNulls(in.occurred, time.Time{})}, nil
+}
+
+func withoutNulls[T any](list []*T, instead T) []T {
+	values := make([]T, len(list))
+	for i, p := range list {
+		if values[i] = instead; p != nil {
+			values[i] = *p
+		}
+	}
+	return values
 }
 
 // write writes events that were prepared. With a [*TakenError] the others are written.
@@ -120,7 +132,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 		var seq *int64
 		var created *time.Time
 		var limit *int
-		if err := scan(&ord, &seq, &created, &limit, &woken); err != nil {
+		if err := portable(scan)(&ord, &seq, &created, &limit, &woken); err != nil {
 			return err
 		}
 		if limit == nil {
@@ -161,7 +173,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 	}
 	var found []Row
 	err := d.query(ctx, s.sql(existing), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
-		r, err := scanColumns(scan)
+		r, err := scanPortable(scan)
 		found = append(found, r)
 		return err
 	})

@@ -7,8 +7,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/commit"
+	"jetmesh/internal/readcommitted"
 )
 
 // beginner is a pool or a connection.
@@ -28,6 +30,8 @@ const wakeTimeout = time.Second
 // transaction, where notifying commits would queue behind one another. An error of that
 // wake-up is not reported: the events are committed, and the relay looks by itself
 // within its poll interval.
+//
+// If the database is read-only and db is a pool, the pool's connections are replaced, so that a later call finds the new primary.
 func InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error) error {
 	return DefaultSchema.InTx(ctx, db, fn)
 }
@@ -43,6 +47,9 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 	}
 	var wrote bool
 	if err := commit.Func(ctx, tx, func() error { return fn(&ownedTx{Tx: tx, wrote: &wrote}) }); err != nil {
+		if pool, ok := db.(*pgxpool.Pool); ok {
+			readcommitted.LeaveReadOnly(pool, err)
+		}
 		return err
 	}
 	if wrote {

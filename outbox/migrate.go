@@ -39,7 +39,7 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return err
 	}
-	return s.buildIndexes(ctx, conn)
+	return migrating(ctx, conn, func() error { return s.buildIndexes(ctx, conn) })
 }
 
 // MigrateDown takes back the migrations above version, newest first; 0 takes back all,
@@ -130,7 +130,7 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 const sagaMigration = 3
 
 // locked runs do while no other process migrates this schema.
-func (s Schema) locked(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) (err error) {
+func (s Schema) locked(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) error {
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -141,6 +141,10 @@ func (s Schema) locked(ctx context.Context, conn *pgx.Conn, do func([]Migration)
 	if server/10000 < MinPostgresVersion {
 		return fmt.Errorf("outbox: Postgres %d is too old, %d or newer is needed", server/10000, MinPostgresVersion)
 	}
+	return migrating(ctx, conn, func() error { return s.withMigrationLock(ctx, conn, do) })
+}
+
+func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) (err error) {
 	const lock, unlock = `select pg_advisory_lock(hashtextextended('jetmesh.migrate.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.migrate.' || $1, 0))`
 	if _, err := conn.Exec(ctx, lock, string(s)); err != nil {
 		return fmt.Errorf("outbox: wait for other migrations: %w", err)

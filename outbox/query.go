@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -68,7 +69,7 @@ func (s Schema) Find(ctx context.Context, db snapshots, q Query, limit int, curs
 	}
 	var items []Row
 	var next place
-	err := pgx.BeginTxFunc(ctx, db, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) (err error) {
+	err := pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) (err error) {
 		items, next, err = search{schema: s, tx: tx, query: q, after: after, limit: limit}.run(ctx)
 		return err
 	})

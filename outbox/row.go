@@ -178,25 +178,25 @@ func (s Schema) Get(ctx context.Context, db querier, id string) (Row, []Attempt,
 	if err := checkUUID("id", id); err != nil {
 		return Row{}, nil, err
 	}
-	rows, err := db.Query(ctx, s.sql(`select `+rowColumns+` from {{schema}}.outbox o where o.id = $1`), id)
+	rows, err := withOwnSettings(db).Query(ctx, s.sql(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
 	}
-	r, err := pgx.CollectExactlyOneRow(rows, scanRow)
+	r, err := pgx.CollectExactlyOneRow(rows, func(row pgx.CollectableRow) (Row, error) { return scanPortable(row.Scan) })
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
 	}
-	if rows, err = db.Query(ctx, s.sql(`
-		select generation, attempt, instance, started_at, duration_ms, error_code, error_message
+	if rows, err = withOwnSettings(db).Query(ctx, s.sql(`
+		select generation, attempt, instance, `+portableTimes("started_at")+`, duration_ms, error_code, error_message
 		from {{schema}}.outbox_attempt where event_id = $1 order by generation, attempt`), id); err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read attempts of event %s: %w", id, err)
 	}
 	attempts, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (a Attempt, err error) {
 		var ms float64
-		err = row.Scan(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
+		err = portable(row.Scan)(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
 		a.Duration = time.Duration(ms * float64(time.Millisecond))
 		return a, err
 	})

@@ -44,7 +44,7 @@ type identity struct {
 }
 
 func (s Schema) identity(ctx context.Context, db querier) (identity, error) {
-	rows, err := db.Query(ctx, s.sql(`
+	rows, err := withOwnSettings(db).Query(ctx, s.sql(`
 		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`))
 	if err != nil {
 		return identity{}, fmt.Errorf("outbox: read table meta: %w", err)

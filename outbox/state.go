@@ -22,7 +22,7 @@ func (s Schema) State(ctx context.Context, db querier) (State, error) {
 	if err := s.check(); err != nil {
 		return State{}, err
 	}
-	rows, err := db.Query(ctx, s.sql(`
+	rows, err := withOwnSettings(db).Query(ctx, s.sql(`
 		select source_id::text, home <> {{schema}}.home(), coalesce(lease_holder, ''), lease_epoch,
 			coalesce(extract(epoch from lease_until - clock_timestamp()), 0)::float8, relay_asleep
 		from {{schema}}.meta`))
@@ -51,7 +51,7 @@ func (s Schema) Failed(ctx context.Context, db querier) (retrying, exhausted int
 	if err := s.check(); err != nil {
 		return 0, 0, err
 	}
-	rows, err := db.Query(ctx, s.sql(failedQuery), trackedMost)
+	rows, err := withOwnSettings(db).Query(ctx, s.sql(failedQuery), trackedMost)
 	if err != nil {
 		return 0, 0, fmt.Errorf("outbox: count failed events: %w", err)
 	}
@@ -83,7 +83,7 @@ func (s Schema) WaitingConsumers(ctx context.Context, db querier) ([]WaitingCons
 
 // waitingConsumers counts up to most rows of each.
 func (s Schema) waitingConsumers(ctx context.Context, db querier, most int) ([]WaitingConsumer, error) {
-	rows, err := db.Query(ctx, s.sql(waitingQuery), most)
+	rows, err := withOwnSettings(db).Query(ctx, s.sql(waitingQuery), most)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for consumers that wait: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -25,7 +26,7 @@ func (o Operator) Unrecorded(ctx context.Context) ([]mesh.Summary, error) {
 		return nil, err
 	}
 	var list []mesh.Summary
-	err := pgx.BeginTxFunc(ctx, o.DB, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true),
 			set_config('plan_cache_mode', 'force_custom_plan', true), set_config('statement_timeout', '5s', true)`); err != nil {
 			return err

@@ -45,7 +45,9 @@ func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
 	w := &waker{relay: r, lease: l, conn: pooled.Hijack(), notified: make(chan struct{}, 1), nextPoll: busyPause}
-	if _, err := w.conn.Exec(ctx, "listen "+pgx.Identifier{r.cfg.Schema.channel()}.Sanitize()); err != nil {
+	// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
+	const stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
+	if _, err := w.conn.Exec(ctx, stayOpen+"; listen "+pgx.Identifier{r.cfg.Schema.channel()}.Sanitize()); err != nil {
 		w.close()
 		return nil, fmt.Errorf("listen: %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -35,7 +36,7 @@ type DeadStep struct {
 // bury gives a saga up and tells of it, in one transaction.
 func (r *Relay) bury(ctx context.Context, c *claim) error {
 	return r.cfg.Schema.InTx(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `set transaction isolation level read committed`); err != nil {
+		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}
 		d := Dead{ID: c.ID, Name: c.name}

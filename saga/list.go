@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -183,7 +184,7 @@ func (o Operator) Get(ctx context.Context, id string) (d Detail, err error) {
 	if err := errors.Join(o.Schema.Check(), checkID(id)); err != nil {
 		return Detail{}, err
 	}
-	err = pgx.BeginTxFunc(ctx, o.DB, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	err = pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		d, err = o.detail(ctx, tx, id)
 		return err
 	})

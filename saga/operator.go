@@ -122,6 +122,7 @@ func (o Operator) operate(ctx context.Context, op, id string, decision Decision,
 		d, err = o.detail(ctx, tx, id)
 		return err
 	})
+	readcommitted.LeaveReadOnly(o.DB, err)
 	var refused *StateError
 	if err != nil && !errors.As(err, &refused) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrChanged) {
 		err = fmt.Errorf("saga: %s saga %s: %w", op, id, err)

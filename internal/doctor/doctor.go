@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -104,7 +105,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.db == nil {
 		return findings
 	}
-	for _, c := range []check{checkPostgresVersion, checkProxy, checkPostgresClock, checkTransactions, checkPrepared, checkSlots} {
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPrepared, checkSlots} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	schema := e.run(ctx, checkSchema)
@@ -152,7 +153,7 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 
 // read runs do in a transaction that can change nothing and outlives nobody.
 func (e *examination) read(ctx context.Context, do func(tx pgx.Tx) error) error {
-	return pgx.BeginTxFunc(ctx, e.db, pgx.TxOptions{IsoLevel: pgx.ReadCommitted, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
+	return pgx.BeginTxFunc(ctx, e.db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		// Statistics may be wrong; no statement may read a whole table.
 		const bounds = `select set_config('statement_timeout', $1, true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
 		if _, err := tx.Exec(ctx, bounds, fmt.Sprint(e.Timeout.Milliseconds())); err != nil {

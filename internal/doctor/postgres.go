@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/internal/version"
 	"jetmesh/outbox"
 )
@@ -181,7 +182,7 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 var checkPostgresClock = check{"clock.postgres", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var said time.Time
 	began := time.Now()
-	if err := e.db.QueryRow(ctx, `select clock_timestamp()`).Scan(&said); err != nil {
+	if err := (readcommitted.DB{Pool: e.db}).QueryRow(ctx, `select clock_timestamp()`).Scan(&said); err != nil {
 		return nil, err
 	}
 	return []Finding{e.clock("Postgres", said, began, time.Now())}, nil

@@ -1,4 +1,4 @@
-// Package readcommitted runs the mesh's own statements in transactions that say their isolation.
+// Package readcommitted runs the mesh's own statements in transactions that state their isolation and settings.
 //
 // The mesh works on databases whose default isolation was chosen for business transactions. Under a
 // default of serializable, what a relay reads would make business transactions fail with error 40001.
@@ -15,19 +15,17 @@ import (
 // DB runs each call as one read committed transaction, in one round trip.
 type DB struct{ Pool *pgxpool.Pool }
 
-// Options of a transaction that takes more than one call.
-var Options = pgx.TxOptions{IsoLevel: pgx.ReadCommitted}
-
 // NewBatch begins a transaction: queue its statements, then [DB.Send] it.
 func NewBatch() *pgx.Batch {
 	b := new(pgx.Batch)
-	b.BeginTx(Options)
+	b.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+	b.Queue(settings)
 	return b
 }
 
 // Send runs a batch of [NewBatch] and commits it, if no statement fails.
 func (db DB) Send(ctx context.Context, b *pgx.Batch) error {
-	return end(ctx, db.send(ctx, b))
+	return db.end(ctx, db.send(ctx, b))
 }
 
 func (db DB) send(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
@@ -36,9 +34,10 @@ func (db DB) send(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 }
 
 // end reads what is left, and gives the connection back.
-func end(ctx context.Context, results pgx.BatchResults) error {
+func (db DB) end(ctx context.Context, results pgx.BatchResults) error {
 	err := results.Close()
 	_ = results.Tx().Rollback(ctx) // nothing is left to roll back, unless a statement failed
+	LeaveReadOnly(db.Pool, err)
 	return err
 }
 
@@ -59,12 +58,15 @@ func (db DB) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, erro
 	results := db.send(ctx, b)
 	_, err := results.Exec() // begin
 	if err == nil {
+		_, err = results.Exec() // settings
+	}
+	if err == nil {
 		var found pgx.Rows
 		if found, err = results.Query(); err == nil {
-			return &rows{Rows: found, ctx: ctx, results: results}, nil
+			return &rows{Rows: found, db: db, ctx: ctx, results: results}, nil
 		}
 	}
-	_ = end(ctx, results)
+	_ = db.end(ctx, results)
 	return nil, err
 }
 
@@ -76,6 +78,7 @@ func (db DB) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
 // rows end their transaction when they are read or closed.
 type rows struct {
 	pgx.Rows
+	db      DB
 	ctx     context.Context
 	results pgx.BatchResults // nil: ended
 	err     error
@@ -92,7 +95,7 @@ func (r *rows) Next() bool {
 func (r *rows) Close() {
 	r.Rows.Close()
 	if r.results != nil {
-		r.err, r.results = end(r.ctx, r.results), nil
+		r.err, r.results = r.db.end(r.ctx, r.results), nil
 	}
 }
 

@@ -1,0 +1,59 @@
+package readcommitted
+
+import (
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// Durable is an expression that makes the transaction wait until its own server has flushed it. With synchronous_commit = off
+// others see a transaction earlier: an event could be handled, and a crash of Postgres would take its transaction back. Whoever
+// accepts this sets jetmesh.synchronous_commit = off.
+const Durable = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
+	then set_config('synchronous_commit', 'local', true) end`
+
+// settings overrides the database's defaults until the transaction ends, so that neither a pool shared with the application nor a
+// proxy's session keeps anything. On a server with Postgres' own defaults it sets nothing, which is cheaper.
+//
+// Short timeouts are raised, not removed: they still end a statement that hangs. Only transaction_timeout (Postgres 17) is
+// switched off, since its timer is already running.
+const settings = `select concat(
+	case when current_setting('datestyle') not like 'ISO%' then set_config('datestyle', 'ISO', true) end,
+	case when current_setting('bytea_output') <> 'hex' then set_config('bytea_output', 'hex', true) end,
+	case when current_setting('extra_float_digits') like '-%' then set_config('extra_float_digits', '1', true) end,
+	case when current_setting('array_nulls') <> 'on' then set_config('array_nulls', 'on', true) end,
+	case when current_setting('standard_conforming_strings') <> 'on' then set_config('standard_conforming_strings', 'on', true) end,
+	case when current_setting('statement_timeout')::interval between '1ms' and '1min' then set_config('statement_timeout', '1min', true) end,
+	case when current_setting('lock_timeout')::interval between '1ms' and '10s' then set_config('lock_timeout', '10s', true) end,
+	case when current_setting('transaction_timeout', true) <> '0' then set_config('transaction_timeout', '0', true) end,
+	` + Durable + `)`
+
+// Settings is the first statement of a transaction that takes more than one round trip.
+const Settings = settings + `,
+	case when current_setting('idle_in_transaction_session_timeout')::interval between '1ms' and '1min'
+		then set_config('idle_in_transaction_session_timeout', '1min', true) end`
+
+// Options of transactions that take more than one round trip. They begin with [Settings].
+var (
+	Options  = options(pgx.ReadCommitted, "")
+	ReadOnly = options(pgx.ReadCommitted, pgx.ReadOnly)
+	Snapshot = options(pgx.RepeatableRead, pgx.ReadOnly) // all its statements see the same rows
+)
+
+func options(level pgx.TxIsoLevel, access pgx.TxAccessMode) pgx.TxOptions {
+	return pgx.TxOptions{IsoLevel: level, AccessMode: access, BeginQuery: "begin isolation level " + string(level) + " " + string(access) + "; " + Settings}
+}
+
+// LeaveReadOnly replaces the pool's connections if err says that the database is read-only. A session keeps the
+// default_transaction_read_only that it began with, and the server that its host name meant then: only a new session finds the
+// database writable again. Connections that are in use finish their work first.
+func LeaveReadOnly(pool *pgxpool.Pool, err error) {
+	if err == nil {
+		return
+	}
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "25006" { // read_only_sql_transaction
+		pool.Reset()
+	}
+}

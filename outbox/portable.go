@@ -1,0 +1,86 @@
+package outbox
+
+import (
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/readcommitted"
+)
+
+// Write and Get run in the caller's transaction, whose settings they must not change. In the text protocols datestyle and
+// bytea_output decide how times and bytes arrive, and drivers parse only the defaults. So these statements select both as hex.
+
+// portableTimes selects timestamptz expressions for [portable].
+func portableTimes(expressions ...string) string {
+	return "encode(timestamptz_send(" + strings.Join(expressions, "), 'hex'), encode(timestamptz_send(") + "), 'hex')"
+}
+
+// portableColumns are rowColumns for [scanPortable].
+var portableColumns = func() string {
+	pairs := []string{"o.payload", "encode(o.payload, 'hex')"}
+	for _, column := range []string{"coalesce(o.occurred_at, o.created_at)", "o.next_retry_at", "o.locked_at", "o.started_at",
+		"o.created_at", "o.updated_at", "o.published_at", "o.settled_at"} {
+		pairs = append(pairs, column, portableTimes(column))
+	}
+	return strings.NewReplacer(pairs...).Replace(rowColumns)
+}()
+
+func scanPortable(scan scanner) (Row, error) {
+	r, err := scanColumns(portable(scan))
+	if err == nil {
+		r.Payload, err = hex.DecodeString(string(r.Payload))
+	}
+	return r, err
+}
+
+// portable is a scanner for a row whose times were all selected by [portableTimes].
+func portable(scan scanner) scanner {
+	return func(dest ...any) error {
+		for i, d := range dest {
+			switch d := d.(type) {
+			case *time.Time:
+				dest[i] = &hexTime{func(t time.Time) { *d = t }}
+			case **time.Time:
+				dest[i] = &hexTime{func(t time.Time) { *d = &t }}
+			}
+		}
+		return scan(dest...)
+	}
+}
+
+// hexTime scans Postgres' binary form of a time, microseconds since the year 2000. Null sets nothing.
+type hexTime struct{ set func(time.Time) }
+
+const year2000 = 946_684_800 // in Unix seconds
+
+func (h *hexTime) Scan(src any) error {
+	var text string
+	switch src := src.(type) {
+	case nil:
+		return nil
+	case string:
+		text = src
+	case []byte:
+		text = string(src)
+	}
+	bits, err := strconv.ParseUint(text, 16, 64)
+	if err != nil {
+		return fmt.Errorf("decode a time: %w", err)
+	}
+	micros := int64(bits)
+	h.set(time.Unix(year2000+micros/1e6, micros%1e6*1e3))
+	return nil
+}
+
+// withOwnSettings runs reads on a pool with the mesh's isolation and settings. A transaction or a connection keeps the caller's.
+func withOwnSettings(db querier) querier {
+	if pool, ok := db.(*pgxpool.Pool); ok {
+		return readcommitted.DB{Pool: pool}
+	}
+	return db
+}
