@@ -2382,9 +2382,10 @@ components:
         url: {type: string, minLength: 1, maxLength: 2048, description: 'http or https; shown without its path'}
         secret: {type: string, minLength: 8, maxLength: 256, writeOnly: true, description: 'by which requests are signed; required to create an endpoint unless signingEnabled is false, and kept by an update without one. It is never shown. With whsec_ and base64 of 24 to 64 random bytes it is good for every scheme'}
         consumers: {type: array, maxItems: 20, description: 'whose events it is sent (default: webhook); they cannot be changed', items: {type: string, minLength: 1, maxLength: 64}}
+        owner: {type: string, minLength: 1, maxLength: 64, description: 'makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 are dead letters, the rest is retried (maxRetries defaults to 10). It cannot be changed'}
         eventTypes: {type: array, maxItems: 100, description: 'order.created, or order.* for all that begin so (default: all)', items: {type: string, minLength: 1, maxLength: 128}}
         signingEnabled: {type: boolean, default: true, x-go-type-skip-optional-pointer: false}
-        signatureScheme: {type: string, enum: [sha256, standard, both], description: 'standard is that of Standard Webhooks (default: sha256)'}
+        signatureScheme: {type: string, enum: [sha256, standard, both], description: 'standard is that of Standard Webhooks (default: both for a new endpoint with a whsec_ secret, else sha256)'}
         method: {type: string, enum: [POST, PUT, PATCH, DELETE], description: 'default: POST'}
         contentType: {type: string, maxLength: 256, description: 'default: the event''s own'}
         headers: {type: object, maxProperties: 64, description: 'sent with each request; their values are not shown', additionalProperties: {type: string, maxLength: 8192}}
@@ -2405,6 +2406,7 @@ components:
         url: {type: string, description: 'its host; empty if configured'}
         consumers: {type: array, items: {type: string}}
         eventTypes: {type: array, items: {type: string}}
+        owner: {type: string, description: 'the consumer whose handler it is'}
         subscription: {type: string, description: 'under which failures, dead letters and lag of it are found'}
         configured: {type: boolean, description: 'it stands in the settings of a process, and can be enabled and disabled here alone'}
         enabled: {type: boolean}
@@ -2467,6 +2469,7 @@ components:
         durationMs: {type: number}
         status: {type: integer, description: 'absent: no answer'}
         answer: {type: string, description: 'its beginning, without secrets'}
+        location: {type: string, description: 'where a redirect points, without its query'}
         succeeded: {type: boolean}
         errorCode: {type: string}
         error: {type: string}

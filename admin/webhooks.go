@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/command"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -99,15 +100,22 @@ func (s *service) listWebhookEndpoints(ctx context.Context, _ in[none, none]) (o
 
 // createWebhookEndpoint answers the operation.
 func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
-	if err := sends(ctx, r.Body.Consumers); err != nil {
+	e := endpointFrom(r.Body)
+	if err := sends(ctx, e.Consumers); err != nil {
 		return out{}, err
 	}
-	e, err := s.Endpoints.Create(ctx, endpointFrom(r.Body), actorOf(ctx).Name)
+	if r.Body.Owner == command.BridgeConsumer {
+		return out{}, endpointFields(&mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"})
+	}
+	if err := endpoints.CheckReach(ctx, &e, s.WebhookClient); err != nil {
+		return out{}, endpointFields(err)
+	}
+	e, err := s.Endpoints.Create(ctx, e, actorOf(ctx).Name)
 	if err != nil {
 		return out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	if err := s.placeTap(ctx, &e); err != nil {
+	if err := s.Endpoints.Place(ctx, &e); err != nil {
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("the tap of a webhook endpoint is made later")
 	}
 	var st webhook.State
@@ -136,6 +144,9 @@ func (s *service) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateW
 	e.ID, e.Revision = r.Id, old.Revision
 	if len(e.Consumers) == 0 {
 		e.Consumers = old.Consumers
+	}
+	if err := endpoints.CheckReach(ctx, &e, s.WebhookClient); err != nil {
+		return out{}, endpointFields(err)
 	}
 	if e, err = s.Endpoints.Update(ctx, e, actorOf(ctx).Name); err != nil {
 		return out{}, endpointFields(err)

@@ -24,11 +24,6 @@ const tapsEvery = 15 * time.Second
 // clockSkew is how far the clocks of Postgres and NATS may be apart. Events that are that close to a gap are sent again.
 const clockSkew = 2 * time.Second
 
-// placeTap makes the tap of an endpoint: nobody else would know what is trimmed before a process runs it.
-func (s *service) placeTap(ctx context.Context, e *endpoints.Endpoint) error {
-	return s.Mesh.PlaceTap(ctx, endpoints.SubscriptionOf(e.ID), e.Consumers, mesh.Start{Since: e.CreatedAt})
-}
-
 // run looks until ctx ends.
 func (t *endpointTaps) run(ctx context.Context) error {
 	tick := time.NewTicker(tapsEvery)
@@ -84,7 +79,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 		delete(taps, name)
 		switch {
 		case tap == nil || tap.Durable == nil:
-			note(t.s.placeTap(ctx, &list[i]), name)
+			note(t.s.Endpoints.Place(ctx, &list[i]), name)
 		case !disabled[name]:
 			note(t.refill(ctx, tap), name)
 		}

@@ -18,6 +18,9 @@ func endpointFrom(b *client.WebhookEndpointInput) endpoints.Endpoint {
 			DisableAfter: time.Duration(b.DisableAfterSeconds) * time.Second,
 		},
 	}
+	if b.Owner != "" {
+		e.Owner, e.Consumers = true, append(e.Consumers, b.Owner)
+	}
 	if b.Secret != "" {
 		e.Settings.Secrets = []webhook.Secret{{Value: b.Secret}}
 	}
@@ -58,6 +61,9 @@ func endpointOf(made *endpoints.Endpoint, st *webhook.State) client.WebhookEndpo
 		Concurrency: c.Concurrency, RatePerSecond: int(c.Rate), MaxRetries: e.MaxRetries, DisableAfterSeconds: int(c.DisableAfter / time.Second),
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, UpdatedBy: e.UpdatedBy,
 	}
+	if e.Owner {
+		to.Owner = e.Consumers[0]
+	}
 	if to.EventTypes == nil {
 		to.EventTypes = []string{}
 	}
@@ -85,6 +91,6 @@ func webhookAttemptOf(a *endpoints.Attempt) client.WebhookAttempt {
 	ms := func(d time.Duration) float32 { return float32(d.Microseconds()) / 1000 }
 	return client.WebhookAttempt{
 		EventId: a.EventID, EventType: a.EventType, Attempt: a.Number, StartedAt: a.StartedAt, ConnectedMs: ms(a.Connected), FirstByteMs: ms(a.FirstByte),
-		DurationMs: ms(a.Duration), Status: a.Status, Answer: a.Answer, Succeeded: a.Succeeded, ErrorCode: a.ErrorCode, Error: a.Error,
+		DurationMs: ms(a.Duration), Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Succeeded, ErrorCode: a.ErrorCode, Error: a.Error,
 	}
 }

@@ -90,20 +90,7 @@ func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, st
 		s.Start = start
 		subs = append(subs, s)
 	}
-	merged, err := merge(subs)
-	if err != nil {
-		return err
-	}
-	stream, err := m.Events(ctx)
-	if err != nil {
-		return err
-	}
-	for _, s := range merged {
-		if _, err := (&runner{m: m, sub: s, log: m.log}).settle(ctx, stream); err != nil {
-			return err
-		}
-	}
-	return nil
+	return m.Place(ctx, subs...)
 }
 
 // place returns the durable, made or put right where that is needed.

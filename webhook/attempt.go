@@ -48,9 +48,10 @@ type Attempt struct {
 	FirstByte time.Duration // until the answer began; 0 if it never did
 	Duration  time.Duration // until it had ended
 
-	Status int    // 0: no answer
-	Answer string // the first KiB of its body, without control characters, and without what the request held of secrets
-	Err    error  // nil: success. A [mesh.PermanentError] says that another attempt is in vain
+	Status   int    // 0: no answer
+	Answer   string // the first KiB of its body, without control characters, and without what the request held of secrets
+	Location string // where a redirect points, without its query and without secrets
+	Err      error  // nil: success. A [mesh.PermanentError] says that another attempt is in vain
 
 	retryAfter time.Duration // as the answer asked for
 }
@@ -71,6 +72,9 @@ func (a *Attempt) String() string {
 		fmt.Fprintf(&b, "gave no answer in %s", ms(a.Duration))
 	default:
 		fmt.Fprintf(&b, "answered %d in %s (connected after %s, first byte after %s)", a.Status, ms(a.Duration), ms(a.Connected), ms(a.FirstByte))
+	}
+	if a.Location != "" {
+		fmt.Fprintf(&b, ", a redirect to %s that is not followed", a.Location)
 	}
 	if a.Answer != "" {
 		fmt.Fprintf(&b, ": %s", a.Answer)
@@ -164,19 +168,35 @@ func (d *delivery) judge(a *Attempt, header http.Header) error {
 	if status >= d.SuccessMin && status <= d.SuccessMax {
 		return nil
 	}
+	if status >= 300 && status < 400 {
+		a.Location = d.location(header.Get("Location"))
+	}
 	err := &attemptError{code: CodeStatus, text: a.String(), event: slices.Contains(aboutEvent, status)}
 	switch {
+	case d.owner && (status == http.StatusGone || status == http.StatusUnprocessableEntity):
+		err.event = true // the handler rejects this event; the endpoint stays enabled
+		return mesh.Permanent(err)
 	case status == http.StatusGone:
 		return mesh.Permanent(failure(CodeGone, "%s", a))
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
 		a.retryAfter = retryAfter(header.Get("Retry-After"), time.Now())
 		return err
-	case status == http.StatusRequestTimeout, status == http.StatusTooEarly, status < 300, status >= 500:
+	case status == http.StatusRequestTimeout, status == http.StatusTooEarly, status < 400, status >= 500:
 		return err
-	case status >= 400 && *d.RetryClientErrors:
+	case *d.RetryClientErrors:
 		return err
 	}
 	return mesh.Permanent(err)
+}
+
+// location is a redirect's target as the log shows it. Login pages put tokens into the query.
+func (d *delivery) location(value string) string {
+	u, err := url.Parse(value)
+	if err != nil {
+		return ""
+	}
+	u.User, u.RawQuery, u.Fragment = nil, "", ""
+	return d.clean([]byte(u.String()))
 }
 
 // aboutEvent are answers that a receiver gives to one event and not to the next.

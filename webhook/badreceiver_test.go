@@ -197,14 +197,15 @@ func TestCertificateMustBeRight(t *testing.T) {
 	}
 }
 
-func TestRedirectsAreNotFollowed(t *testing.T) {
+func TestRedirectsAreRetriedAndNotFollowed(t *testing.T) {
 	t.Parallel()
 	other := newReceiver(t, nil)
 	for _, status := range []int{301, 302, 303, 307, 308} {
-		s := httptest.NewServer(http.RedirectHandler(other.URL, status))
+		s := httptest.NewServer(http.RedirectHandler(other.URL+"/new?session=s3cr3t", status))
 		a := send(t, endpoint(s.URL), meshtest.Event("webhook"))
 		s.Close()
-		if permanent := (*mesh.PermanentError)(nil); !errors.As(a.Err, &permanent) || codeOf(a.Err) != webhook.CodeStatus {
+		if permanent := (*mesh.PermanentError)(nil); errors.As(a.Err, &permanent) || codeOf(a.Err) != webhook.CodeStatus ||
+			!strings.Contains(a.Err.Error(), "a redirect to "+other.URL+"/new that") {
 			t.Errorf("%d: %v", status, a.Err)
 		}
 	}

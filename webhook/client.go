@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,6 +26,9 @@ type ClientConfig struct {
 	AllowedHosts []string
 	// DeniedNetworks are refused beside those that are not public: your own public addresses behind which internal services are.
 	DeniedNetworks []netip.Prefix
+	// NAT64Prefixes are those of your NAT64 gateways: an address in one is judged by the IPv4 address that it stands for. 64:ff9b::/96
+	// and the prefix of a DNS64 resolver are known without this setting.
+	NAT64Prefixes []netip.Prefix
 	// Proxy is the URL of an egress proxy (http, https or socks5), to which all requests go, after the same checks. Default: none; the
 	// environment's is never used.
 	Proxy string
@@ -121,6 +125,11 @@ func (cfg *ClientConfig) complete() (proxy *url.URL, trusted map[string]bool, er
 			wrong("deniedNetworks", "hold one that is no network, such as 198.51.100.0/24")
 		}
 	}
+	for _, p := range cfg.NAT64Prefixes {
+		if !p.Addr().Unmap().Is6() || !slices.Contains(nat64Lengths, p.Bits()) {
+			wrong("nat64Prefixes", "must be IPv6 networks of 32, 40, 48, 56, 64 or 96 bits, such as 64:ff9b:1::/96")
+		}
+	}
 	if cfg.Proxy != "" {
 		proxy, err = url.Parse(cfg.Proxy)
 		if err != nil || proxy.Host == "" || proxy.Scheme != "http" && proxy.Scheme != "https" && proxy.Scheme != "socks5" {
@@ -149,11 +158,24 @@ func (c *Client) Do(req *http.Request) (*http.Response, error) {
 	return nil, cleanError(req, err)
 }
 
+// Check returns a [RefusedError] if requests to a URL would be refused. It looks up the host and connects to nothing. A host that cannot
+// be looked up passes: its name may be published later, and every connection is checked again.
+func (c *Client) Check(ctx context.Context, rawURL string) error {
+	u, err := parseURL(rawURL)
+	if err != nil {
+		return err
+	}
+	if r := (*RefusedError)(nil); errors.As(c.lookUp(ctx, u.Hostname()), &r) {
+		return r
+	}
+	return nil
+}
+
 // cleanError takes out of an error what the request held of secrets: net/http quotes what a receiver says, and that may be what it was sent.
 func cleanError(req *http.Request, err error) error {
 	d := delivery{url: req.URL, Endpoint: Endpoint{Headers: map[string]string{}}}
 	for name, values := range req.Header {
-		if name != "Content-Type" && name != "User-Agent" && !strings.HasPrefix(name, "Webhook-") {
+		if name != "Content-Type" && name != "User-Agent" && name != "Traceparent" && !strings.HasPrefix(name, "Webhook-") {
 			d.Headers[name] = strings.Join(values, " ")
 		}
 	}

@@ -152,3 +152,31 @@ func TestNothingIsSentBeforeTheStateIsKnown(t *testing.T) {
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)
 }
+
+func TestReplayRightAfterEnableSendsEveryEvent(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	states := webhook.NewStates(m)
+	if _, err := states.Disable(t.Context(), "webhook", "default", "ann", ""); err != nil {
+		t.Fatal(err)
+	}
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(webhook.Subscription(webhook.Config{Endpoint: endpoint(newReceiver(t, nil).URL), Mesh: m}))
+	var targets []outbox.Target
+	for _, w := range env.Write(meshtest.Event("webhook"), meshtest.Event("webhook"), meshtest.Event("webhook"), meshtest.Event("webhook")) {
+		targets = append(targets, outbox.Target{ID: env.AwaitStatus(w.Row.ID, outbox.StatusFailed).ID})
+	}
+	if _, err := states.Enable(t.Context(), "webhook", "default", "ann", ""); err != nil {
+		t.Fatal(err)
+	}
+	for i, r := range (outbox.Operator{DB: env.Pool, Mesh: m}).DecideMany(t.Context(), outbox.OpReplay, targets, outbox.Action{By: "ann"}) {
+		if r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		env.AwaitStatus(targets[i].ID, outbox.StatusDispatched)
+	}
+}

@@ -8,8 +8,8 @@
 //
 //	event ─▶ endpoint ─▶ lane ─▶ request ─▶ answer
 //	             │         │                  ├─ success ──────────────▶ dispatched
-//	             │         │                  ├─ 408, 425, 429, 4xx, 5xx, network, time ─▶ failed: tried again, at last a dead letter
-//	             │         │                  └─ 3xx, 410, refused ────▶ dead letter
+//	             │         │                  ├─ 3xx, 4xx, 5xx, network, time ─▶ failed: tried again, at last a dead letter
+//	             │         │                  └─ 410, refused ─────────▶ dead letter
 //	             │         └─ disabled, away, busy ─▶ postponed: no attempt, it waits in the outbox
 //	             └─ none ─▶ failed
 //

@@ -72,7 +72,7 @@ func TestRequestsAreSignedWithEverySecretThatHasNotEnded(t *testing.T) {
 				t.Fatal(err)
 			}
 			theirs := library.Verify([]byte(`{"total":12}`), got.Header) == nil
-			if own != (signed && scheme != webhook.SchemeStandard) || theirs != (signed && scheme != webhook.SchemeMesh) {
+			if own != signed || theirs != (signed && scheme != webhook.SchemeMesh) {
 				t.Errorf("%s with %s: own %v, standard %v", scheme, secret, own, theirs)
 			}
 		}
@@ -91,7 +91,7 @@ func TestAnswersDecideWhetherItIsTriedAgain(t *testing.T) {
 		once   bool // clients' errors are not tried again
 		want   string
 	}{
-		{200, false, "success"}, {204, false, "success"}, {299, false, "success"}, {300, false, "dead"}, {302, false, "dead"}, {304, false, "dead"},
+		{200, false, "success"}, {204, false, "success"}, {299, false, "success"}, {300, false, "again"}, {302, true, "again"}, {304, false, "again"},
 		{400, false, "again"}, {404, false, "again"}, {422, false, "again"}, {400, true, "dead"}, {404, true, "dead"},
 		{408, true, "again"}, {425, true, "again"}, {429, true, "again 7s"}, {410, false, "dead"}, {410, true, "dead"},
 		{500, true, "again"}, {502, true, "again"}, {503, true, "again 7s"}, {599, true, "again"},

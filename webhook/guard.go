@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 	"time"
 
@@ -26,6 +27,8 @@ type guard struct {
 	private  bool            // everything may be reached
 	trusted  map[string]bool // canonical hosts whose addresses are not judged
 	judge    *ssrf.Guardian
+	denied   []netip.Prefix
+	nat64    nat64
 	resolver Resolver
 	timeout  time.Duration // of the name service and the connection together
 
@@ -43,6 +46,7 @@ func newGuard(cfg *ClientConfig, trusted map[string]bool) *guard {
 	}
 	g := &guard{
 		private: cfg.AllowPrivateNetworks, trusted: trusted, resolver: cfg.Resolver, timeout: cfg.ConnectTimeout,
+		denied: cfg.DeniedNetworks, nat64: nat64{configured: cfg.NAT64Prefixes},
 		judge: ssrf.New(ssrf.WithAnyPort(), ssrf.WithDeniedV4Prefixes(v4...), ssrf.WithDeniedV6Prefixes(v6...)),
 	}
 	if g.resolver == nil {
@@ -73,11 +77,17 @@ func (g *guard) addresses(ctx context.Context, host string) ([]netip.Addr, error
 		case list[i].Zone() != "":
 			return nil, errAddress
 		case g.free(host):
-		case g.judge.SafeAddr(list[i]) != nil:
+		case !g.public(ctx, list[i]):
 			return nil, errAddress
 		}
 	}
 	return list, nil
+}
+
+// public reports whether an address may be reached. Behind NAT64 the embedded IPv4 address decides, unless the prefix itself is denied.
+func (g *guard) public(ctx context.Context, ip netip.Addr) bool {
+	return !slices.ContainsFunc(g.denied, func(p netip.Prefix) bool { return p.Contains(ip) }) &&
+		g.judge.SafeAddr(g.nat64.destination(ctx, g.resolver, ip)) == nil
 }
 
 // free reports whether a host's addresses are not judged.
@@ -109,8 +119,9 @@ func (g *guard) dial(ctx context.Context, network, address string) (net.Conn, er
 		return nil, err
 	}
 	canonical, _ := canonicalHost(host)
-	dialer := net.Dialer{KeepAlive: 30 * time.Second, Control: func(network, address string, c syscall.RawConn) error {
-		if !g.free(canonical) && g.judge.Safe(network, address, c) != nil { // once more, on what the socket is given
+	dialer := net.Dialer{KeepAlive: 30 * time.Second, Control: func(_, address string, _ syscall.RawConn) error {
+		// Once more, on the address that the socket is given.
+		if to, err := netip.ParseAddrPort(address); !g.free(canonical) && (err != nil || !g.public(ctx, to.Addr())) {
 			return errAddress
 		}
 		if g.connecting != nil {

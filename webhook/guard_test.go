@@ -46,7 +46,7 @@ func TestClientReachesPublicAddressesAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.BeforeConnect(func(string) error { return errReached })
-	c2, err := webhook.NewClient(webhook.ClientConfig{DeniedNetworks: []netip.Prefix{netip.MustParsePrefix("93.184.216.0/24"), netip.MustParsePrefix("2606:4700::/32")}})
+	c2, err := webhook.NewClient(webhook.ClientConfig{Resolver: names{}, DeniedNetworks: []netip.Prefix{netip.MustParsePrefix("93.184.216.0/24"), netip.MustParsePrefix("2606:4700::/32")}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,4 +131,26 @@ func verdict(t *testing.T, c *webhook.Client, text string, errReached error) str
 		return nowhere
 	}
 	return err.Error()
+}
+
+// Check only decides: nothing is dialled, and the resolver is a map.
+func TestAddressBehindNAT64IsJudgedByItsIPv4Address(t *testing.T) {
+	t.Parallel()
+	for address, want := range map[string]bool{
+		"64:ff9b::93.184.216.34": true, "64:ff9b::10.0.0.5": false, "64:ff9b::1.1.1.1": false, // the last one is denied
+		"2a00:1:2::93.184.216.34": true, "2a00:1:2::10.0.0.5": false, // the resolver's prefix
+		"fd00:64:0:5db8:d8:2200::": true, "fd00:64:0:a00:0:500::": false, // the configured /48
+		"2a00:1:3::10.0.0.5": true, "fd00:65::93.184.216.34": false, // no NAT64
+	} {
+		c, err := webhook.NewClient(webhook.ClientConfig{
+			Resolver:      names{"hooks.example": {address}, "ipv4only.arpa.": {"192.0.0.170", "2a00:1:2::192.0.0.170"}},
+			NAT64Prefixes: []netip.Prefix{netip.MustParsePrefix("fd00:64::/48")}, DeniedNetworks: []netip.Prefix{netip.MustParsePrefix("1.1.1.0/24")},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Check(t.Context(), "https://hooks.example/"); (err == nil) != want {
+			t.Errorf("%s: %v, want allowed: %t", address, err, want)
+		}
+	}
 }

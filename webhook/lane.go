@@ -29,7 +29,7 @@ type lane struct {
 	limit   *rate.Limiter
 	breaker *gobreaker.CircuitBreaker[*Attempt]
 
-	first    sync.Mutex // held while the state is read for the first time
+	reading  sync.Mutex // held during a read of the state that other events wait for
 	mu       sync.Mutex
 	quiet    time.Time     // until then the endpoint has asked for a pause
 	pace     time.Duration // between answers, by the latest ones
@@ -278,19 +278,27 @@ func (l *lane) change(ctx context.Context, fn func(*State) bool) bool {
 	return true
 }
 
-// look is the endpoint's state, at most some seconds old while NATS answers. It is not known until NATS has answered once.
+// look returns the endpoint's state; known is false until NATS has answered once. "Enabled" may be some seconds old. "Disabled" is
+// always confirmed by a read that began after the call, since it postpones the event for minutes.
 func (l *lane) look(ctx context.Context) (st State, known bool) {
-	l.first.Lock()
+	fresh := time.Now()
 	l.mu.Lock()
-	if !l.looked.IsZero() {
-		l.first.Unlock()
-	} else {
-		defer l.first.Unlock()
+	if l.states == nil {
+		defer l.mu.Unlock()
+		return l.state, true
 	}
-	st, known = l.state, l.known || l.states == nil
-	due := l.states != nil && time.Since(l.looked) > lookEvery
+	if l.known && !l.state.Disabled {
+		fresh = fresh.Add(-lookEvery)
+	} else {
+		l.mu.Unlock()
+		l.reading.Lock()
+		defer l.reading.Unlock()
+		l.mu.Lock()
+	}
+	st, known = l.state, l.known
+	due := l.looked.Before(fresh)
 	if due {
-		l.looked = time.Now() // others go on with what is known
+		l.looked = time.Now()
 	}
 	l.mu.Unlock()
 	if !due {

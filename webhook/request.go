@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"jetmesh/mesh"
 )
 
@@ -21,6 +23,7 @@ type delivery struct {
 	client *Client
 	hides  []string // what sensitive returns; nil: not known yet
 
+	owner    bool // the receiver is the event's handler, see [Owner]
 	unwanted bool // the event itself says that it is not to be sent
 }
 
@@ -57,6 +60,10 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 	} {
 		h[automatic.name] = []string{escape(automatic.value)}
 	}
+	if d.owner {
+		h.Set("Webhook-Idempotency-Key", escape(e.MsgID()))
+	}
+	d.passTrace(ctx, e, h)
 	if !*d.Signing {
 		return req, nil
 	}
@@ -66,9 +73,25 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 	}
 	h.Set(HeaderSignature, strings.Join(signatures, " "))
 	if d.Scheme != SchemeMesh {
-		h.Set("Webhook-Id", e.ID)
+		h.Set(headerStandardID, e.ID)
 	}
 	return req, nil
+}
+
+// passTrace sends the W3C trace context of this attempt's span, else that of the event's writer. Only an owner gets the tracestate,
+// which may hold details of the sender's systems.
+func (d *delivery) passTrace(ctx context.Context, e *mesh.Event, h http.Header) {
+	span := trace.SpanContextFromContext(ctx)
+	if !span.IsValid() {
+		span, _ = e.SpanContext()
+	}
+	if !span.IsValid() || h.Get("Traceparent") != "" {
+		return
+	}
+	h.Set("Traceparent", fmt.Sprintf("00-%s-%s-%s", span.TraceID(), span.SpanID(), span.TraceFlags()))
+	if state := span.TraceState().String(); d.owner && state != "" {
+		h.Set("Tracestate", state)
+	}
 }
 
 // signatures are those of all secrets that have not ended, those of Standard Webhooks first.

@@ -19,6 +19,8 @@ const (
 )
 
 const (
+	headerStandardID = "Webhook-Id" // the event id, under its name in Standard Webhooks
+
 	signaturePrefix = "sha256="
 	standardPrefix  = "v1,"
 	secretPrefix    = "whsec_" // of secrets as Standard Webhooks has them: base64 follows

@@ -37,29 +37,46 @@ type TapConfig struct {
 // The headers by which events choose and change their own endpoint do not count here. While the endpoint is disabled or away its events wait
 // in the stream, as long as that keeps them; what it missed, the outbox's Operator.Refill brings.
 func Tap(cfg TapConfig) []mesh.Subscription {
-	if len(cfg.Consumers) == 0 {
-		cfg.Consumers = []string{defaultConsumer}
-	}
-	h, err := newHandler(Config{
-		Name: cfg.Name, Endpoint: cfg.Endpoint, Client: cfg.Client, Backoff: cfg.Backoff, Mesh: cfg.Mesh, Observe: cfg.Observe, Metrics: cfg.Metrics, Logger: cfg.Logger,
-		RefuseOverrides: true,
-	})
-	if err == nil && cfg.Endpoint.URL == "" {
-		err = &mesh.FieldError{Field: "url", Reason: "is missing"}
-	}
-	var list []mesh.Subscription
-	for _, consumer := range cfg.Consumers {
+	h, err := cfg.handler(false)
+	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
 		s := mesh.Tap(cfg.Name, mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			if !matches(cfg.Types, d.Type) {
 				return nil
 			}
 			return h.patiently(ctx, d)
 		}))
-		s.MaxRetries, s.Backoff, s.Start = cmp.Or(cfg.MaxRetries, defaultMaxRetries), cfg.Backoff, cfg.Start
+		s.MaxRetries = cmp.Or(cfg.MaxRetries, defaultMaxRetries)
+		return s
+	})
+}
+
+// handler makes the handler of the one endpoint.
+func (cfg *TapConfig) handler(owner bool) (*handler, error) {
+	h, err := newHandler(Config{
+		Name: cfg.Name, Endpoint: cfg.Endpoint, Client: cfg.Client, Backoff: cfg.Backoff, Mesh: cfg.Mesh, Observe: cfg.Observe, Metrics: cfg.Metrics, Logger: cfg.Logger,
+		RefuseOverrides: true,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if cfg.Endpoint.URL == "" {
+		return nil, &mesh.FieldError{Field: "url", Reason: "is missing"}
+	}
+	h.endpoints[defaultKey].owner = owner
+	return h, nil
+}
+
+// subscriptions makes one for each consumer, or one that reports err.
+func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer string) mesh.Subscription) (list []mesh.Subscription) {
+	if len(cfg.Consumers) == 0 {
+		cfg.Consumers = []string{defaultConsumer}
+	}
+	for _, consumer := range cfg.Consumers {
+		s := of(consumer)
 		if err != nil {
 			return append(list, s.Invalid(err))
 		}
-		s.Concurrency = h.endpoints[defaultKey].Concurrency
+		s.Backoff, s.Start, s.Concurrency = cfg.Backoff, cfg.Start, h.endpoints[defaultKey].Concurrency
 		list = append(list, s)
 	}
 	list[0] = list[0].AtEnd(h.close)

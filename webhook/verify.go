@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"errors"
 	"fmt"
@@ -33,7 +34,8 @@ var (
 //	})
 //
 // Within that time a request can be sent once more by whoever has seen it, and the mesh itself may deliver an event twice:
-// the header Webhook-Event-Id tells. A proxy that changes method, path or query breaks the signature.
+// the header Webhook-Event-Id tells. Both [SchemeMesh] and [SchemeStandard] are accepted. A proxy that changes method, path or query
+// breaks a signature of the first.
 func Verify(r *http.Request, secrets ...string) ([]byte, error) {
 	return Verifier{Secrets: secrets}.Verify(r)
 }
@@ -68,7 +70,7 @@ func (v Verifier) Verify(r *http.Request) ([]byte, error) {
 // VerifyMessage checks a request that came by other ways than net/http. The target is path and query as they were sent, and
 // header returns a header's value, or "".
 func (v Verifier) VerifyMessage(method, target string, header func(name string) string, body []byte) error {
-	id, sent, signatures := header(HeaderEventID), header(HeaderTimestamp), header(HeaderSignature)
+	id, sent, signatures := cmp.Or(header(HeaderEventID), header(headerStandardID)), header(HeaderTimestamp), header(HeaderSignature)
 	if id == "" || sent == "" || signatures == "" {
 		return ErrUnsigned
 	}
@@ -84,11 +86,13 @@ func (v Verifier) VerifyMessage(method, target string, header func(name string) 
 		return ErrTimestamp
 	}
 	path, query, _ := strings.Cut(target, "?")
-	m := Message{Method: method, Path: path, Query: query, Timestamp: seconds, EventID: id}
+	m := Message{Method: method, Path: path, Query: query, Timestamp: seconds, EventID: id, Body: body}
 	hash := hashOf(body)
 	if len(v.Secrets) == 0 {
 		return errNoSecret
 	}
+	// A request with both kinds of signature is judged by the one that also covers method and URL.
+	standard := !strings.Contains(signatures, signaturePrefix)
 	right := false
 	for _, secret := range v.Secrets {
 		key, err := keyOf(secret)
@@ -98,6 +102,9 @@ func (v Verifier) VerifyMessage(method, target string, header func(name string) 
 		want, err := m.sign(key, hash)
 		if err != nil {
 			return err
+		}
+		if standard {
+			want = m.signStandard(key)
 		}
 		for signature := range strings.SplitSeq(signatures, " ") {
 			right = hmac.Equal([]byte(signature), []byte(want)) || right

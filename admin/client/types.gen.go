@@ -1761,8 +1761,11 @@ type WebhookAttempt struct {
 	EventType   string  `json:"eventType"`
 
 	// FirstByteMs until the answer began
-	FirstByteMs float32   `json:"firstByteMs,omitempty,omitzero"`
-	StartedAt   time.Time `json:"startedAt"`
+	FirstByteMs float32 `json:"firstByteMs,omitempty,omitzero"`
+
+	// Location where a redirect points, without its query
+	Location  string    `json:"location,omitempty,omitzero"`
+	StartedAt time.Time `json:"startedAt"`
 
 	// Status absent: no answer
 	Status    int  `json:"status,omitempty,omitzero"`
@@ -1796,15 +1799,18 @@ type WebhookEndpoint struct {
 	EventTypes       []string `json:"eventTypes"`
 
 	// FailingSince nothing but failures since then
-	FailingSince          time.Time         `json:"failingSince,omitempty,omitzero"`
-	Headers               map[string]string `json:"headers,omitempty,omitzero"`
-	Id                    string            `json:"id"`
-	MaxRetries            int               `json:"maxRetries,omitempty,omitzero"`
-	Method                string            `json:"method,omitempty,omitzero"`
-	Name                  string            `json:"name"`
-	RatePerSecond         int               `json:"ratePerSecond,omitempty,omitzero"`
-	RequestTimeoutSeconds int               `json:"requestTimeoutSeconds,omitempty,omitzero"`
-	RetryClientErrors     *bool             `json:"retryClientErrors,omitempty"`
+	FailingSince time.Time         `json:"failingSince,omitempty,omitzero"`
+	Headers      map[string]string `json:"headers,omitempty,omitzero"`
+	Id           string            `json:"id"`
+	MaxRetries   int               `json:"maxRetries,omitempty,omitzero"`
+	Method       string            `json:"method,omitempty,omitzero"`
+	Name         string            `json:"name"`
+
+	// Owner the consumer whose handler it is
+	Owner                 string `json:"owner,omitempty,omitzero"`
+	RatePerSecond         int    `json:"ratePerSecond,omitempty,omitzero"`
+	RequestTimeoutSeconds int    `json:"requestTimeoutSeconds,omitempty,omitzero"`
+	RetryClientErrors     *bool  `json:"retryClientErrors,omitempty"`
 
 	// Secrets that sign, the newest first
 	Secrets []struct {
@@ -1852,6 +1858,9 @@ type WebhookEndpointInput struct {
 	Method WebhookEndpointInputMethod `json:"method,omitempty,omitzero"`
 	Name   string                     `json:"name"`
 
+	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 are dead letters, the rest is retried (maxRetries defaults to 10). It cannot be changed
+	Owner string `json:"owner,omitempty,omitzero"`
+
 	// RatePerSecond of each process (default: no bound)
 	RatePerSecond int `json:"ratePerSecond,omitempty,omitzero"`
 
@@ -1864,7 +1873,7 @@ type WebhookEndpointInput struct {
 	// Secret by which requests are signed; required to create an endpoint unless signingEnabled is false, and kept by an update without one. It is never shown. With whsec_ and base64 of 24 to 64 random bytes it is good for every scheme
 	Secret string `json:"secret,omitempty,omitzero"`
 
-	// SignatureScheme standard is that of Standard Webhooks (default: sha256)
+	// SignatureScheme standard is that of Standard Webhooks (default: both for a new endpoint with a whsec_ secret, else sha256)
 	SignatureScheme WebhookEndpointInputSignatureScheme `json:"signatureScheme,omitempty,omitzero"`
 	SigningEnabled  *bool                               `json:"signingEnabled,omitempty"`
 
@@ -1881,7 +1890,7 @@ type WebhookEndpointInput struct {
 // WebhookEndpointInputMethod default: POST
 type WebhookEndpointInputMethod string
 
-// WebhookEndpointInputSignatureScheme standard is that of Standard Webhooks (default: sha256)
+// WebhookEndpointInputSignatureScheme standard is that of Standard Webhooks (default: both for a new endpoint with a whsec_ secret, else sha256)
 type WebhookEndpointInputSignatureScheme string
 
 // WebhookEndpointList defines model for WebhookEndpointList.

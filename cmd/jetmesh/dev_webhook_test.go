@@ -24,14 +24,15 @@ func TestDevDeliversWebhooks(t *testing.T) {
 	args := []string{"--data", data, "--nats-port", natsPort, "--rate", "0", "--admin-listen", "127.0.0.1:" + adminPort}
 	o := operator{t, program(t), []string{"JETMESH_ADMIN_URL=http://127.0.0.1:" + adminPort}}
 	closed := startDev(t, nil, args...)
-	out := o.expect(exitOK, "is made", "", "webhooks", "create", "--name", "shop", "--url", r.URL+"/hooks?shop=1", "--type", "order.*")
-	r.knows(secretIn(t, out))
-	id := strings.Fields(out)[1]                                                                     // endpoint ID is made
-	o.expect(exitFailure, "", "--webhook-ssrf-allowed-hosts exempts a host", "webhooks", "ping", id) // nothing on this machine is let through by default
+	create := []string{"webhooks", "create", "--name", "shop", "--url", r.URL + "/hooks?shop=1", "--type", "order.*"}
+	o.expect(exitUsage, "", "--webhook-ssrf-allowed-hosts exempts a host", create...) // nothing on this machine is let through by default
 	closed.interrupt()
 
 	dev := startDev(t, []string{"JETMESH_WEBHOOK_SECRET=a secret of the test"}, append(args, "--webhook-ssrf-allowed-hosts", "127.0.0.1",
 		"--webhook-enabled", "--webhook-consumer", "partners", "--webhook-endpoint", configured.URL)...)
+	out := o.expect(exitOK, "is made", "", create...)
+	r.knows(secretIn(t, out))
+	id := strings.Fields(out)[1] // endpoint ID is made
 	o.expect(exitOK, "answered 200", "", "webhooks", "ping", id)
 	conn, err := pgx.Connect(t.Context(), dev.databaseURL)
 	if err != nil {

@@ -67,7 +67,7 @@ func standingOf(record any) string {
 
 func standing(status string, count, most int, next time.Time) string {
 	if count > 0 {
-		status += fmt.Sprintf(", failed %d of %d times", count, most)
+		status += ", failed " + outOf(count, " of ", most) + " times"
 	}
 	if !next.IsZero() {
 		status += ", next attempt " + operate.Time(next)
@@ -150,7 +150,15 @@ func what(kind, id string) string {
 }
 
 // retries is 2 of 5.
-func retries(count, most int) string { return fmt.Sprintf("%d/%d", count, most) }
+func retries(count, most int) string { return outOf(count, "/", most) }
+
+// outOf leaves out the limit once replays have taken the count beyond it.
+func outOf(count int, of string, most int) string {
+	if count > most {
+		return fmt.Sprint(count)
+	}
+	return fmt.Sprint(count, of, most)
+}
 
 // failure is what went wrong, in a cell.
 func failure(code, message string) string {

@@ -37,6 +37,7 @@ func operatedOn(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) 
 		t.Fatal(err)
 	}
 	cfg := admin.Config{DB: o.Pool, Mesh: m, Logger: o.Log}
+	cfg.Webhooks.Resolver = meshtest.NoNames{}
 	for _, c := range change {
 		c(&cfg)
 	}

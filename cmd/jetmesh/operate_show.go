@@ -75,7 +75,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
 	t.Field("status", e.Status)
-	t.Field("retries", fmt.Sprintf("%d of %d", e.RetryCount, e.MaxRetries))
+	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)
 	t.Field("message", e.ErrorMessage)
@@ -90,7 +90,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
 	for _, r := range e.Records {
-		text := fmt.Sprintf("%s: %s, generation %d, failed %d of %d times", r.Subscription, r.Status, r.Generation, r.RetryCount, r.MaxRetries)
+		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", r.Subscription, r.Status, r.Generation, outOf(r.RetryCount, " of ", r.MaxRetries))
 		if r.Exhausted {
 			text += ", exhausted"
 		}
@@ -124,7 +124,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
 	t.Field("status", e.Status)
-	t.Field("retries", fmt.Sprintf("%d of %d", e.RetryCount, e.MaxRetries))
+	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)
 	t.Field("message", e.ErrorMessage)

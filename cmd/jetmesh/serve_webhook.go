@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
@@ -14,7 +15,8 @@ import (
 
 // webhooks deliver events to the endpoints of the settings, and to those that operators make.
 type webhooks struct {
-	configured *mesh.Mesh // nil: there are none
+	configured *mesh.Mesh     // nil: there are none
+	settings   webhook.Config // of configured
 	made       *endpoints.Runner
 }
 
@@ -28,7 +30,7 @@ func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config
 	if err != nil {
 		return nil, s.explain(err)
 	}
-	works := &webhooks{made: made}
+	works := &webhooks{made: made, settings: settings}
 	if !w.enabled {
 		if settings.Endpoint.URL != "" || len(settings.Endpoints) > 0 {
 			cfg.Logger.Warn().Msg("the settings name webhook endpoints, which are sent nothing")
@@ -51,10 +53,31 @@ func (w *webhooks) meshes() []*mesh.Mesh {
 	return list
 }
 
+// checkConsumer waits for NATS and refuses a service's consumer. Other faults, such as missing streams, are Run's to mend or report.
+func (w *webhooks) checkConsumer(ctx context.Context) error {
+	for {
+		err := w.settings.CheckConsumer(ctx, w.configured)
+		if wrong := (*mesh.FieldError)(nil); errors.As(err, &wrong) {
+			return usageError{errors.New("--webhook-consumer " + wrong.Reason)}
+		}
+		if !mesh.Unreachable(err) || w.configured.Conn().IsClosed() {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(time.Second):
+		}
+	}
+}
+
 // run delivers until ctx ends or a part fails.
 func (w *webhooks) run(ctx context.Context) error {
 	if w.configured == nil {
 		return w.made.Run(ctx)
+	}
+	if err := w.checkConsumer(ctx); err != nil {
+		return err
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()

@@ -47,7 +47,7 @@ func lossy(t *testing.T, key string) *lossyMesh {
 	}
 	t.Cleanup(nc.Close)
 	m.operatedMesh = operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(cfg *admin.Config) {
-		cfg.BackupKey, cfg.Webhooks = key, webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
+		cfg.BackupKey, cfg.Webhooks = key, webhook.ClientConfig{Resolver: meshtest.NoNames{}, AllowedHosts: []string{"127.0.0.1"}}
 	})
 	t.Setenv("JETMESH_NATS_URL", m.server.URL())
 	t.Setenv("JETMESH_DATABASE_URL", m.Pool.Config().ConnString())

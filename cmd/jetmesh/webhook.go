@@ -22,7 +22,7 @@ type webhookSettings struct {
 	enabled                 bool
 	signing, block, schemes bool
 	endpointsFile           string
-	denied                  []string
+	denied, nat64           []string
 }
 
 func (w *webhookSettings) register(flags *pflag.FlagSet) {
@@ -44,7 +44,8 @@ func (w *webhookSettings) register(flags *pflag.FlagSet) {
 	flags.BoolVar(&w.cfg.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
 	flags.BoolVar(&w.block, "webhook-ssrf-block-private-networks", true, "reach public addresses alone; also for notifications")
 	flags.StringSliceVar(&w.cfg.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
-	flags.StringSliceVar(&w.denied, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own, and a NAT64 prefix (default: none)")
+	flags.StringSliceVar(&w.denied, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own (default: none)")
+	flags.StringSliceVar(&w.nat64, "webhook-ssrf-nat64-prefixes", nil, "prefixes of NAT64 gateways, beside 64:ff9b::/96 and the one that DNS64 reveals (default: none)")
 	flags.BoolVar(&w.schemes, "webhook-ssrf-restrict-to-http-schemes", true, "refuse URLs of other schemes than http and https; there is no way to send to others")
 	flags.StringVar(&w.cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY does not count)")
 }
@@ -79,6 +80,10 @@ func (w *webhookSettings) reach() webhook.ClientConfig {
 	for _, text := range w.denied {
 		network, _ := netip.ParsePrefix(strings.TrimSpace(text)) // what is none is told by name
 		cfg.DeniedNetworks = append(cfg.DeniedNetworks, network)
+	}
+	for _, text := range w.nat64 {
+		prefix, _ := netip.ParsePrefix(strings.TrimSpace(text))
+		cfg.NAT64Prefixes = append(cfg.NAT64Prefixes, prefix)
 	}
 	return cfg
 }

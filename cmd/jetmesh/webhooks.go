@@ -89,6 +89,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	}
 	t.Field("url", e.Url)
 	t.Field("consumers", strings.Join(e.Consumers, ", "))
+	t.Field("owner of", e.Owner)
 	t.Field("types", cmp.Or(strings.Join(e.EventTypes, ", "), "all"))
 	t.Field("signing", yesNo(e.SigningEnabled))
 	t.Field("signature scheme", e.SignatureScheme)
@@ -177,6 +178,9 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 				status, text := fmt.Sprint(a.Status), a.Answer
 				if a.Status == 0 {
 					status, text = "-", a.Error
+				}
+				if a.Location != "" {
+					text = "redirect to " + a.Location
 				}
 				return []any{a.StartedAt, a.EventId, a.EventType, a.Attempt, status, took(a), operate.Clip(text, 80)}
 			},

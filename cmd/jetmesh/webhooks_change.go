@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -21,7 +22,7 @@ import (
 type hookFlags struct {
 	input                        client.WebhookEndpointInput
 	method, scheme               string
-	headers                      []string
+	headers, removeHeaders       []string
 	signing, retryClientErrors   bool
 	requestTimeout, disableAfter time.Duration
 	act                          actFlags
@@ -34,7 +35,7 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or order.* for all that begin so; may be given several times")
 	flags.StringArrayVar(&f.headers, "header", nil, "further header of the requests, NAME=VALUE; may be given several times")
 	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
-	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (that of Standard Webhooks) or both (default sha256)")
+	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (that of Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
 	flags.StringVar(&f.method, "method", "", "POST, PUT, PATCH or DELETE (default POST)")
 	flags.StringVar(&in.ContentType, "content-type", "", "of the requests (default: the event's own)")
 	flags.IntVar(&in.SuccessStatusMin, "success-status-min", 0, "least status that means success (default 200)")
@@ -43,7 +44,7 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "from the connection to the end of the answer, 1s to 5m (default 15s)")
 	flags.IntVar(&in.Concurrency, "concurrency", 0, "requests at once, of each process (default 16)")
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests in a second, of each process (default: no bound)")
-	flags.IntVar(&in.MaxRetries, "max-retries", 0, "of an event, before it is a dead letter (default 300: about a day)")
+	flags.IntVar(&in.MaxRetries, "max-retries", 0, "of an event, before it is a dead letter (default 300: about a day; 10 for an owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "of nothing but failures it is disabled; negative: never (default 120h)")
 	argument(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
@@ -52,9 +53,14 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	f.act.register(cmd)
 }
 
-// apply changes what flags of the command were given. A list takes the place of the one before.
+// apply changes what flags of the command were given. Headers are added; other lists replace the old ones.
 func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
 	var errs []error
+	for _, name := range f.removeHeaders {
+		if !removeHeader(to.Headers, name) {
+			errs = append(errs, errors.New("--remove-header names a header that the endpoint does not have: `jetmesh webhooks show` lists them"))
+		}
+	}
 	for name, take := range map[string]func(){
 		"name": func() { to.Name = f.input.Name }, "url": func() { to.Url = f.input.Url }, "type": func() { to.EventTypes = f.input.EventTypes },
 		"signing": func() { to.SigningEnabled = &f.signing }, "signature-scheme": func() { to.SignatureScheme = client.WebhookEndpointInputSignatureScheme(f.scheme) },
@@ -75,9 +81,12 @@ func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) e
 			}
 		},
 		"header": func() {
-			to.Headers = map[string]string{}
+			if to.Headers == nil {
+				to.Headers = map[string]string{}
+			}
 			for _, text := range f.headers {
 				name, value, ok := strings.Cut(text, "=")
+				removeHeader(to.Headers, name)
 				if to.Headers[name] = value; !ok || name == "" {
 					errs = append(errs, errors.New("--header must be NAME=VALUE")) // what was given may be a secret
 				}
@@ -92,6 +101,13 @@ func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) e
 		return usageError{err}
 	}
 	return nil
+}
+
+// removeHeader ignores case, and reports whether the header was there.
+func removeHeader(headers map[string]string, name string) bool {
+	before := len(headers)
+	maps.DeleteFunc(headers, func(have, _ string) bool { return strings.EqualFold(have, name) })
+	return len(headers) < before
 }
 
 // readSecret is the one line of a file.
@@ -160,15 +176,20 @@ func newWebhooksCreate(s *settings) *cobra.Command {
 	var f hookFlags
 	var secret secretFlag
 	var consumers []string
+	var owner string
 	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Make an endpoint, which is sent what is published from now on", Args: usage(cobra.NoArgs),
 		Long: `Make an endpoint, which is sent what is published from now on.
 
-Requests are signed: give the receiver the secret that is printed. It is shown this once.`}
+Requests are signed: give the receiver the secret that is printed. It is shown this once.
+
+With --owner the endpoint is the handler of a consumer, for a service in any language. It also gets
+the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the rest is retried.`}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		f.input.Name = cmp.Or(f.input.Name, owner)
 		if f.input.Name == "" || f.input.Url == "" {
 			return usageError{errors.New("give --name and --url")}
 		}
-		e := client.WebhookEndpointInput{Consumers: consumers}
+		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner}
 		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
 			return err
 		}
@@ -189,7 +210,8 @@ Requests are signed: give the receiver the secret that is printed. It is shown t
 		})
 	})
 	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "whose events it is sent; may be given several times, and cannot be changed (default webhook)")
-	argument(cmd, "consumer")
+	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
+	argument(cmd, "consumer", "owner")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd
@@ -233,7 +255,8 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 	})
 	f.register(cmd)
 	cmd.Flags().StringVar(&secret, "secret-file", "", "file that holds the secret to sign with, at once in place of all others; to replace one without a break: rotate (default: the secrets stay)")
-	argument(cmd, "secret-file")
+	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be given several times")
+	argument(cmd, "secret-file", "remove-header")
 	return cmd
 }
 

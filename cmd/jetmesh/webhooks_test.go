@@ -119,6 +119,12 @@ func TestWebhooks(t *testing.T) {
 	if changed.Name != "globex" || changed.DisableAfterSeconds != -1 || changed.RequestTimeoutSeconds != 3 || changed.Headers["X-Key"] != endpoints.Hidden || !slices.Equal(changed.EventTypes, []string{"order.*"}) {
 		t.Errorf("changed: %+v", changed)
 	}
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --header X-Shop=1 --header X-Old=1")
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --header x-shop=2 --remove-header x-old")
+	o.expect(exitOK, "X-Key, x-shop\n", "", "webhooks show "+id)
+	if changed.SignatureScheme != webhook.SchemeBoth {
+		t.Errorf("a new endpoint with a whsec_ secret signs by %q", changed.SignatureScheme)
+	}
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id) // URL and secret are what they were
 	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id+" --overlap 1h --secret-file "+file)
 	r.knows("s3cr3t of the test")
@@ -137,6 +143,11 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitOK, "is enabled", "", "webhooks enable "+id)
 	o.expect(exitOK, "is removed", "", "webhooks rm "+id)
 	o.expect(3, "", "", "webhooks show "+id)
+
+	r.knows(secretIn(t, o.expect(exitOK, "is made", "", "webhooks create --owner billing --url "+r.URL)))
+	o.AwaitStatus(o.Write(meshtest.Event("billing"))[0].Row.ID, outbox.StatusDispatched)
+	o.expect(exitUsage, "", "billing is handled by subscription hook_", "webhooks create --owner billing --url "+r.URL)
+	o.expect(exitUsage, "", "--webhook-ssrf-allowed-hosts exempts a host", "webhooks create --name n --url "+strings.Replace(r.URL, "127.0.0.1", "localhost", 1))
 }
 
 // Every setting of the contract has its flag, and thereby its variable and its line in the file; no secret is shown.
@@ -157,5 +168,11 @@ func TestWebhookSettings(t *testing.T) {
 		if got, known := all[name]; !known || got.Value != want {
 			t.Errorf("%s is %q, want %q", name, got.Value, want)
 		}
+	}
+}
+
+func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
+	if within, beyond := retries(10, 10), retries(11, 10); within != "10/10" || beyond != "11" {
+		t.Errorf("%q and %q", within, beyond)
 	}
 }

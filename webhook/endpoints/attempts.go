@@ -24,8 +24,9 @@ type Attempt struct {
 	Connected time.Duration `json:"connectedNs,omitempty"` // until there was a connection
 	FirstByte time.Duration `json:"firstByteNs,omitempty"` // until the answer began
 	Duration  time.Duration `json:"durationNs"`
-	Status    int           `json:"status,omitempty"` // 0: no answer
-	Answer    string        `json:"answer,omitempty"` // its beginning, without secrets
+	Status    int           `json:"status,omitempty"`   // 0: no answer
+	Answer    string        `json:"answer,omitempty"`   // its beginning, without secrets
+	Location  string        `json:"location,omitempty"` // of a redirect
 	Succeeded bool          `json:"succeeded"`
 	ErrorCode string        `json:"errorCode,omitempty"`
 	Error     string        `json:"error,omitempty"`
@@ -37,7 +38,7 @@ type Attempt struct {
 func AttemptOf(a *webhook.Attempt) Attempt {
 	kept := Attempt{
 		EventID: a.EventID, EventType: a.Type, Number: a.Number, StartedAt: a.StartedAt.UTC(), Connected: a.Connected, FirstByte: a.FirstByte, Duration: a.Duration,
-		Status: a.Status, Answer: a.Answer, Succeeded: a.Err == nil,
+		Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Err == nil,
 	}
 	if a.Err != nil {
 		kept.Error = a.Err.Error()

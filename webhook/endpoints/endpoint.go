@@ -20,6 +20,10 @@ type Endpoint struct {
 	Consumers  []string `json:"consumers"`       // whose events it is sent; default webhook. They never change
 	Types      []string `json:"types,omitempty"` // of which types: order.created, or order.* for all that begin so; none: all
 	MaxRetries int      `json:"maxRetries,omitempty"`
+	// Owner makes the endpoint the handler of its one consumer, see [webhook.Owner]. It never changes.
+	Owner bool `json:"owner,omitempty"`
+	// DefaultScheme says that nobody chose Settings.Scheme: it is both while all secrets begin with whsec_, else sha256.
+	DefaultScheme bool `json:"defaultScheme,omitempty"`
 
 	Settings webhook.Endpoint `json:"settings"` // without those about what may be reached, which are the process's
 
@@ -106,6 +110,12 @@ func (e *Endpoint) complete() error {
 	if len(e.Consumers) > mostConsumers || len(e.Types) > mostTypes {
 		wrong("consumers", "may be %d, and types %d", mostConsumers, mostTypes)
 	}
+	if e.Owner && (len(e.Consumers) > 1 || len(e.Types) > 0) {
+		wrong("owner", "gets every event of one consumer: leave out other consumers and filters")
+	}
+	if e.DefaultScheme {
+		e.Settings.Scheme = schemeFor(e.Settings.Secrets)
+	}
 	if e.MaxRetries < 0 || e.MaxRetries > 1000 {
 		wrong("maxRetries", "must be 0 (the default, 300) to 1000, not %d", e.MaxRetries)
 	}
@@ -120,4 +130,12 @@ func (e *Endpoint) complete() error {
 		}
 	}
 	return errors.Join(append(errs, e.Settings.Validate())...)
+}
+
+// schemeFor signs by Standard Webhooks too, if the secrets allow it.
+func schemeFor(secrets []webhook.Secret) string {
+	if len(secrets) == 0 || slices.ContainsFunc(secrets, func(s webhook.Secret) bool { return !strings.HasPrefix(s.Value, "whsec_") }) {
+		return ""
+	}
+	return webhook.SchemeBoth
 }

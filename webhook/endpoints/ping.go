@@ -3,7 +3,10 @@ package endpoints
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -33,4 +36,22 @@ func restricted(e webhook.Endpoint, c webhook.ClientConfig) webhook.Endpoint {
 	block := !c.AllowPrivateNetworks
 	e.BlockPrivateNetworks, e.AllowedHosts, e.ConnectTimeout = &block, nil, c.ConnectTimeout
 	return e
+}
+
+// checkTime bounds the look-up of a host while an operator waits.
+const checkTime = 2 * time.Second
+
+// CheckReach returns a [mesh.FieldError] if a process with these settings would refuse the endpoint's address. It sends nothing. A URL
+// that is given as it is shown stays unchanged, and is not checked.
+func CheckReach(ctx context.Context, e *Endpoint, reach webhook.ClientConfig) error {
+	client, err := webhook.NewClient(reach)
+	if err != nil || strings.HasSuffix(e.Settings.URL, Hidden) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTime)
+	defer cancel()
+	if refused := (*webhook.RefusedError)(nil); errors.As(client.Check(ctx, e.Settings.URL), &refused) {
+		return &mesh.FieldError{Field: "url", Reason: "cannot be used: " + refused.Reason}
+	}
+	return nil
 }

@@ -79,6 +79,7 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 // Create stores a new endpoint with an id of its own. It is sent what is published from now on. What is wrong with it is told by
 // [mesh.FieldError]s, joined. There are at most 200 endpoints, or some more if many are made at once.
 func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
+	e.DefaultScheme = e.Settings.Scheme == "" && schemeFor(e.Settings.Secrets) != ""
 	if err := e.complete(); err != nil {
 		return Endpoint{}, err
 	}
@@ -94,6 +95,9 @@ func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, 
 		return Endpoint{}, fmt.Errorf("webhook: make an id: %w", err)
 	}
 	e.ID, e.CreatedAt = id.String(), r.documents.Mesh.Now().UTC()
+	if e.Owner {
+		return r.createOwner(ctx, e, by)
+	}
 	return r.put(ctx, e, 0, by)
 }
 
@@ -102,6 +106,11 @@ func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, 
 func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
 		e.keepHidden(old)
+		if e.Owner && !old.Owner {
+			return &mesh.FieldError{Field: "owner", Reason: "cannot be changed: make another endpoint"}
+		}
+		e.Owner = old.Owner
+		e.DefaultScheme = old.DefaultScheme && (e.Settings.Scheme == "" || e.Settings.Scheme == old.Settings.Scheme)
 		if err := e.complete(); err != nil {
 			return err
 		}

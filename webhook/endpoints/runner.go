@@ -194,9 +194,13 @@ func (r *Runner) deliver(ctx context.Context, e Endpoint) error {
 	if err != nil {
 		return err
 	}
-	m.Handle(webhook.Tap(webhook.TapConfig{
+	subscribe, start := webhook.Tap, mesh.Start{Since: e.CreatedAt}
+	if e.Owner {
+		subscribe, start = webhook.Owner, mesh.Start{}
+	}
+	m.Handle(subscribe(webhook.TapConfig{
 		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Types: e.Types, Endpoint: restricted(e.Settings, r.cfg.Client), MaxRetries: e.MaxRetries,
-		Start: mesh.Start{Since: e.CreatedAt}, Client: r.cfg.Client, Mesh: m, Metrics: r.cfg.Metrics, Logger: r.log,
+		Start: start, Client: r.cfg.Client, Mesh: m, Metrics: r.cfg.Metrics, Logger: r.log,
 		Observe: func(a *webhook.Attempt) { r.attempts.Note(e.ID, AttemptOf(a)) },
 	})...)
 	r.mu.Lock()

@@ -1,0 +1,37 @@
+package webhook
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+
+	"jetmesh/mesh"
+)
+
+// CheckConsumer returns a [mesh.FieldError] if the subscription that cfg describes is a service's. Processes that run a subscription of
+// the same name share its events, so a wrong consumer would send part of that service's events to the endpoint instead.
+//
+// A subscription stores its number of retries, and that of webhooks is far from a handler's. Programs of the first release store none:
+// then a warning is all that can be given.
+func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
+	consumer := cmp.Or(cfg.Consumer, defaultConsumer)
+	if consumer == defaultConsumer {
+		return nil
+	}
+	owner, err := m.ClaimedBy(ctx, consumer)
+	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run refuses an owner of another name
+		return err
+	}
+	retries, _, found, err := NewStates(m).documents().Get(ctx, "retries."+owner)
+	switch {
+	case err != nil:
+		return err
+	case !found:
+		m.Logger().Warn().Str("consumer", consumer).Msg("webhooks join an existing subscription: if a service runs it, the two split its events")
+	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxRetries, defaultMaxRetries)):
+		return &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("%[1]s is handled by a service, which would lose events to the webhook. "+
+			"To send copies, run `jetmesh webhooks create --consumer %[1]s`; if the service is gone, run `jetmesh subs rm %[2]s` first", consumer, owner)}
+	}
+	return nil
+}

@@ -1,0 +1,37 @@
+package endpoints
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// The first release ignores fields that it does not know, and would run an owner as a tap. So an endpoint that needs a later release is
+// stored inside an envelope. To the first release that is an endpoint without URL and consumers: it neither runs nor changes it, and it
+// leaves its failures alone.
+type envelope struct {
+	ID        string    `json:"id"`
+	Name      string    `json:"name"`
+	CreatedAt time.Time `json:"createdAt"`
+	V2        *fields   `json:"v2"`
+}
+
+// fields is an Endpoint without its methods.
+type fields Endpoint
+
+func (e *Endpoint) needsEnvelope() bool { return e.Owner }
+
+// MarshalJSON returns the stored form, with all secrets.
+func (e Endpoint) MarshalJSON() ([]byte, error) {
+	if e.needsEnvelope() {
+		return json.Marshal(envelope{e.ID, e.Name, e.CreatedAt, (*fields)(&e)})
+	}
+	return json.Marshal(fields(e))
+}
+
+// UnmarshalJSON reads the stored form of any release.
+func (e *Endpoint) UnmarshalJSON(data []byte) error {
+	return json.Unmarshal(data, &struct {
+		*fields
+		V2 *fields `json:"v2"`
+	}{(*fields)(e), (*fields)(e)})
+}
