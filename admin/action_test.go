@@ -141,7 +141,7 @@ func TestAuditLogTellsWhoDidWhat(t *testing.T) {
 	s.raw("POST", path+"/skip", "", nil)
 	s.ask("POST", path+"/skip", "", "Authorization: Bearer "+viewer)
 	s.ask("POST", path+"/skip", `{"reson":1}`)
-	s.ask("POST", path+"/skip", `{"reason":"not needed"}`, "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01")
+	s.ask("POST", path+"/skip", `{"reason":"not needed"}`, "traceparent: 01-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01-later")
 	s.ask("POST", path+"/skip", ``, "If-Match: "+etag)
 	s.ask("POST", path+"/succeed", ``)
 	s.ask("POST", base+"/compensation-commands/"+strings.Repeat("0", 36)+"/skip", ``)

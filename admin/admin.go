@@ -21,6 +21,7 @@ import (
 	"jetmesh/admin/console"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -100,6 +101,8 @@ func New(cfg Config) (*Admin, error) {
 	}
 	if cfg.Mesh == nil {
 		wrong("mesh", "is missing")
+	} else {
+		cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 10*time.Second)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/mesh"
 )
 
 // note writes an entry to the audit log.
@@ -29,8 +30,8 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 			e.Target = text
 		}
 	}
-	if found := traceParent.FindStringSubmatch(x.c.Get("traceparent")); found != nil {
-		e.TraceId = found[1]
+	if span, ok := (&mesh.Event{TraceParent: x.c.Get("traceparent")}).SpanContext(); ok {
+		e.TraceId = span.TraceID().String()
 	}
 	var said struct {
 		Reason string `json:"reason"`

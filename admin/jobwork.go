@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"jetmesh/internal/logging"
 	"jetmesh/mesh"
 )
 
@@ -227,7 +228,7 @@ func (w *worker) persist(ctx context.Context, what string, try func() error) err
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		w.log.Warn().Err(err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot go on, trying again")
+		logging.Retry(w.log, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot go on, trying again")
 		select {
 		case <-ctx.Done():
 		case <-time.After(pause):

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/saga"
@@ -43,7 +44,7 @@ func (d *sagaDeaths) run(ctx context.Context) error {
 		switch err := d.look(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
-			d.log.Warn().Err(err).Msg("nobody can be told of dead sagas; it tries again")
+			logging.Retry(d.log, err).Msg("nobody can be told of dead sagas; it tries again")
 		case err == nil && failing:
 			failing = false
 			d.log.Info().Msg("dead sagas are told of again")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/google/uuid"
-	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/mesh"
 )
@@ -325,18 +323,14 @@ func unquoted(key string) string {
 
 // traced lets what a request creates take its trace over. Where traceparent is none, it changes nothing.
 func traced(ctx context.Context, parent, state string) context.Context {
-	found := traceParent.FindStringSubmatch(parent)
-	if found == nil {
+	e := mesh.Event{TraceParent: parent, TraceState: state}
+	span, ok := e.SpanContext()
+	if !ok {
 		return ctx
 	}
-	e := mesh.Event{TraceID: found[1], TraceParent: parent, TraceState: state}
-	if with := e.TraceContext(ctx); trace.SpanContextFromContext(with).IsValid() {
-		return with
-	}
-	return ctx
+	e.TraceID = span.TraceID().String()
+	return e.TraceContext(ctx)
 }
-
-var traceParent = regexp.MustCompile(`^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}$`)
 
 // answer writes a problem.
 func (x *exchange) answer(p *problem) error { return x.a.writeProblem(x.c, x.requestID, p) }

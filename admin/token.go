@@ -19,6 +19,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
+	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 )
@@ -244,7 +245,7 @@ func (t *Tokens) Run(ctx context.Context) error {
 			t.known, t.loaded, reading = reading, true, nil
 		},
 		Failed: func(err error) {
-			t.log.Warn().Err(err).Msg("tokens cannot be followed, trying again: those that are known stay good")
+			logging.Retry(t.log, err).Msg("tokens cannot be followed, trying again: those that are known stay good")
 		},
 	})
 	return nil

@@ -19,6 +19,9 @@ var allowed = map[string][]string{
 	"admin":   {"mesh", "outbox", "saga", "webhook", "internal/readcommitted", "internal/version", "internal/read"},
 }
 
+// shared lists packages that every package of the product may import.
+var shared = []string{"internal/logging", "internal/spans"}
+
 // foreign lists modules that a package must not know.
 var foreign = map[string][]string{
 	"mesh":   {"github.com/jackc/", "github.com/gofiber/", "github.com/nats-io/nats-server/"},
@@ -36,6 +39,7 @@ func TestImportsPointDownwardsOnly(t *testing.T) {
 		pkg, imports := strings.TrimPrefix(fields[0], version.Module+"/"), fields[1:]
 		top, _, _ := strings.Cut(pkg, "/")
 		below, product := allowed[top]
+		below = slices.Concat(below, shared)
 		if product {
 			seen++
 		}

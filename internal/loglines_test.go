@@ -13,12 +13,9 @@ import (
 
 // The page for operators explains each warning and error that is logged.
 func TestPageNamesEveryWarning(t *testing.T) {
-	page, err := os.ReadFile("../docs/operations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := manual(t)
 	found := 0
-	for _, dir := range []string{"mesh", "outbox", "saga", "saga/command", "webhook", "webhook/endpoints", "admin", "admin/backup", "admin/notify", "cmd/jetmesh"} {
+	for _, dir := range []string{"mesh", "outbox", "saga", "saga/command", "webhook", "webhook/endpoints", "admin", "admin/backup", "admin/notify", "cmd/jetmesh", "internal/logging"} {
 		files, err := filepath.Glob("../" + dir + "/*.go")
 		if err != nil {
 			t.Fatal(err)
@@ -63,7 +60,7 @@ func logged(n ast.Node) (message string, warns bool) {
 	ast.Inspect(end.X, func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
 			switch id.Name {
-			case "Warn", "Error", "WarnLevel", "ErrorLevel", "logFault":
+			case "Warn", "Error", "WarnLevel", "ErrorLevel", "logFault", "Retry":
 				warns = true
 			}
 		}
@@ -71,4 +68,21 @@ func logged(n ast.Node) (message string, warns bool) {
 	})
 	message, err := strconv.Unquote(text.Value)
 	return message, warns && err == nil
+}
+
+// manual is the text of all pages in docs.
+func manual(t *testing.T) (text []byte) {
+	t.Helper()
+	pages, err := filepath.Glob("../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range pages {
+		page, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, page...)
+	}
+	return text
 }

@@ -1,7 +1,6 @@
 package internal
 
 import (
-	"os"
 	"regexp"
 	"slices"
 	"testing"
@@ -65,10 +64,7 @@ func metrics(t *testing.T) (names []string) {
 // The page lists each metric that there is, once, and none that there is not.
 func TestPageNamesEveryMetric(t *testing.T) {
 	are := metrics(t)
-	page, err := os.ReadFile("../docs/operations.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := manual(t)
 	var named []string
 	for _, row := range regexp.MustCompile("(?m)^\\| `(jetmesh_[a-z_]+)`").FindAllSubmatch(page, -1) {
 		named = append(named, string(row[1]))

@@ -204,3 +204,22 @@ func TestDeadLettersThatMayNotBeReadAreCounted(t *testing.T) {
 		}
 	}
 }
+
+func TestThousandEventTypesMakeFewSeries(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	ok := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
+	subs := []mesh.Subscription{mesh.OnRaw("mails", "a", ok), mesh.OnRaw("mails", "b", ok), mesh.OnRaw("orders", ordered, ok)}
+	for i := range 999 {
+		subs = append(subs, mesh.OnRaw("orders", fmt.Sprint("type.", i), ok))
+	}
+	p := e.handle(subs...)
+	e.publish(e.event("orders"))
+	got := promtest.Await(t, p.Collector(), map[string]float64{
+		`jetmesh_handler_outcomes_total{event_type="(all)",outcome="succeeded",subscription="orders"}`: 1,
+		`jetmesh_handler_outcomes_total{event_type="b",outcome="succeeded",subscription="mails"}`:      0,
+	})
+	if len(got) > 50 {
+		t.Errorf("%d metrics", len(got))
+	}
+}

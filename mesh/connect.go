@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -25,8 +23,9 @@ import (
 //
 // Of several servers, separated by commas, those without a user get the first one's.
 //
-// A server that does not accept the user may do so later, and is asked again; stderr tells of it, unless opts hold another
-// [nats.ReconnectErrHandler].
+// If no server has accepted the connection after a second, a warning names the address and the cause, and the attempts
+// go on. The warning goes to the logger of a mesh on the connection, or to stderr if there is no mesh yet. A
+// [nats.ReconnectErrHandler] in opts replaces it.
 func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 	own := []nats.Option{
 		nats.Name("jetmesh"),
@@ -39,33 +38,26 @@ func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 		nats.PingInterval(10 * time.Second),
 		nats.MaxPingsOutstanding(2),
 		nats.IgnoreAuthErrorAbort(), // credentials that expired and are renewed later do not close it
-		nats.ReconnectErrHandler(tellRefusal(os.Stderr)),
 	}
 	if user := userOf(urls); isRoleUser(user) {
 		own = append(own, nats.CustomInboxPrefix(inboxOf(user)))
 	}
+	first := &firstConnect{log: new(connLog)}
 	last := func(o *nats.Options) error {
 		o.Servers = withUser(o.Servers)
 		o.CustomDialer = newDialer(o)
+		if o.ReconnectErrCB == nil {
+			first.watch(o)
+		}
 		return nil
 	}
 	nc, err := nats.Connect(urls, append(append(own, opts...), last)...)
 	if err != nil {
+		first.stop()
 		return nil, fmt.Errorf("mesh: connect to NATS: %w", err)
 	}
+	first.log.attach(nc)
 	return nc, nil
-}
-
-// tellRefusal is told of each attempt to connect that failed, and tells of refusals once a minute.
-func tellRefusal(to io.Writer) nats.ConnErrHandler {
-	var told time.Time // the client calls one handler after the other
-	return func(nc *nats.Conn, err error) {
-		defer nc.Status() // by its lock: the client writes the variable that it gave us as err again for its next attempt
-		if errors.Is(err, nats.ErrAuthorization) && time.Since(told) > time.Minute {
-			told = time.Now()
-			fmt.Fprintln(to, "mesh: NATS does not accept the user or its password, trying again:", err)
-		}
-	}
 }
 
 // userOf is the user that a URL, or the first of several, names; "" if it names none, or holds a token.

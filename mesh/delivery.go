@@ -187,6 +187,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		if result == putNoRoom {
 			if f != nil && !tried.Exhausted {
 				d.count(attemptFailed)
+				d.logFailure(tried)
 				o := d.outcomeOf(tried)
 				o.Earlier = earlier(tried.Attempts) // the log of attempts has it from here
 				d.waitInRow(handlers, o)
@@ -230,6 +231,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 	case d.record.Exhausted:
 		d.dead(handlers)
 	default:
+		d.logFailure(d.record)
 		d.retry(handlers)
 	}
 }
@@ -346,6 +348,7 @@ func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
 	}
 	fault("buried")
 	d.r.meters.dead.Inc()
+	d.logDeadLetter(rec)
 	s.answer = func() error { return d.msg.TermWithReason(rec.ErrorCode) }
 	d.finish(ctx, s)
 }

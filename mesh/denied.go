@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/logging"
 )
 
 // PermissionError says that the server does not let this connection's user use a subject. It wraps
@@ -201,7 +203,7 @@ func logFault(log zerolog.Logger, err error) *zerolog.Event {
 	if denied := (*PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
 	}
-	return log.Warn().Err(err)
+	return logging.Retry(log, err)
 }
 
 // logRare is logFault for faults that mend themselves and are told at debug level only.

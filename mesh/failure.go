@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"runtime/debug"
 	"time"
+
+	"jetmesh/internal/spans"
 )
 
 // A Failure is what an attempt that did not succeed comes to.
@@ -14,6 +16,9 @@ type Failure struct {
 	Permanent  bool          // no retry can mend it
 	Delay      time.Duration // before the next attempt; negative: the backoff decides
 	Postponed  bool          // it was no attempt
+
+	goType string // of the error or the panic's value; empty for an error that is only text
+	stack  string // of a panic
 }
 
 // Failed makes a failure that did not come from a handler's error.
@@ -27,6 +32,7 @@ func classify(err error) *Failure {
 		return nil
 	}
 	f := &Failure{Code: errorCode(err), Text: err.Error(), Delay: -1}
+	f.goType = spans.ErrorType(err, (*PermanentError)(nil), (*RetryAfterError)(nil), (*undecodableError)(nil))
 	if undecodable := (*undecodableError)(nil); errors.As(err, &undecodable) {
 		f.Code, f.Permanent = CodeUndecodable, true
 	}
@@ -65,7 +71,10 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	*failed = &Failure{Code: CodePanic, Text: "handler ended its goroutine (runtime.Goexit)", Delay: -1} // unless it gets further
 	defer func() {
 		if p := recover(); p != nil {
-			*failed = Failed(CodePanic, "panic: %v\n%s", p, debug.Stack())
+			stack := string(debug.Stack())
+			f := Failed(CodePanic, "panic: %v\n%s", p, stack)
+			f.goType, f.stack = fmt.Sprintf("%T", p), stack
+			*failed = f
 		}
 	}()
 	err := handler(limited)

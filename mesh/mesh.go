@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/logging"
 )
 
 // Config of a [Mesh]. The zero value means the documented defaults.
@@ -37,7 +40,14 @@ type Config struct {
 	// TracerProvider makes the spans of handlers, and those of a relay on this mesh; default OpenTelemetry's global one,
 	// which makes none until otel.SetTracerProvider was called.
 	TracerProvider trace.TracerProvider
-	Logger         zerolog.Logger
+	// Logger receives the log. Left unset, warnings and errors go to stderr; zerolog.Nop() silences them.
+	// Relays, command executors, webhooks and admin servers on this mesh use it unless they have their own.
+	Logger zerolog.Logger
+	// Slog receives the log in place of Logger. Set only one of the two.
+	Slog *slog.Logger
+	// MetricEventTypes limits how many event types have metrics of their own, at 24 series each; default 100. Above the
+	// limit, the subscriptions with the most types report them together as event_type="(all)".
+	MetricEventTypes int
 }
 
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
@@ -50,6 +60,7 @@ type Mesh struct {
 	denials  *denials
 	cfg      Config
 	log      zerolog.Logger
+	flood    logging.Flood
 	ledger   ledger
 	decided  *decided
 	clock    clock
@@ -91,6 +102,17 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err := checkText("instance", cfg.Instance, maxAggregate); err != nil {
 		return nil, err
 	}
+	if cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100); cfg.MetricEventTypes < 0 {
+		return nil, fieldErrorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
+	}
+	if cfg.Slog != nil {
+		if !logging.IsZero(cfg.Logger) {
+			return nil, fieldErrorf("slog", "and Logger are both set: set only one")
+		}
+		cfg.Logger = logging.FromSlog(cfg.Slog)
+	}
+	logOutages(nc, cfg.Logger)
+	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	denials := denialsOf(nc)
 	js, err := newGuardedJS(nc, denials, jetstream.WithDefaultTimeout(5*time.Second))
 	if err != nil {
@@ -105,6 +127,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		binding:  make(chan struct{}, bindMost),
 		meters:   newMeters(),
 	}
+	m.flood.Log = m.log
 	m.decided = newDecided(m.ledger)
 	m.tracing.use(cfg.TracerProvider)
 	return m, nil
@@ -173,6 +196,8 @@ func (m *Mesh) Run(ctx context.Context) error {
 		}
 	}()
 	defer m.logDenials()()
+	defer m.flood.Flush()
+	m.meters.limit(subs, m.cfg.MetricEventTypes)
 	runners := make([]*runner, len(subs))
 	for i, s := range subs {
 		runners[i] = newRunner(m, s)

@@ -1,6 +1,9 @@
 package mesh
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,12 +22,17 @@ var attemptOutcomes = [...]string{"succeeded", "failed", "dead", "uncounted"}
 // noRoute labels attempts at events for whose type no handler is registered. No event type has parentheses.
 const noRoute = "(none)"
 
+// allTypes labels the event types of a subscription that has too many for a series each.
+const allTypes = "(all)"
+
 // meters are what a mesh counts while it works. A counter that an event moves is found when its subscription starts, not by
 // the event, and labels are what is registered in the code: events make none.
 type meters struct {
 	duration                       *prometheus.HistogramVec
 	outcomes                       *prometheus.CounterVec
 	deliveries, redeliveries, dead *prometheus.CounterVec
+
+	folded map[string]bool // subscriptions that report their types as allTypes
 }
 
 func newMeters() meters {
@@ -51,6 +59,29 @@ func (m *meters) all() []prometheus.Collector {
 	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead}
 }
 
+// limit folds the subscriptions with the most event types until at most so many types have their own label. The choice
+// depends on the code alone, so all processes of a service export the same series.
+func (m *meters) limit(subs []*Subscription, most int) {
+	types, total := map[string]int{}, 0
+	for _, sub := range subs {
+		distinct := map[string]bool{}
+		for r := range sub.routes {
+			distinct[r.eventType] = true
+		}
+		types[sub.Name] = len(distinct)
+		total += len(distinct)
+	}
+	largestFirst := func(a, b string) int { return cmp.Or(types[b]-types[a], cmp.Compare(a, b)) }
+	m.folded = map[string]bool{}
+	for _, name := range slices.SortedFunc(maps.Keys(types), largestFirst) {
+		if total <= most || types[name] == 1 {
+			return
+		}
+		m.folded[name] = true
+		total -= types[name]
+	}
+}
+
 // subscriptionMeters are those of one subscription.
 type subscriptionMeters struct {
 	routes                         map[route]*routeMeters
@@ -70,8 +101,12 @@ func (m *meters) of(sub *Subscription) subscriptionMeters {
 		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
 	}
 	for r := range sub.routes {
-		rm := m.route(sub.Name, r.eventType)
-		rm.duration = m.duration.WithLabelValues(sub.Name, r.eventType)
+		label := r.eventType
+		if m.folded[sub.Name] {
+			label = allTypes
+		}
+		rm := m.route(sub.Name, label)
+		rm.duration = m.duration.WithLabelValues(sub.Name, label)
 		s.routes[r] = rm
 	}
 	return s

@@ -2,15 +2,16 @@ package mesh
 
 import (
 	"context"
-	"errors"
+	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/spans"
 )
 
-// startSpan begins the span of a handler's run, "process <event type>": a child of the span that wrote the event,
+// startSpan begins the span of a handler's run, "process <consumer>": a child of the span that wrote the event,
 // and linked to it, however often the event is delivered. Attributes are those of OpenTelemetry's conventions for
 // messaging, and never the event's content.
 func (d *delivery) startSpan(ctx context.Context) context.Context {
@@ -27,14 +28,13 @@ func (d *delivery) openSpan(ctx context.Context, tracer trace.Tracer) context.Co
 		trace.WithAttributes(d.event.SpanAttributes()...),
 		trace.WithAttributes(
 			semconv.MessagingOperationName("process"), semconv.MessagingOperationTypeProcess,
-			semconv.MessagingDestinationSubscriptionName(d.r.sub.Name),
+			semconv.MessagingDestinationSubscriptionName(d.r.sub.Name), semconv.MessagingConsumerGroupName(d.r.sub.Name),
+			semconv.MessagingClientID(d.r.m.cfg.Instance),
 			attribute.Int("jetmesh.attempt", d.attempt), attribute.Bool("jetmesh.redelivered", d.meta.NumDelivered > 1),
 		),
 	}
-	if writer := trace.SpanContextFromContext(ctx); writer.IsValid() {
-		options = append(options, trace.WithLinks(trace.Link{SpanContext: writer}))
-	}
-	ctx, d.span = tracer.Start(ctx, "process "+d.event.Type, options...)
+	writer, _ := d.event.SpanContext()
+	ctx, d.span = spans.Origin{Writer: writer, TraceID: d.event.TraceID, ID: d.event.ID}.Start(ctx, tracer, "process "+d.event.Consumer, options...)
 	return ctx
 }
 
@@ -42,18 +42,27 @@ func (d *delivery) openSpan(ctx context.Context, tracer trace.Tracer) context.Co
 func (d *delivery) ran() {
 	d.meterRun()
 	if d.span != nil {
-		d.endSpan()
+		d.failure.RecordOn(d.span)
+		d.span.End()
 	}
 }
 
-func (d *delivery) endSpan() {
-	if f := d.failure; f != nil {
-		text := clip(f.Text, maxErrorText)
-		d.span.SetAttributes(semconv.ErrorTypeKey.String(f.Code))
-		d.span.RecordError(errors.New(text))
-		d.span.SetStatus(codes.Error, text)
+// RecordOn marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
+func (f *Failure) RecordOn(span trace.Span) {
+	if f == nil {
+		return
 	}
-	d.span.End()
+	if f.Postponed {
+		span.SetAttributes(attribute.Bool("jetmesh.postponed", true))
+		return
+	}
+	errorType := f.Code
+	if f.Code == CodeError && f.goType != "" {
+		errorType = f.goType
+	}
+	span.SetAttributes(attribute.String("jetmesh.error_code", f.Code))
+	message := strings.TrimSuffix(f.Text, "\n"+f.stack)
+	spans.Exception{Type: f.goType, Message: clip(message, maxErrorText), Stack: f.stack}.Record(span, errorType)
 }
 
 // SpanAttributes are what a span about the event says of it; nothing of its content is among them.

@@ -3,6 +3,8 @@ package mesh_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"strings"
 	"testing"
 	"time"
@@ -55,7 +57,7 @@ func TestEachAttemptIsASpanBelowTheWriters(t *testing.T) {
 		if in := receive(t, "the handler", inHandler); in.SpanID() != s.SpanContext().SpanID() || in.IsRemote() {
 			t.Errorf("attempt %d: the handler's context carries span %s, not its own", i+1, in.SpanID())
 		}
-		if s.Name() != "process "+ordered || s.SpanKind() != trace.SpanKindConsumer ||
+		if s.Name() != "process orders" || s.SpanKind() != trace.SpanKindConsumer ||
 			s.SpanContext().TraceID().String() != spanTrace || s.Parent().SpanID().String() != spanID || !s.Parent().IsRemote() {
 			t.Errorf("attempt %d: span %q %s in trace %s below %s", i+1, s.Name(), s.SpanKind(), s.SpanContext().TraceID(), s.Parent().SpanID())
 		}
@@ -130,5 +132,69 @@ func TestNoTracerWithoutAProvider(t *testing.T) {
 	_, provider := recorder(t)
 	if mesh.Tracer(provider) == nil {
 		t.Error("no tracer of a provider")
+	}
+}
+
+func TestAttemptsOfAnUntracedEventShareATraceAndRecordExceptions(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	spans, provider := recorder(t)
+	s := mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.Attempt == 1 {
+			panic("boom")
+		}
+		return mesh.Permanent(fmt.Errorf("render: %w", &fs.PathError{Op: "open", Path: "mail.html", Err: fs.ErrNotExist}))
+	})
+	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+	e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), s)
+	generated, named := e.event("orders"), e.event("orders")
+	generated.TraceID = spanTrace
+	e.publish(generated)
+	e.publish(named)
+	await(t, "four spans", func() bool { return len(spans.Ended()) == 4 })
+	traces := map[string]int{}
+	for _, s := range spans.Ended() {
+		traces[s.SpanContext().TraceID().String()]++
+		got := attributes(s)
+		for _, a := range s.Events()[0].Attributes {
+			got[string(a.Key)] = a.Value.AsString()
+		}
+		want := [3]string{"*fs.PathError", "*fs.PathError", "render: open mail.html: file does not exist"}
+		panicked := got["jetmesh.attempt"] == "1"
+		if panicked {
+			want = [3]string{mesh.CodePanic, "string", "panic: boom"}
+		}
+		if [3]string{got["error.type"], got["exception.type"], got["exception.message"]} != want || s.Status().Description != want[2] ||
+			strings.Contains(got["exception.stacktrace"], "span_test.go") != panicked {
+			t.Errorf("got %v, want %q", got, want)
+		}
+	}
+	if len(traces) != 2 || traces[spanTrace] != 2 {
+		t.Errorf("spans by trace: %v", traces)
+	}
+}
+
+func TestSamplerDecidesAboutAnUntracedEvent(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	provider := sdktrace.NewTracerProvider(sdktrace.WithSampler(sdktrace.ParentBased(sdktrace.NeverSample())))
+	got := make(chan trace.SpanContext, 1)
+	e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), mesh.OnRaw("orders", ordered, func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+		got <- trace.SpanContextFromContext(ctx)
+		return nil
+	}))
+	e.publish(e.event("orders"))
+	if span := receive(t, "the handler", got); !span.IsValid() || span.IsSampled() {
+		t.Errorf("span %+v", span)
+	}
+}
+
+func TestPostponementIsNoErrorOfTheSpan(t *testing.T) {
+	spans, provider := recorder(t)
+	_, span := provider.Tracer("test").Start(t.Context(), "process")
+	(&mesh.Failure{Code: mesh.CodeError, Postponed: true}).RecordOn(span)
+	span.End()
+	if s := spans.Ended()[0]; s.Status().Code != codes.Unset || attributes(s)["jetmesh.postponed"] != "true" {
+		t.Errorf("status %v, attributes %v", s.Status(), attributes(s))
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"strings"
 
 	"go.opentelemetry.io/otel/trace"
 )
@@ -65,7 +66,8 @@ func (e *Event) TraceContext(ctx context.Context) context.Context {
 func parseTraceParent(parent, state string) (trace.SpanContext, bool) {
 	// 00-<32 hex>-<16 hex>-<2 hex>; later versions may be longer, never shorter; ff is none.
 	if len(parent) < 55 || parent[2] != '-' || parent[35] != '-' || parent[52] != '-' ||
-		parent[:2] == "ff" || parent[:2] == "00" && len(parent) > 55 {
+		parent[:2] == "ff" || strings.Trim(parent[:2], "0123456789abcdef") != "" ||
+		len(parent) > 55 && (parent[:2] == "00" || parent[55] != '-') {
 		return trace.SpanContext{}, false
 	}
 	traceID, err1 := trace.TraceIDFromHex(parent[3:35])

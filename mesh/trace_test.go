@@ -117,16 +117,18 @@ func TestHandlersContextCarriesTheWritersTrace(t *testing.T) {
 		parent, state string
 		valid         bool
 	}{
-		"not sampled":                 {strings.TrimSuffix(traceParent, "1") + "0", "", true},
-		"of a later version":          {"01" + traceParent[2:] + "-more", "", true},
-		"with a state that is none":   {traceParent, "=,=", true},
-		"none":                        {"", "", false},
-		"cut short":                   {traceParent[:54], "", false},
-		"too long for its version":    {traceParent + "-more", "", false},
-		"of the version that is none": {"ff" + traceParent[2:], "", false},
-		"of zeros":                    {"00-" + strings.Repeat("0", 32) + "-" + spanID + "-01", "", false},
-		"of other letters":            {strings.ToUpper(traceParent), "", false},
-		"without dashes":              {strings.ReplaceAll(traceParent, "-", "0"), "", false},
+		"not sampled":                        {strings.TrimSuffix(traceParent, "1") + "0", "", true},
+		"of a later version":                 {"01" + traceParent[2:] + "-more", "", true},
+		"with a state that is none":          {traceParent, "=,=", true},
+		"none":                               {"", "", false},
+		"of a later version, without a dash": {"01" + traceParent[2:] + "more", "", false},
+		"of a version that is no number":     {"zz" + traceParent[2:], "", false},
+		"cut short":                          {traceParent[:54], "", false},
+		"too long for its version":           {traceParent + "-more", "", false},
+		"of the version that is none":        {"ff" + traceParent[2:], "", false},
+		"of zeros":                           {"00-" + strings.Repeat("0", 32) + "-" + spanID + "-01", "", false},
+		"of other letters":                   {strings.ToUpper(traceParent), "", false},
+		"without dashes":                     {strings.ReplaceAll(traceParent, "-", "0"), "", false},
 	} {
 		ev := e.event("orders")
 		ev.TraceID, ev.TraceParent, ev.TraceState = "request-8", c.parent, c.state

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/mesh"
 )
 
@@ -59,6 +60,9 @@ func (p *publisher) giveUp(subject string) (any bool) {
 func (r *Relay) fault(level zerolog.Level, err error) *zerolog.Event {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return r.log.Error().Err(err).Str("subject", denied.Subject)
+	}
+	if level == zerolog.WarnLevel {
+		return logging.Retry(r.log, err)
 	}
 	return r.log.WithLevel(level).Err(err)
 }

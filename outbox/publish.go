@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/logging"
 )
 
 // A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
@@ -309,7 +311,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	p.s.stats.retried.Add(1)
 	if now := time.Now(); now.Sub(p.warnedAt) > 10*time.Second {
 		p.warnedAt = now
-		p.s.log.Warn().Err(err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).Msg("events cannot be published, trying again")
+		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).Msg("events cannot be published, trying again")
 	}
 	p.again(it, min(50*time.Millisecond<<min(it.tries-1, 6), 2*time.Second))
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
@@ -105,6 +106,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 		return nil, errors.New("outbox: make a relay: the pool or the mesh is missing")
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, DefaultSchema)
+	cfg.Logger = logging.Or(cfg.Logger, *m.Logger())
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	cfg.BatchSize = cmp.Or(cfg.BatchSize, 1000)
 	cfg.Grace = cmp.Or(cfg.Grace, ackTimeout)
@@ -177,7 +179,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			pause = max(pause, 2*time.Second)
 			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", pause).Msg("relay starts again once more: its NATS user lacks a permission")
 		} else {
-			r.log.Warn().Err(err).Dur("pause", pause).Msg("relay starts again")
+			logging.Retry(r.log, err).Dur("pause", pause).Msg("relay starts again")
 		}
 		select {
 		case <-ctx.Done():

@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/spans"
 	"jetmesh/mesh"
 )
 
@@ -36,7 +36,7 @@ func (in *input) trace(ctx context.Context, e *mesh.Event) {
 }
 
 func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Event) context.Context {
-	ctx, span := tracer.Start(ctx, "create "+e.Type, trace.WithSpanKind(trace.SpanKindProducer))
+	ctx, span := tracer.Start(ctx, "create "+e.Consumer, trace.WithSpanKind(trace.SpanKindProducer))
 	in.spans = append(in.spans, span)
 	if span.IsRecording() {
 		named := *e // the trace id is that of the span, or what stands before it
@@ -51,15 +51,14 @@ func (in *input) startSpan(ctx context.Context, tracer trace.Tracer, e *mesh.Eve
 func (in *input) endSpans(err error) {
 	for _, span := range in.spans {
 		if err != nil {
-			span.RecordError(err)
-			span.SetStatus(codes.Error, "not written")
+			spans.Fail(span, err, "not_written")
 		}
 		span.End()
 	}
 	in.spans = nil
 }
 
-// publishSpans are those of publishes that were not answered yet, of events whose writer's span is recorded. They have a
+// publishSpans are those of publishes that were not answered yet. They have a
 // mutex of their own: the end of a span may take its exporter's time.
 type publishSpans struct {
 	count atomic.Int64
@@ -68,19 +67,21 @@ type publishSpans struct {
 }
 
 func (s *publishSpans) start(m *mesh.Mesh, it *item, msg *nats.Msg) {
-	if !it.event.Sampled() {
-		return
-	}
 	tracer := m.Tracer()
-	writer, ok := it.event.SpanContext()
-	if tracer == nil || !ok {
+	if tracer == nil {
 		return
 	}
-	_, span := tracer.Start(trace.ContextWithRemoteSpanContext(context.Background(), writer), "send "+it.event.Type,
+	writer, traced := it.event.SpanContext()
+	if traced && !writer.IsSampled() {
+		return
+	}
+	_, span := spans.Origin{Writer: writer, TraceID: it.event.TraceID, ID: it.event.ID}.Start(context.Background(), tracer, "send "+it.event.Consumer,
 		trace.WithSpanKind(trace.SpanKindClient),
-		trace.WithLinks(trace.Link{SpanContext: writer}),
 		trace.WithAttributes(it.event.SpanAttributes()...),
 		trace.WithAttributes(semconv.MessagingOperationName("send"), semconv.MessagingOperationTypeSend, attribute.Int("jetmesh.publish_try", it.tries+1)))
+	if !span.IsRecording() {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
@@ -118,8 +119,7 @@ func (s *publishSpans) failed(msg *nats.Msg, batch []outgoing, err error) {
 		s.failed(batch[i].msg, nil, err)
 	}
 	if span := s.take(msg); span != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, "not stored")
+		spans.Fail(span, err, "not_stored")
 		span.End()
 	}
 }
@@ -132,7 +132,7 @@ func (s *publishSpans) end() {
 	s.count.Store(0)
 	s.mu.Unlock()
 	for _, span := range open {
-		span.SetStatus(codes.Error, "not answered")
+		spans.Exception{Message: "NATS did not acknowledge the publish"}.Record(span, "not_answered")
 		span.End()
 	}
 }

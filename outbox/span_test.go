@@ -3,10 +3,12 @@ package outbox_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
@@ -53,7 +55,7 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	// A busy machine may send or run once more than it must.
-	least := map[string]int{"create order.created": 1, "process order.created": 2, "request": 1, "send order.created": 2}
+	least := map[string]int{"create orders": 1, "process orders": 2, "request": 1, "send orders": 2}
 	var names map[string]int
 	meshtest.Await(t, "all spans to end", func() bool {
 		names = map[string]int{}
@@ -67,7 +69,7 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 		}
 		return true
 	})
-	if names["create order.created"] != 1 || names["request"] != 1 || len(names) != len(least) {
+	if names["create orders"] != 1 || names["request"] != 1 || len(names) != len(least) {
 		t.Fatalf("spans %v, want %v", names, least)
 	}
 	var create sdktrace.ReadOnlySpan
@@ -103,7 +105,7 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 			failed++
 		}
 	}
-	if failed == 0 || failed > names["process order.created"]-1 {
+	if failed == 0 || failed > names["process orders"]-1 {
 		t.Errorf("%d spans are errors, want the first attempt's, of %v", failed, names)
 	}
 }
@@ -127,7 +129,8 @@ func TestSpansOfRefusedAndUnsampledEvents(t *testing.T) {
 		return err
 	})
 	request.End()
-	if ended := spans.Ended(); err == nil || len(ended) != 2 || ended[0].Status().Code != codes.Error {
+	if ended := spans.Ended(); err == nil || len(ended) != 2 || ended[0].Status().Code != codes.Error ||
+		!slices.ContainsFunc(ended[0].Attributes(), func(a attribute.KeyValue) bool { return a.Key == "error.type" }) {
 		t.Errorf("%v, spans %v", err, ended)
 	}
 	e = meshtest.Event("orders")

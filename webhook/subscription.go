@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/mesh"
 )
 
@@ -99,6 +100,10 @@ func (cfg Config) Validate() error {
 }
 
 func newHandler(cfg Config) (*handler, error) {
+	if cfg.Mesh != nil {
+		cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
+	}
+	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	h := &handler{cfg: cfg, endpoints: map[string]*route{}, strange: map[string]*lane{}, strangers: make(chan struct{}, mostStrange)}
 	if cfg.Metrics == nil {
 		h.cfg.Metrics = NewMetrics() // nobody looks at them

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -135,7 +136,7 @@ func (b *Backup) compareAll(ctx context.Context) (lost int, err error) {
 		return lost, err
 	}
 	if was := b.bad.Swap(bad); bad && !was {
-		b.cfg.Logger.Warn().Err(err).Msg("what people configured is not copied to Postgres; it is tried again and again")
+		logging.Retry(b.cfg.Logger, err).Msg("what people configured is not copied to Postgres; it is tried again and again")
 	} else if err != nil {
 		b.cfg.Logger.Debug().Err(err).Msg("compare the copies in Postgres with NATS")
 	}

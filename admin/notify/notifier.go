@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/mesh"
 )
 
@@ -70,6 +71,7 @@ func New(cfg Config) (*Notifier, error) {
 		wrong("mesh", "is missing")
 		return nil, errors.Join(errs...)
 	}
+	cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
 	if cfg.Attempts == 0 {
 		cfg.Attempts = 8
 	}
@@ -214,5 +216,5 @@ func (n *Notifier) store(ctx context.Context, to *notice, revision uint64) error
 }
 
 func (n *Notifier) logFault(err error, what string) {
-	n.log.Warn().Err(err).Str("what", what).Msg("a part of the notifier has failed and begins again")
+	logging.Retry(n.log, err).Str("what", what).Msg("a part of the notifier has failed and begins again")
 }

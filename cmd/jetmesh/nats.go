@@ -151,12 +151,6 @@ func (s *settings) openNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 				log.Warn().Err(err).Msg("NATS")
 			}
 		}),
-		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
-			if err != nil { // nil when we close it ourselves
-				log.Warn().Err(err).Msg("NATS is away")
-			}
-		}),
-		nats.ReconnectHandler(func(*nats.Conn) { log.Info().Msg("NATS is back") }),
 		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // told below
 			unreached.Store(&err)
 			nc.Status() // by its lock: the client writes the variable that it gave us as err again for its next attempt

@@ -10,9 +10,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/spans"
 	"jetmesh/mesh"
 )
 
@@ -83,18 +84,15 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	ctx = event.TraceContext(ctx)
 	if tracer := e.s.x.m.Tracer(); tracer != nil {
 		options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
+			semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(cmd.Consumer), semconv.MessagingMessageID(cmd.ID),
+			semconv.MessagingOperationName("execute"), semconv.MessagingOperationTypeProcess,
 			attribute.String("jetmesh.command_id", cmd.ID), attribute.String("jetmesh.consumer", cmd.Consumer),
 			attribute.String("jetmesh.command_type", cmd.Type), attribute.String("jetmesh.trace_id", cmd.TraceID), attribute.Int("jetmesh.attempt", cmd.attempt()+1))}
-		if writer := trace.SpanContextFromContext(ctx); writer.IsValid() {
-			options = append(options, trace.WithLinks(trace.Link{SpanContext: writer}))
-		}
+		writer, _ := event.SpanContext()
 		var span trace.Span
-		ctx, span = tracer.Start(ctx, "execute "+cmd.Type, options...)
+		ctx, span = spans.Origin{Writer: writer, TraceID: cmd.TraceID, ID: cmd.ID}.Start(ctx, tracer, "execute "+cmd.Consumer, options...)
 		defer func() {
-			if f := e.failed; f != nil {
-				span.SetAttributes(attribute.String("error.type", f.Code))
-				span.SetStatus(codes.Error, f.Code)
-			}
+			e.failed.RecordOn(span)
 			span.End()
 		}()
 	}
@@ -192,6 +190,9 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 		if err == nil {
 			fault("settled")
 			meters.count(&next)
+			if f != nil {
+				e.logFailure(&next)
+			}
 			e.s.later(e.msg, &next)
 			return
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/mesh"
 )
 
@@ -28,10 +29,10 @@ type ExecutorConfig struct {
 	// AckWait is how long the server waits for a sign of life before it hints again; default 30 s, at least 1 s. Processes
 	// of one consumer must agree on it.
 	AckWait       time.Duration
-	SweepInterval time.Duration // between looks for commands whose hint was lost; default 10 s, at least 10 ms
-	DrainTimeout  time.Duration // how long Run waits for handlers when it ends; default 30 s
-	Retention     time.Duration // of commands that succeeded, see [Commands]; default 30 d
-	Logger        zerolog.Logger
+	SweepInterval time.Duration  // between looks for commands whose hint was lost; default 10 s, at least 10 ms
+	DrainTimeout  time.Duration  // how long Run waits for handlers when it ends; default 30 s
+	Retention     time.Duration  // of commands that succeeded, see [Commands]; default 30 d
+	Logger        zerolog.Logger // default: the mesh's
 }
 
 // An Executor executes the commands of the consumers that its handlers are for. Any number of processes may do so for the
@@ -42,6 +43,7 @@ type Executor struct {
 	cfg    ExecutorConfig
 	keep   keeping
 	log    zerolog.Logger
+	flood  logging.Flood
 	meters meters
 
 	mu       sync.Mutex
@@ -55,7 +57,11 @@ const abandonAfter = 2 * time.Second
 
 // NewExecutor makes an executor. It starts nothing and never closes the mesh's connection; the mesh need not run.
 func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
-	return &Executor{m: m, s: store{m}, cfg: cfg, log: cfg.Logger.With().Str("instance", m.Instance()).Logger(), meters: newMeters(), at: map[string]*execution{}}
+	log := *m.Logger()
+	if !logging.IsZero(cfg.Logger) {
+		log = cfg.Logger.With().Str("instance", m.Instance()).Logger()
+	}
+	return &Executor{m: m, s: store{m}, cfg: cfg, log: log, flood: logging.Flood{Log: log}, meters: newMeters(), at: map[string]*execution{}}
 }
 
 // Handle adds handlers; what is wrong with them is reported by [Executor.Run], all at once. It panics when Run was
@@ -93,6 +99,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	if err := x.start(ctx, served); err != nil || ctx.Err() != nil {
 		return errors.Join(err, closedError(x.m.Conn()))
 	}
+	defer x.flood.Flush()
 	defer x.m.OnDenied(x.logDenied())()
 	// Handlers outlive ctx, and the sweep them, since it tells them of decisions.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))

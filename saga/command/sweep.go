@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 )
@@ -35,7 +36,7 @@ func (s Sweeper) Run(ctx context.Context) error {
 	}
 	ctx, stop := s.Mesh.UntilClosed(ctx)
 	defer stop()
-	w := newSweep(s.Mesh, s.Interval, s.Logger, func(string) bool { return true })
+	w := newSweep(s.Mesh, s.Interval, logging.Or(s.Logger, *s.Mesh.Logger()), func(string) bool { return true })
 	var trimming sync.WaitGroup
 	trimming.Go(func() { (&trimmer{w: w}).run(ctx) })
 	w.run(ctx)
@@ -212,7 +213,7 @@ func logFault(log zerolog.Logger, err error) *zerolog.Event {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
 	}
-	return log.Warn().Err(err)
+	return logging.Retry(log, err)
 }
 
 // closedError is what ends a Run whose context has not ended.

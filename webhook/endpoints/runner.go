@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -58,7 +59,7 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 		cfg.Metrics = webhook.NewMetrics() // nobody looks at them
 	}
 	return &Runner{
-		cfg: cfg, m: m, log: cfg.Mesh.Logger, registry: NewRegistry(m), states: webhook.NewStates(m), attempts: Attempts{m}, running: map[string]*mesh.Mesh{},
+		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), states: webhook.NewStates(m), attempts: Attempts{m}, running: map[string]*mesh.Mesh{},
 	}, nil
 }
 
@@ -98,7 +99,7 @@ func (r *Runner) Run(ctx context.Context) error {
 			r.rest(resting, disabled)
 			r.follow(ctx, &all, works, wanted, tell)
 		} else if ctx.Err() == nil {
-			r.log.Warn().Err(err).Msg("webhook endpoints cannot be read, those that are known go on")
+			logging.Retry(r.log, err).Msg("webhook endpoints cannot be read, those that are known go on")
 		}
 		select {
 		case <-ctx.Done():

@@ -1,0 +1,75 @@
+// Package spans holds the rules for OpenTelemetry spans that all packages of jetmesh share.
+package spans
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"reflect"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"go.opentelemetry.io/otel/trace"
+)
+
+// An Origin is what an event or command knows of the trace that it was written in.
+type Origin struct {
+	Writer      trace.SpanContext // invalid if it was written without a span
+	TraceID, ID string
+}
+
+// Start begins a span below the writer's span, and linked to it.
+//
+// Without a writer's span all spans of the event become roots of one trace, whose id is the event's trace id if that has
+// the W3C form. No parent span is invented: its sampled flag would overrule the provider's sampler.
+func (o Origin) Start(ctx context.Context, tracer trace.Tracer, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+	parent := o.Writer
+	if parent.IsValid() {
+		options = append(options, trace.WithLinks(trace.Link{SpanContext: parent}))
+	} else {
+		id, err := trace.TraceIDFromHex(o.TraceID)
+		if err != nil {
+			sum := sha256.Sum256([]byte(o.ID))
+			id = trace.TraceID(sum[:16])
+		}
+		parent = trace.SpanContext{}.WithTraceID(id)
+	}
+	return tracer.Start(trace.ContextWithSpanContext(ctx, parent), name, options...)
+}
+
+// ErrorType names the Go type of an error, such as *net.OpError. It looks through errors that only add text, and through
+// the given wrapper types. It returns "" for an error that is only text.
+func ErrorType(err error, wrappers ...error) string {
+	for ; err != nil; err = errors.Unwrap(err) {
+		t := reflect.TypeOf(err)
+		plain := t.Kind() == reflect.Pointer && (t.Elem().PkgPath() == "errors" || t.Elem().PkgPath() == "fmt")
+		for _, wrapper := range wrappers {
+			plain = plain || t == reflect.TypeOf(wrapper)
+		}
+		if !plain {
+			return t.String()
+		}
+	}
+	return ""
+}
+
+// An Exception is the reason why the work of a span failed. Type and Stack may be empty.
+type Exception struct{ Type, Message, Stack string }
+
+// Record marks a span as failed: status, error.type and an exception event.
+func (x Exception) Record(span trace.Span, errorType string) {
+	attrs := []attribute.KeyValue{semconv.ExceptionType(cmp.Or(x.Type, errorType)), semconv.ExceptionMessage(x.Message)}
+	if x.Stack != "" {
+		attrs = append(attrs, semconv.ExceptionStacktrace(x.Stack))
+	}
+	span.AddEvent(semconv.ExceptionEventName, trace.WithAttributes(attrs...))
+	span.SetAttributes(semconv.ErrorTypeKey.String(errorType))
+	span.SetStatus(codes.Error, x.Message)
+}
+
+// Fail marks a span as failed by err. fallback is the error.type of an error that is only text.
+func Fail(span trace.Span, err error, fallback string) {
+	Exception{Message: err.Error()}.Record(span, cmp.Or(ErrorType(err), fallback))
+}

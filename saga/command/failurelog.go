@@ -1,0 +1,23 @@
+package command
+
+import (
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/logging"
+)
+
+// logFailure logs an attempt that failed; cmd is the command after it. Repeats of a kind are logged at debug level, and summarised.
+func (e *execution) logFailure(cmd *Command) {
+	cause := func(entry *zerolog.Event) {
+		entry.Int("attempt", cmd.attempt()).Str("error_code", cmd.ErrorCode).Str(zerolog.ErrorFieldName, cmd.ErrorMessage)
+	}
+	if cmd.NextRetryAt.IsZero() {
+		e.log.Error().Func(cause).Msg("handler failed for good, the command waits for an operator")
+		return
+	}
+	level := zerolog.DebugLevel
+	if e.s.x.flood.First(logging.Failure{Consumer: cmd.Consumer, Type: cmd.Type, ID: cmd.ID, Code: cmd.ErrorCode, Text: cmd.ErrorMessage}) {
+		level = zerolog.WarnLevel
+	}
+	e.log.WithLevel(level).Func(cause).Time("next_try", cmd.NextRetryAt).Msg("handler failed, the command will be retried")
+}
