@@ -16,13 +16,14 @@ import (
 // A lease makes its relay the one that works. It stands in table meta, by the database's clock. Whoever takes
 // it raises the epoch, and every write of a relay begins with a look at that: what a former holder, stopped for a
 // while, still writes changes nothing. What it still publishes is bounded by its own reckoning: it sends
-// nothing once leaseTime has passed, by its monotonic clock, since it asked for the latest renewal. It also ends when the database has
+// nothing once leaseTime has passed, by either of its clocks, since it asked for the latest renewal. It also ends when the database has
 // lost what it had at the latest renewal, see memory.go.
 type lease struct {
 	relay    *Relay
 	epoch    int64
 	began    time.Time
 	until    atomic.Int64 // nanoseconds after began
+	wallEnd  atomic.Int64 // the same moment in Unix nanoseconds: the monotonic clock stands still while the machine is suspended
 	position atomic.Pointer[position]
 
 	home      string     // of the database
@@ -52,7 +53,7 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 	for waiting := false; ; waiting = true {
 		l, here := &lease{relay: r, began: time.Now()}, new(position)
 		l.position.Store(here)
-		l.until.Store(int64(leaseTime))
+		l.extend(l.began)
 		err := r.db.QueryRow(ctx, r.cfg.Schema.sql(take), r.m.Instance(), leaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.before, &l.home, &here.Lease, &here.Timeline, &here.WAL)
 		if err == nil {
 			r.clock.tell(l.epoch, here.Lease.Add(-leaseTime), l.began, time.Now())
@@ -73,7 +74,16 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 }
 
 // valid reports whether no other relay can have taken over yet.
-func (l *lease) valid() bool { return int64(time.Since(l.began)) < l.until.Load() }
+func (l *lease) valid() bool {
+	now := time.Now()
+	return int64(now.Sub(l.began)) < l.until.Load() && now.UnixNano() < l.wallEnd.Load()
+}
+
+// extend counts the lease from the moment it was asked for, which is before the database began to count.
+func (l *lease) extend(asked time.Time) {
+	l.until.Store(int64(asked.Sub(l.began) + leaseTime))
+	l.wallEnd.Store(asked.Add(leaseTime).UnixNano())
+}
 
 // keep renews the lease until ctx ends.
 func (l *lease) keep(ctx context.Context) error {
@@ -100,7 +110,6 @@ func (l *lease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaseRenew())
 	defer cancel()
 	asked := time.Now()
-	until := asked.Sub(l.began) + leaseTime // from before the database reckons
 	here := new(position)
 	err := l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.sql(`
 		update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms' where lease_epoch = $1 returning lease_until, `+herePosition),
@@ -111,7 +120,7 @@ func (l *lease) renew(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("renew the relay's lease: %w", err)
 	}
-	l.until.Store(int64(until))
+	l.extend(asked)
 	l.position.Store(here)
 	l.relay.clock.tell(l.epoch, here.Lease.Add(-leaseTime), asked, time.Now())
 	return nil
