@@ -13,7 +13,7 @@ import (
 // order is the architecture: imports point downwards only.
 var allowed = map[string][]string{
 	"mesh":    {"internal/errorgroup", "internal/version", "internal/read"},
-	"outbox":  {"mesh", "internal/version", "internal/commit", "internal/readcommitted"},
+	"outbox":  {"mesh", "internal/version", "internal/commit", "internal/read", "internal/readcommitted"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
 	"webhook": {"mesh", "outbox", "internal/read"},
 	"admin":   {"mesh", "outbox", "saga", "webhook", "internal/readcommitted", "internal/version", "internal/read"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/read"
 	"jetmesh/mesh"
 )
 
@@ -90,7 +91,7 @@ func (s *session) readSource(ctx context.Context, source string, r *outcomeReade
 				msg.Nak()
 			}
 		},
-		jetstream.PullMaxMessages(128), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
+		jetstream.PullMaxMessages(read.Batch(durable, 128)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("pull outcomes") }),
 	)
 	if err != nil {

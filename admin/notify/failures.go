@@ -72,7 +72,8 @@ func (f feed) follow(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("notify: make the durable on bucket %s: %w", f.bucket, err)
 	}
-	cc, err := c.Consume(func(msg jetstream.Msg) { f.take(ctx, msg) }, jetstream.PullMaxMessages(feedAhead))
+	batch := read.Batch(c, feedAhead)
+	cc, err := c.Consume(func(msg jetstream.Msg) { f.take(ctx, msg) }, jetstream.PullMaxMessages(batch))
 	if err != nil {
 		return fmt.Errorf("notify: read bucket %s: %w", f.bucket, err)
 	}
@@ -90,6 +91,9 @@ func (f feed) follow(ctx context.Context) error {
 		// A durable that is gone, as with a server's disk, tells its readers nothing.
 		if _, err := c.Info(ctx); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("notify: ask for the durable on bucket %s: %w", f.bucket, err)
+		}
+		if limit := read.Batch(c, batch); limit < batch {
+			return fmt.Errorf("notify: read bucket %s: the server has lowered max_request_batch to %d", f.bucket, limit)
 		}
 	}
 }

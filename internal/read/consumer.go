@@ -42,7 +42,7 @@ func (s Source) consume(ctx context.Context, stream jetstream.Stream, from uint6
 		return nil, fmt.Errorf("read stream %s: make a consumer: %w", s.Stream, err)
 	}
 	c.pending = made.CachedInfo().NumPending
-	if c.it, err = made.Messages(jetstream.PullHeartbeat(heartbeat)); err != nil {
+	if c.it, err = made.Messages(jetstream.PullMaxMessages(Batch(made, jetstream.DefaultMaxMessages)), jetstream.PullHeartbeat(heartbeat)); err != nil {
 		c.forget(ctx)
 		return nil, fmt.Errorf("read stream %s: %w", s.Stream, err)
 	}
