@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 )
 
 // What the active process of an ordered subscription does with its messages.
@@ -17,7 +15,7 @@ func (o *order) liveLocked() bool {
 	if o.term == nil || o.term.Err() != nil {
 		return false
 	}
-	if !time.Now().Before(o.ends) {
+	if o.ends.passed() {
 		o.end()
 		return false
 	}
@@ -25,7 +23,7 @@ func (o *order) liveLocked() bool {
 }
 
 // take holds a message that was delivered.
-func (o *order) take(handlers context.Context, msg jetstream.Msg) {
+func (o *order) take(handlers context.Context, msg *pulled) {
 	signs := o.r.signs()
 	meta, err := msg.Metadata()
 	if err != nil {
@@ -55,11 +53,13 @@ func (o *order) take(handlers context.Context, msg jetstream.Msg) {
 		return // it comes again, to whoever is active then
 	}
 	if h.cseq != o.last+1 {
-		o.r.log.Info().Uint64("delivery", h.cseq).Uint64("after", o.last).Msg("deliveries are missing, waiting until they come again")
-		if o.doubt != nil && o.doubt.foreign {
-			o.doubt.since, o.doubt.pending = time.Now(), math.MaxInt
-		} else {
+		o.r.log.Info().Uint64("delivery", h.cseq).Uint64("after", o.last).Msg("deliveries are missing, asking for them again")
+		switch d := o.doubt; {
+		case d == nil || !d.foreign:
 			o.doubt = &doubt{since: time.Now()}
+			o.r.tellFreed()
+		case h.cseq != d.from+1: // the count covers what was lost before it began
+			d.since, d.pending = time.Now(), math.MaxInt
 		}
 	}
 	if o.last = h.cseq; meta.NumDelivered > 1 {

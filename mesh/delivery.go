@@ -16,7 +16,7 @@ import (
 // it was answered.
 type delivery struct {
 	r         *runner
-	msg       jetstream.Msg
+	msg       message
 	meta      *jetstream.MsgMetadata
 	event     Event
 	record    *Record // nil while the event never failed here

@@ -39,8 +39,8 @@
 // the order of their commits.
 //
 //   - One of its processes is the active one and takes messages. Another takes over within a second when it
-//     stops, and some 8 s after it was killed or cut off; then events start again when what it left
-//     unanswered has come again, after AckWait.
+//     stops, and some 8 s after it was killed or cut off. The successor has the server redeliver
+//     the unacked events at once, and starts handlers when it holds them all.
 //   - An event that failed blocks its followers until it succeeds, is exhausted, or an operator skips it.
 //     An exhausted one is a dead letter like any other: its followers go on. [Mesh.Blocked] lists what is
 //     blocked. Followers wait in the active process, up to 100,000 messages of the

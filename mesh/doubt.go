@@ -17,12 +17,22 @@ type doubt struct {
 	upTo    uint64 // in the stream, up to here
 	from    uint64 // number of the last delivery then
 	asked   *jetstream.ConsumerInfo
+
+	grace    time.Duration // before the first recall
+	recalls  int
+	recalled time.Time // when the last recall ended
 }
 
 // doubtMargin is added to AckWait: the server looks for what is overdue a moment late.
 const doubtMargin = 2 * time.Second
 
 const doubtLook = 100 * time.Millisecond
+
+// handOverGrace lets a process that handed the lease over send its last acks. Recalled sooner, those events would run twice.
+const handOverGrace = 5 * time.Second
+
+// recountAfter is the time without a redelivery after which a recall is repeated. It doubles with each repetition.
+const recountAfter = time.Second
 
 // begin opens the term with the doubt about what earlier holders left.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
@@ -41,6 +51,9 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 	o.term, o.end, o.lanes = term, end, newLanes()
 	o.last, o.again = info.Delivered.Consumer, time.Now()
 	o.doubt = &doubt{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.last}
+	if orderly {
+		o.doubt.grace = handOverGrace
+	}
 	return true
 }
 
@@ -71,12 +84,20 @@ func (o *order) resolve(ctx context.Context) {
 		o.r.mu.Lock()
 		d := o.doubt
 		o.r.mu.Unlock()
-		if d == nil {
+		if d == nil && reconnects == o.r.m.nc.Stats().Reconnects {
 			continue
 		}
+		now := o.r.m.nc.Stats().Reconnects
 		info, err := o.info(ctx)
+		if d == nil {
+			if err == nil {
+				reconnects = now
+				o.doubtLostDeliveries(info)
+			}
+			continue
+		}
 		o.r.mu.Lock()
-		if now := o.r.m.nc.Stats().Reconnects; err != nil || info.Paused || now != reconnects {
+		if err != nil || info.Paused || now != reconnects {
 			reconnects = now
 			d.since = time.Now() // nothing was delivered meanwhile
 		}
@@ -89,7 +110,47 @@ func (o *order) resolve(ctx context.Context) {
 			o.r.startLocked(o.term)
 		}
 		o.r.mu.Unlock()
+		if err == nil && !info.Paused {
+			o.shorten(ctx, d, info)
+		}
 	}
+}
+
+// doubtLostDeliveries begins a doubt if the last deliveries were lost with a connection. No later delivery may come to show the gap.
+func (o *order) doubtLostDeliveries(info *jetstream.ConsumerInfo) {
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	if o.doubt == nil && o.last < info.Delivered.Consumer {
+		o.doubt = &doubt{since: time.Now()}
+		o.r.tellFreed()
+	}
+}
+
+// shorten recalls the missing messages of a doubt. If that did not end it, it recalls all unacked messages and counts them anew.
+func (o *order) shorten(ctx context.Context, d *doubt, info *jetstream.ConsumerInfo) {
+	o.r.mu.Lock()
+	recount := d.recalls > 0
+	due := d == o.doubt && time.Since(d.since) >= d.grace
+	if recount {
+		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
+		due = due && len(o.r.active) == 0 && min(time.Since(d.recalled), time.Since(o.again)) > recountAfter<<min(d.recalls-1, 5)
+	}
+	if due && recount {
+		d.foreign, d.pending, d.upTo, d.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
+	}
+	o.r.mu.Unlock()
+	if !due {
+		return
+	}
+	if !recount {
+		select { // deliveries that are still on their way need no recall
+		case <-ctx.Done():
+		case <-time.After(doubtLook):
+		}
+	}
+	o.recall(ctx, info, recount)
+	d.recalls++
+	d.recalled = time.Now()
 }
 
 // resolvedLocked reports whether everything unanswered is here.
@@ -100,7 +161,7 @@ func (o *order) resolvedLocked(d *doubt, info *jetstream.ConsumerInfo) bool {
 	}
 	if d.foreign {
 		// Others may answer what is held here: only what has been seen counts.
-		return d.pending <= o.countLocked(func(h *held) bool { return h.cseq > d.from && h.seq <= d.upTo })
+		return d.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > d.from && h.seq <= d.upTo })
 	}
 	if d.asked == nil {
 		d.asked = info

@@ -14,7 +14,7 @@ import (
 
 // A held is one message of an ordered subscription in the hands of its active process, from the
 // moment it was taken until it was answered; the server is told that it lives all that time. It
-// is a [jetstream.Msg] that can put its content down and fetch it again, is never given back for
+// is a [message] that can put its content down and fetch it again, is never given back for
 // a later attempt, and answers to the latest of its deliveries.
 type held struct {
 	o      *order
@@ -67,7 +67,6 @@ func (h *held) answer(text string) error {
 func (h *held) Ack() error        { return h.answer("+ACK") }
 func (h *held) Nak() error        { return h.answer("-NAK") }
 func (h *held) InProgress() error { return h.answer("+WPI") }
-func (h *held) Term() error       { return h.answer("+TERM") }
 
 // TermWithReason ends the message; the reason stands in the server's advisory.
 func (h *held) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
@@ -79,12 +78,6 @@ func (h *held) NakWithDelay(delay time.Duration) error {
 		return nil
 	}
 	return h.Nak()
-}
-
-// DoubleAck acks and waits until the server has taken note.
-func (h *held) DoubleAck(ctx context.Context) error {
-	_, err := h.o.r.m.request(ctx, h.Reply(), []byte("+ACK"))
-	return err
 }
 
 // putDown drops the content, which the stream still has.

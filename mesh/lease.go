@@ -26,6 +26,20 @@ const (
 	leaseLook   = time.Second
 )
 
+// A leaseEnd is the end of a lease by both clocks of its holder. The monotonic clock stands still while the machine is suspended,
+// and the wall clock can be set back, so the lease is over when either says so.
+type leaseEnd struct{ monotonic, wall time.Time }
+
+func leaseFrom(began time.Time) leaseEnd {
+	end := began.Add(leaseTTL)
+	return leaseEnd{end, end.Round(0)}
+}
+
+func (e leaseEnd) passed() bool {
+	now := time.Now()
+	return !now.Before(e.monotonic) || !now.Before(e.wall)
+}
+
 // leaseDocument is stored; all processes of a subscription read it.
 type leaseDocument struct {
 	Holder   string         `json:"holder"` // a random id
@@ -106,24 +120,25 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 // acquire waits for the lease. It returns when the lease ends unless it is renewed, and whether
 // its last holder handed it over in good order; ok is false if ctx ended. Faults are waited out; denied is told of
 // what the server's permissions do not allow.
-func (l *lease) acquire(ctx context.Context, denied func(error)) (ends time.Time, orderly, ok bool) {
+func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd, orderly, ok bool) {
 	var seen uint64
 	var seenAt time.Time
 	for ctx.Err() == nil {
 		looking, cancel := context.WithTimeout(ctx, publishTimeout)
-		began := time.Now()
 		doc, revision, err := l.ledger.readLease(looking, l.subscription)
 		if err == nil && (revision != seen || seenAt.IsZero()) {
 			seen, seenAt = revision, time.Now()
 		}
-		if err == nil && (doc == nil || doc.Released || time.Since(seenAt) > leaseTTL+leaseMargin) {
+		// A lease that still names this process was taken by no other: there is nobody to wait for.
+		if err == nil && (doc == nil || doc.Released || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
+			began := time.Now()
 			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
 			if doc != nil {
 				l.doc.Epoch = doc.Epoch + 1
 			}
 			if err = l.store(looking, revision); err == nil {
 				cancel()
-				return began.Add(leaseTTL), doc != nil && doc.Released, true
+				return leaseFrom(began), doc != nil && doc.Released, true
 			}
 		}
 		cancel()
@@ -139,19 +154,19 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends time.Time
 		case <-time.After(look):
 		}
 	}
-	return time.Time{}, false, false
+	return leaseEnd{}, false, false
 }
 
 // renew tries once, for no longer than the lease lasts, and returns when it ends now.
-func (l *lease) renew(ctx context.Context, ends time.Time, waiting map[string]int) (time.Time, error) {
+func (l *lease) renew(ctx context.Context, ends leaseEnd, waiting map[string]int) (leaseEnd, error) {
 	began := time.Now()
-	ctx, cancel := context.WithDeadline(ctx, minTime(ends, began.Add(publishTimeout)))
+	ctx, cancel := context.WithDeadline(ctx, minTime(ends.monotonic, began.Add(publishTimeout)))
 	defer cancel()
 	l.doc.Waiting = waiting
 	if err := l.store(ctx, l.revision); err != nil {
 		return ends, err
 	}
-	return began.Add(leaseTTL), nil
+	return leaseFrom(began), nil
 }
 
 // release lets the next process go on at once.

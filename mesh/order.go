@@ -22,14 +22,16 @@ const metaOrdered = "mesh.ordered"
 // What it takes it holds, without giving anything back, until it is answered: a head waits for its
 // next attempt here, and its followers behind it. JetStream therefore delivers in the order of
 // the stream, except what a process that ended, or a broken connection, had left unanswered: that
-// comes again after AckWait, in any order. Until all of it has come, the process is in doubt,
-// takes messages and starts none:
+// comes again, in any order, when the holder recalls it or AckWait has passed. Until all of it has
+// come, the process is in doubt, takes messages and starts none:
 //
 //   - A new holder notes how many messages wait for an answer, and up to where was delivered. It
 //     has seen them all when it holds as many of that range, or AckWait has passed.
 //   - Deliveries are numbered without a gap. Where one is missing, another process took it, or it
 //     was lost on its way, and doubt begins anew; it ends when as many messages are held as the
 //     server says are unanswered.
+//   - If the count stays short, because a former holder has acked some meanwhile, the holder counts
+//     anew as a new holder would.
 //
 // The runner's mutex guards it.
 type order struct {
@@ -41,7 +43,7 @@ type order struct {
 	durable time.Time       // when the durable was made
 	term    context.Context // nil: this process is not the active one
 	end     context.CancelFunc
-	ends    time.Time // of the lease
+	ends    leaseEnd
 	lanes   lanes
 	doubt   *doubt
 	last    uint64    // number of the last delivery
@@ -100,7 +102,7 @@ func (o *order) keep(ctx, handlers context.Context) {
 }
 
 // serve is one term.
-func (o *order) serve(ctx, handlers context.Context, ends time.Time, orderly bool) {
+func (o *order) serve(ctx, handlers context.Context, ends leaseEnd, orderly bool) {
 	term, cutOff := context.WithCancel(handlers) // of the handlers, which a shutdown may cut off before the lease is given up
 	working, stop := context.WithCancel(ctx)
 	end := func() { cutOff(); stop() }
@@ -145,7 +147,7 @@ func (o *order) renew(ctx context.Context) {
 		o.r.mu.Lock()
 		ends, waiting := o.ends, o.followersLocked()
 		o.r.mu.Unlock()
-		if !time.Now().Before(ends) {
+		if ends.passed() {
 			return
 		}
 		ends, err := o.lease.renew(ctx, ends, waiting)

@@ -369,13 +369,13 @@ func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
 	})
 }
 
-// A message that the last holder answers late is waited for no longer than AckWait, also while new ones
-// keep coming.
+// A message that the last holder acks after the new one has counted it never comes again. The new holder counts anew, also while
+// new messages keep coming.
 func TestTrafficDoesNotProlongTheDoubtOfANewHolder(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	r := newRuns()
-	sub := inOrder(r.around(succeed))
+	sub := withoutAckWait(inOrder(r.around(succeed)))
 	e.bind(sub)
 	first := e.eventOf("o")
 	e.publish(first)
@@ -390,17 +390,16 @@ func TestTrafficDoesNotProlongTheDoubtOfANewHolder(t *testing.T) {
 	e.publishRaw(e.recordSubject("orders", "order")+".lease", nil, []byte(`{"holder":"x","instance":"gone","epoch":9}`))
 	second := e.eventOf("o")
 	e.publish(second)
+	// No recall comes before the ack while the durable is paused.
+	if _, err := e.js.PauseConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"), time.Now().Add(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
 	e.handle(sub)
-	await(t, "the new holder to take messages", func() bool {
-		if err := msg.InProgress(); err != nil {
-			t.Fatal(err)
-		}
-		if d := e.durable("orders"); d.NumWaiting == 0 && d.Delivered.Consumer == 1 {
-			return false
-		}
-		return true
-	})
-	if err := msg.Ack(); err != nil {
+	e.awaitPull("orders")
+	if err := msg.DoubleAck(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := e.js.ResumeConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the follower", func() bool {

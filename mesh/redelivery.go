@@ -68,7 +68,7 @@ func (d *delivery) retell(ctx context.Context) {
 
 // crashLoop is the number of starts without an outcome after which a handler is taken to kill its
 // process. From crashSuspect on it may be one that only ran beside the culprit each time: of such
-// events a process runs one at a time, the others come back later.
+// events a process runs one at a time, the others wait for their turn.
 const (
 	crashSuspect = 2
 	crashLoop    = 5
@@ -85,8 +85,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 			d.settle(ctx, f)
 			return false
 		}
-		if rec.Starts >= crashSuspect && !d.r.suspected(d) {
-			d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(d.r.sub.AckWait) }})
+		if rec.Starts >= crashSuspect && !d.awaitTurn(ctx) {
 			return false
 		}
 		rec.Starts++

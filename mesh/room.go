@@ -52,6 +52,9 @@ func (r *runner) awaitRoom(ctx context.Context) int {
 }
 
 func (r *runner) roomLocked() int {
+	if r.order != nil && r.order.doubt != nil {
+		return 2 * r.sub.Concurrency // no handler starts, and makes room, before the missing messages are here
+	}
 	return 2*r.sub.Concurrency + r.ahead.more - r.busy - len(r.waiting)
 }
 

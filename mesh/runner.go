@@ -2,13 +2,10 @@ package mesh
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 )
@@ -16,12 +13,6 @@ import (
 // abandonAfter is what a handler gets, once its context ended at the timeout, to return by
 // itself.
 const abandonAfter = 2 * time.Second
-
-// pullExpiry is the life of a request for messages, where it must be short, and longPull where it need not.
-const (
-	pullExpiry = 5 * time.Second
-	longPull   = 30 * time.Second
-)
 
 // A runner is one subscription at work.
 type runner struct {
@@ -51,6 +42,7 @@ type runner struct {
 	abandoned int                    // handlers that ignored their timeout and still run, without a slot
 	stream    time.Time              // when the stream was created that the durable is bound in
 	suspect   *delivery              // the one that may kill this process
+	suspects  []waitingSuspect       // wait for their turn, without a slot
 	stopped   bool
 	lastBeat  time.Time
 	lapses    uint64 // times that lastBeat lay further back than AckWait
@@ -125,9 +117,7 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// consume takes as many messages as there is room for. The client's own buffer stays empty that
-// way: a message that waited in it would send no sign of life and be delivered twice. It ends
-// with the term, if there is one.
+// consume binds the durable if necessary and takes messages. It ends with the term, if there is one.
 func (r *runner) consume(ctx, handlers, term context.Context) error {
 	if r.consumer == nil {
 		r.startRound()
@@ -138,153 +128,39 @@ func (r *runner) consume(ctx, handlers, term context.Context) error {
 			return nil
 		}
 	}
-	room := r.awaitRoom(ctx)
-	if ctx.Err() != nil {
-		return nil
-	}
-	var over <-chan struct{}
-	if term != nil {
-		over = term.Done()
-	}
-	if signs := r.signs(); !r.past.of(signs) {
-		if err := r.past.load(ctx, r.m.ledger, r.sub.Name, signs); err != nil {
-			return err
-		}
-	}
-	before := r.taken.Load()
-	expiry, heartbeat := r.patience()
-	silent := make(chan error, 1)
-	denied := make(chan error, 1)
-	pulls := jsAPI + "CONSUMER.MSG.NEXT." + r.m.Names.EventsStream() + "." + r.durableName()
-	defer r.m.OnDenied(func(e *PermissionError) bool {
-		if !e.about(pulls) {
-			return false
-		}
-		select {
-		case denied <- fmt.Errorf("mesh: pull from %s: %w", r.durableName(), e):
-		default:
-		}
-		return true
-	})()
-	cc, err := r.consumer.Consume(
-		func(msg jetstream.Msg) {
-			r.taken.Add(1)
-			r.take(handlers, msg)
-		},
-		jetstream.PullMaxMessages(room),
-		jetstream.StopAfter(room),
-		jetstream.PullExpiry(expiry),
-		jetstream.PullHeartbeat(heartbeat),
-		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) {
-			r.log.Debug().Err(err).Msg("pull")
-			if errors.Is(err, jetstream.ErrNoHeartbeat) || errors.Is(err, nats.ErrNoResponders) {
-				select {
-				case silent <- err:
-				default:
-				}
-			}
-		}),
-	)
+	err := r.pull(ctx, handlers, term)
 	if err != nil {
 		r.consumer = nil
-		return fmt.Errorf("mesh: consume %s: %w", r.durableName(), err)
 	}
-	closed := cc.Closed()
-	for {
-		select {
-		case <-closed:
-			if r.taken.Load()-before == uint64(room) {
-				return nil
-			}
-			r.consumer = nil
-			return fmt.Errorf("mesh: durable %s was deleted", r.durableName())
-		case why := <-silent:
-			// The client waits for a durable that went with its server's store for ever, and long for one that was away for a moment.
-			err := r.missing(ctx)
-			if err == nil && heartbeat > time.Second && errors.Is(why, nats.ErrNoResponders) {
-				err = fmt.Errorf("mesh: durable %s was away: %w", r.durableName(), why)
-			}
-			if err != nil {
-				r.end(cc)
-				return err
-			}
-		case err := <-r.again:
-			r.end(cc)
-			return err
-		case err := <-denied:
-			cc.Stop()
-			<-closed
-			r.consumer = nil
-			return err
-		case <-over:
-			cc.Stop()
-			<-closed
-			return nil
-		case <-ctx.Done():
-			r.stop() // what is still on its way here is handed back too
-			r.end(cc)
-			return nil
-		}
-	}
-}
-
-// patience is how long a request for messages lives, and how often the server shows meanwhile that it knows of it. The connection tells when
-// a single server is lost, for all subscriptions at once. In a cluster a durable's leader may be another server: without a sign of it for two
-// seconds the client asks again. What is asked for by a process that was stopped must not come when another one has its lease.
-func (r *runner) patience() (expiry, heartbeat time.Duration) {
-	switch c := r.consumer.CachedInfo().Cluster; {
-	case c != nil && c.Name != "":
-		return pullExpiry, time.Second
-	case r.order != nil:
-		return pullExpiry, pullExpiry / 2
-	}
-	return longPull, longPull / 2
-}
-
-// end stops consuming; what was on its way here is taken. The durable is to be bound again.
-func (r *runner) end(cc jetstream.ConsumeContext) {
-	if r.m.nc.IsConnected() {
-		cc.Drain()
-	} else {
-		cc.Stop() // a drain would wait 10 s for the server
-	}
-	<-cc.Closed()
-	r.consumer = nil
+	return err
 }
 
 func (r *runner) durableName() string { return r.m.Names.durableName(r.sub.kind(), r.sub.Name) }
 
-// missing is an error if the durable does not exist any more.
-func (r *runner) missing(ctx context.Context) error {
-	_, err := r.consumer.Info(ctx)
-	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
-		return fmt.Errorf("mesh: durable %s is gone: %w", r.durableName(), err)
-	}
-	return nil
-}
-
 // take holds a message, which from now on is kept alive until it is answered.
-func (r *runner) take(handlers context.Context, msg jetstream.Msg) {
+func (r *runner) take(handlers context.Context, msg *pulled) {
 	if r.order != nil {
 		r.order.take(handlers, msg)
 		return
 	}
 	d := &delivery{r: r, msg: msg, startedAt: time.Now(), signs: r.signs(), stream: r.streamOf()}
 	r.mu.Lock()
-	stopped := r.stopped
-	if !stopped {
+	// A request that was given up for lost may still be answered, and bring more than there is room for.
+	refused := r.stopped || len(r.waiting) >= (2+aheadMost)*r.sub.Concurrency
+	if !refused {
 		r.active[d] = struct{}{}
 		r.waiting = append(r.waiting, d)
 		r.startLocked(handlers)
 	}
 	r.mu.Unlock()
-	if stopped {
+	if refused {
 		d.handBack()
 	}
 }
 
 // startLocked starts handlers in the order of their messages, as far as there are slots.
 func (r *runner) startLocked(handlers context.Context) {
+	r.nextSuspectLocked()
 	for !r.stopped && r.busy < r.sub.Concurrency && len(r.waiting) > 0 {
 		if r.order != nil && (r.order.doubt != nil || !r.order.liveLocked()) {
 			return
@@ -368,19 +244,10 @@ func (r *runner) forget(d *delivery) {
 	delete(r.active, d)
 	if r.suspect == d {
 		r.suspect = nil
+		r.nextSuspectLocked()
 	}
 	if r.order != nil {
 		r.order.forgetLocked(d)
 	}
 	r.mu.Unlock()
-}
-
-// suspected reports whether d may run as the only one that is suspected to kill this process.
-func (r *runner) suspected(d *delivery) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.suspect == nil {
-		r.suspect = d
-	}
-	return r.suspect == d
 }

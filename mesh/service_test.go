@@ -2,6 +2,7 @@ package mesh_test
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -31,6 +32,8 @@ type settings struct {
 	Together    int           // so many handlers run, if they can, when one of them kills the process; default 1
 	Tame        bool          // "kill" succeeds
 	Tap         string        // the subscription is a tap of this name
+	Ordered     bool
+	AckWait     time.Duration // default ackWait
 	Point       string        // where the process kills itself,
 	Hit         int           // the nth time it gets there, from 1
 }
@@ -115,7 +118,8 @@ func serviceMain(text string) error {
 		}
 		return nil
 	})
-	sub.AckWait, sub.Concurrency, sub.MaxRetries = ackWait, max(s.Concurrency, 1), s.MaxRetries
+	sub.AckWait, sub.Concurrency, sub.MaxRetries = cmp.Or(s.AckWait, ackWait), max(s.Concurrency, 1), s.MaxRetries
+	sub.Ordered = s.Ordered
 	if s.Tap != "" {
 		sub = mesh.Tap(s.Tap, sub)
 	}

@@ -1,0 +1,42 @@
+package mesh
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"jetmesh/internal/natstest"
+)
+
+func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
+	o := &order{ends: leaseFrom(time.Now().Add(time.Hour))}
+	o.term, o.end = context.WithCancel(t.Context())
+	if !o.liveLocked() {
+		t.Fatal("a fresh lease is over")
+	}
+	o.ends.wall = o.ends.wall.Add(-2 * time.Hour) // only the wall clock went on
+	if o.liveLocked() || o.term.Err() == nil {
+		t.Error("the term goes on")
+	}
+}
+
+func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
+	t.Parallel()
+	_, nc := natstest.Start(t)
+	m, err := New(nc, Config{})
+	if err == nil {
+		err = m.ApplyTopology(t.Context(), Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newLease(m.ledger, "orders", "one")
+	for epoch := range uint64(2) {
+		ctx, cancel := context.WithTimeout(t.Context(), leaseTTL+leaseMargin)
+		_, orderly, ok := l.acquire(ctx, func(err error) { t.Error(err) })
+		cancel()
+		if !ok || orderly || l.doc.Epoch <= epoch {
+			t.Fatalf("acquired %v, orderly %v, epoch %d", ok, orderly, l.doc.Epoch)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package outbox_test
+
+import (
+	"testing"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/internal/read"
+	"jetmesh/outbox"
+)
+
+func TestHandlersRelayAndListsObeyMaxRequestBatch(t *testing.T) {
+	t.Parallel()
+	_, nc := natstest.StartSmallBatches(t)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	var s sink
+	m, _ := env.Handle(s.on("orders"))
+	_, stop := env.Relay(outbox.RelayConfig{})
+	const n = 20
+	for range n {
+		env.Write(meshtest.Event("orders"))
+	}
+	env.AwaitCount(outbox.StatusDispatched, n)
+	stop()
+
+	source := read.Source{JS: m.JetStream(), Stream: m.Names.EventsStream(), Subject: m.Names.EventSubject("listed", "x")}
+	for range n {
+		if _, err := source.JS.Publish(t.Context(), source.Subject, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	listed := 0
+	if err := source.All(t.Context(), func(*read.Message) bool { listed++; return true }); err != nil || listed != n {
+		t.Errorf("listed %d of %d: %v", listed, n, err)
+	}
+}
