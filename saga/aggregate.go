@@ -2,6 +2,8 @@ package saga
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -9,60 +11,70 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Aggregate collects events and external requirements while its methods run. Embedding [Changes] makes one.
+// An Aggregate collects events and external requirements while its methods run. Embedding [AggregateRoot] makes one.
 type Aggregate interface {
 	// TakeChanges returns what was collected, and forgets it.
 	TakeChanges() (events []mesh.Event, requirements []any)
 }
 
-// Changes is to be embedded in an aggregate, which is then used by pointer. The zero value is ready. Not for concurrent use.
-type Changes struct {
+// AggregateRoot is to be embedded in an aggregate, which is then used by pointer. The zero value is ready. Not for concurrent use.
+type AggregateRoot struct {
 	events       []mesh.Event
 	requirements []any
 }
 
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
-func (c *Changes) Raise(events ...mesh.Event) { c.events = append(c.events, events...) }
+func (c *AggregateRoot) Raise(events ...mesh.Event) { c.events = append(c.events, events...) }
 
 // Require collects external requirements: values of types that an [Action] is registered for. They are fulfilled in this order.
-func (c *Changes) Require(requirements ...any) {
+func (c *AggregateRoot) Require(requirements ...any) {
 	c.requirements = append(c.requirements, requirements...)
 }
 
 // TakeChanges implements [Aggregate].
-func (c *Changes) TakeChanges() (events []mesh.Event, requirements []any) {
+func (c *AggregateRoot) TakeChanges() (events []mesh.Event, requirements []any) {
 	events, requirements = c.events, c.requirements
 	c.events, c.requirements = nil, nil
 	return events, requirements
 }
 
-// A Command is what is done to one aggregate.
-type Command[A Aggregate] struct {
-	// Name of what is done, for operators: place-order. At most 256 bytes. Default: Config.Name.
-	Name      string
+// Work is a change of one aggregate.
+type Work[A Aggregate] struct {
+	// Name of the use case, such as place-order. At most 256 bytes. Default: Config.Name.
+	Name string
+	// ID makes the work run at most once, such as for the Idempotency-Key of an HTTP request. If the service has executed a work
+	// of this Name and ID, no callback runs, and the error is nil (it committed), [ErrInProgress] or a [*RepeatedError]. A work that
+	// failed without calling an action runs again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; needs
+	// Config.Durable.
+	ID string
+	// Result points to the value that the caller needs afterwards. With an ID it is stored as JSON after Save, and a repeated
+	// request reads it back. Optional.
+	Result any
+	// Aggregate is the aggregate that is changed.
 	Aggregate A
 	// Logic calls domain methods. It does no input or output. Optional.
 	Logic func(ctx context.Context, a A) error
 	// Rules returns a [*RuleError], or several joined, if the aggregate must not be saved as it is; any other error is one of
 	// the check itself. It runs after the actions. Optional: no rules, no rule to break.
 	Rules func(ctx context.Context, a A) error
-	// Save writes the aggregate. It must check the version it writes over, see [Changed].
+	// Save writes the aggregate. It must check the version it writes over, see [ConflictIfNoRows].
 	Save func(ctx context.Context, tx pgx.Tx, a A) error
 }
 
-// Changed is for the end of a Save: it returns err, or [ErrConflict] if the statement changed no row.
+// ConflictIfNoRows is for the end of a Save: it returns err, or [ErrConflict] if the statement changed no row.
 //
-//	return saga.Changed(tx.Exec(ctx, `update orders set … where id = $1 and version = $2`, …))
-func Changed(tag pgconn.CommandTag, err error) error {
+//	return saga.ConflictIfNoRows(tx.Exec(ctx, `update orders set … where id = $1 and version = $2`, …))
+func ConflictIfNoRows(tag pgconn.CommandTag, err error) error {
 	if err == nil && tag.RowsAffected() == 0 {
 		return ErrConflict
 	}
 	return err
 }
 
-// entry is a Command whose type is forgotten.
+// entry is a Work whose type is forgotten.
 type entry interface {
 	name() string
+	request() request
 	aggregate() any
 	logic(ctx context.Context) error
 	rules(ctx context.Context) error
@@ -71,35 +83,36 @@ type entry interface {
 	check() error
 }
 
-func (c *Command[A]) name() string   { return c.Name }
-func (c *Command[A]) aggregate() any { return c.Aggregate }
+func (c *Work[A]) name() string     { return c.Name }
+func (c *Work[A]) request() request { return request{c.ID, c.Result} }
+func (c *Work[A]) aggregate() any   { return c.Aggregate }
 
-func (c *Command[A]) logic(ctx context.Context) error {
+func (c *Work[A]) logic(ctx context.Context) error {
 	if c.Logic == nil {
 		return nil
 	}
 	return c.Logic(ctx, c.Aggregate)
 }
 
-func (c *Command[A]) rules(ctx context.Context) error {
+func (c *Work[A]) rules(ctx context.Context) error {
 	if c.Rules == nil {
 		return nil
 	}
 	return c.Rules(ctx, c.Aggregate)
 }
 
-func (c *Command[A]) save(ctx context.Context, tx pgx.Tx) error {
+func (c *Work[A]) save(ctx context.Context, tx pgx.Tx) error {
 	return c.Save(ctx, tx, c.Aggregate)
 }
 
-func (c *Command[A]) take() ([]mesh.Event, []any) { return c.Aggregate.TakeChanges() }
+func (c *Work[A]) take() ([]mesh.Event, []any) { return c.Aggregate.TakeChanges() }
 
-func (c *Command[A]) check() error {
+func (c *Work[A]) check() error {
 	if c.Save == nil {
 		return errNoSave
 	}
-	if len(c.Name) > maxName {
-		return errName
+	if err := errors.Join(checkText("Work.Name", c.Name, maxName), checkText("Work.ID", c.ID, maxName)); err != nil {
+		return fmt.Errorf("saga: %w", err)
 	}
 	return nil
 }

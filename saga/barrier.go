@@ -19,16 +19,9 @@ const (
 	Compensate Op = "compensate"
 )
 
-// Barrier is what a participant begins its transaction with, and the change is made in the same one:
-//
-//	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-//		first, err := saga.Barrier(ctx, tx, key, saga.Forward)
-//		if err != nil || !first {
-//			return err // refused, or done already: answer as the first time
-//		}
-//		_, err = tx.Exec(ctx, `update stock …`)
-//		return err
-//	})
+// Barrier is the first statement of a participant's transaction. [Participant] calls it for you; use it directly only if you must
+// own the transaction. To refuse a call then, do not roll back, or a repeated call could succeed later: change nothing, call Barrier
+// again with [Compensate], and commit.
 //
 // It reports whether the operation is to be carried out now. It is not when it was already (a duplicate), and a compensation is
 // not when the call never came (an empty compensation), which then is refused for good: a call that comes after its
@@ -105,8 +98,7 @@ create index if not exists barrier_created_at on {{schema}}.barrier (created_at)
 `
 
 // CreateBarrier creates the table of [Barrier] in the database of a participant that has no outbox, whose migrations have it. It may be
-// called at each start. Nobody purges it there: a key may go, with all its rows, when its saga can be neither compensated nor replayed
-// any more.
+// called at each start. [Participant.Purge] deletes its old rows.
 func CreateBarrier(ctx context.Context, db interface {
 	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
 }, schema outbox.Schema) error {

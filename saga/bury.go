@@ -13,21 +13,21 @@ import (
 )
 
 // DeadEventType is the type of the event that tells of a dead saga. Its aggregate has the type "saga" and the saga's id; its payload
-// is a [Dead]. Handlers know the name: renaming it breaks them.
+// is a [DeadEvent]. Handlers know the name: renaming it breaks them.
 const DeadEventType = "mesh.saga.dead"
 
-// Dead is the payload of [DeadEventType].
-type Dead struct {
-	ID        string     `json:"id"`
-	Name      string     `json:"name"`
-	Cause     string     `json:"cause"` // what failed at first
-	Attempts  int        `json:"attempts"`
-	CreatedAt time.Time  `json:"createdAt"`
-	Steps     []DeadStep `json:"steps"` // those that could not be undone
+// DeadEvent is the payload of [DeadEventType].
+type DeadEvent struct {
+	ID        string          `json:"id"`
+	Name      string          `json:"name"`
+	Cause     string          `json:"cause"` // what failed at first
+	Attempts  int             `json:"attempts"`
+	CreatedAt time.Time       `json:"createdAt"`
+	Steps     []DeadEventStep `json:"steps"` // those that could not be undone
 }
 
-// A DeadStep is a step that could not be undone.
-type DeadStep struct {
+// A DeadEventStep is a step that could not be undone.
+type DeadEventStep struct {
 	Seq   int    `json:"seq"`
 	Code  string `json:"code"`
 	Error string `json:"error"` // at most 500 characters; the step itself has it all
@@ -39,7 +39,7 @@ func (r *Relay) bury(ctx context.Context, c *claim) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}
-		d := Dead{ID: c.ID, Name: c.name}
+		d := DeadEvent{ID: c.ID, Name: c.name}
 		rows, err := tx.Query(ctx, r.cfg.Schema.SQL(`
 			update {{schema}}.saga set outcome = 'dead', owner = '', settled_at = now(), updated_at = now()
 			where id = $1::uuid and outcome = 'aborting' and epoch = $2 returning coalesce(cause, ''), attempts, created_at`), c.ID, c.Epoch)
@@ -55,14 +55,16 @@ func (r *Relay) bury(ctx context.Context, c *claim) error {
 		}
 		rows, err = tx.Query(ctx, r.cfg.Schema.SQL(`
 			with dead as (
-				update {{schema}}.saga_step set state = 'DEAD', error = coalesce(error, 'the process ended in its compensation'), updated_at = now()
+				update {{schema}}.saga_step set state = 'DEAD', updated_at = now(), error = case state
+					when 'COMPENSATING' then concat_ws('; earlier: ', 'the process ended or lost its lease during this compensation', error)
+					else error end
 				where saga_id = $1::uuid and state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED') returning seq, code, error
 			)
-			select seq, code, left(error, 500) from dead order by seq`), c.ID)
+			select seq, code, left(coalesce(error, ''), 500) from dead order by seq`), c.ID)
 		if err != nil {
 			return fmt.Errorf("saga: give up its steps: %w", err)
 		}
-		if d.Steps, err = pgx.CollectRows(rows, pgx.RowToStructByPos[DeadStep]); err != nil {
+		if d.Steps, err = pgx.CollectRows(rows, pgx.RowToStructByPos[DeadEventStep]); err != nil {
 			return fmt.Errorf("saga: give up its steps: %w", err)
 		}
 		payload, err := json.Marshal(d)

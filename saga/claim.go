@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/saga/internal/sagalog"
 )
 
 // A claim is a saga that a relay took over.
 type claim struct {
-	Ref
+	sagalog.Ref
 	name, traceID string
 	attempts      int // this pass included
 	spent         bool
@@ -19,12 +21,10 @@ type claim struct {
 
 // One saga is claimed at a time: what kills the process counts against the sagas that it was at, no others. A business transaction
 // under way holds the row, and is skipped. The update is the decision, if there is none yet. A saga whose fifth pass was not
-// survived is spent, unless that pass had undone everything: then only its end is to be noted.
+// survived is spent: only the steps which that pass did not reach are still tried.
 const claimSaga = `
 with c as (
-	select h.id, h.attempts >= $3 and exists (
-		select from {{schema}}.saga_step s where s.saga_id = h.id and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED')
-	) as spent from {{schema}}.saga h
+	select h.id, h.attempts >= $3 as spent from {{schema}}.saga h
 	where h.outcome in ('running', 'aborting') and h.due_at <= now() and (h.due_at <= now() - $4::interval or not exists (
 		select from {{schema}}.saga_step s where s.saga_id = h.id and s.code <> all ($5::text[])
 			and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED')
@@ -43,7 +43,7 @@ func (r *Relay) claim(ctx context.Context) (*claim, error) {
 	}
 	fault("claim")
 	var c claim
-	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.cfg.Registry.Codes()).
+	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.actions.accepted()).
 		Scan(&c.ID, &c.Epoch, &c.name, &c.traceID, &c.attempts, &c.spent)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil

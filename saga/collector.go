@@ -43,7 +43,7 @@ func (p passMetrics) count(s Stats) {
 // Collector tells Prometheus what the relay does, and what the tables hold. Register it once. A scrape looks at the tables at most
 // every 5 s, for at most 5 s.
 func (r *Relay) Collector() prometheus.Collector {
-	return append(collectors{r.passes.passes, compensations{r.metrics.compensations, r.cfg.Registry}}, &tableCollector{
+	return append(collectors{r.passes.passes, actionMetrics{r.metrics, r.actions}}, &tableCollector{
 		relay:   r,
 		up:      prometheus.NewDesc("jetmesh_saga_up", "1 if Postgres answered the last look at the tables of sagas, at most 5 seconds ago; 0 if not, then what only the tables know is missing.", nil, nil),
 		open:    prometheus.NewDesc("jetmesh_saga_open", "Sagas that are not done, by outcome: running, aborting, dead; at most 100,000 of each.", []string{"outcome"}, nil),
@@ -107,5 +107,5 @@ func (c *tableCollector) look() (err error) {
 	if c.summary, err = (Operator{DB: cfg.Pool, Schema: cfg.Schema}).Summary(ctx); err != nil {
 		return err
 	}
-	return c.relay.log.db.QueryRow(ctx, cfg.Schema.SQL(dueSagas), cfg.Registry.Codes()).Scan(&c.waiting.overdue, &c.waiting.orphans)
+	return c.relay.log.db.QueryRow(ctx, cfg.Schema.SQL(dueSagas), c.relay.actions.accepted()).Scan(&c.waiting.overdue, &c.waiting.orphans)
 }

@@ -16,21 +16,29 @@ var (
 	ErrOutcomeUnknown = errors.New("saga: it is not known whether the transaction committed")
 	// ErrFenced: another process has taken the saga over, because its lease had run out, and is undoing it.
 	ErrFenced = errors.New("saga: another process has taken the saga over")
-	// ErrCompensated: a participant refuses a call that was compensated before it came, see [Barrier].
+	// ErrCompensated: a participant has refused the call for good, or has compensated it, see [Participant.Forward].
 	ErrCompensated = errors.New("saga: the call was compensated already")
 	// ErrNotFound: no saga, or no step, of that name.
 	ErrNotFound = errors.New("saga: not found")
-	// ErrChanged: the saga is not at the version any more that a [Decision] names.
-	ErrChanged = errors.New("saga: it has changed since that version of it")
+	// ErrStaleDecision: the saga is not at the version any more that a [Decision] names.
+	ErrStaleDecision = errors.New("saga: it has changed since that version of it")
+	// ErrInProgress: the first execution of this Work.ID has not ended. Repeat the request later.
+	ErrInProgress = errors.New("saga: a request with this ID is still running; ask again later")
+	// ErrGivenUp: a function of an action did not return within a second after its timeout. Its outcome is unknown.
+	ErrGivenUp = errors.New("ignores its context and was given up")
+	// ErrRetried: the [Transactor] tried to run the transaction a second time. Load the aggregate and execute again.
+	ErrRetried = errors.New("saga: the Transactor ran the transaction twice; retry around Execute instead, with a freshly loaded aggregate")
+	// ErrNoRelay: no process runs a relay that has the executor's actions, see [Executor.Check].
+	ErrNoRelay = errors.New("saga: no relay is running; call Executor.Run in at least one process of the service")
 )
 
 var (
-	errNoSave = errors.New("saga: the command has no Save")
-	errTwice  = errors.New("saga: the Transactor ran the transaction twice; it must not repeat it")
+	errNoSave = errors.New("saga: the Work has no Save")
+	errGoexit = errors.New("the action ended its goroutine without returning")
 	errPanic  = errors.New("saga: a callback panicked")
 	// errLogLost: a standby that lagged has become the primary, or a backup was restored.
-	errLogLost = errors.New("the log has lost the saga")
-	errName    = errors.New("saga: the command's Name is longer than 256 bytes")
+	errLogLost      = errors.New("the log has lost the saga")
+	errRulesTimeout = errors.New("saga: Rules or Apply took longer than Config.RulesTimeout")
 )
 
 // NotApplied marks an error of Action.Forward (or Lookup) after which it is certain that the call has no effect, now or later: a
@@ -48,29 +56,32 @@ type notApplied struct{ err error }
 func (e *notApplied) Error() string { return e.err.Error() }
 func (e *notApplied) Unwrap() error { return e.err }
 
-func isNotApplied(err error) bool {
+// IsNotApplied reports whether err is a refusal: marked with [NotApplied], or [ErrCompensated].
+func IsNotApplied(err error) bool {
 	return errors.As(err, new(*notApplied)) || errors.Is(err, ErrCompensated)
 }
 
-// A StepError is a compensation that failed.
-type StepError struct {
+// A FailedCompensation is a compensation that failed.
+type FailedCompensation struct {
 	Key  Key
 	Code string // of the action
 	Err  error
 }
 
-func (e *StepError) Error() string {
+func (e *FailedCompensation) Error() string {
 	return fmt.Sprintf("compensate step %d (%s): %v", e.Key.Seq, e.Code, e.Err)
 }
-func (e *StepError) Unwrap() error { return e.Err }
+func (e *FailedCompensation) Unwrap() error { return e.Err }
 
 // A CompensationError says that something failed, and that not all that was done before could be undone. With a log the relay goes
 // on with it; without one it stays as it is. It unwraps to Cause and to each of Failed.
 type CompensationError struct {
 	Saga   string
 	Cause  error   // what failed at first
-	Failed []error // *StepError, or why nothing could be undone: Postgres is away, or ErrFenced
+	Failed []error // *FailedCompensation, or why nothing could be undone: Postgres is away, or ErrFenced
 	Relay  bool    // the relay goes on
+
+	noRelay bool
 }
 
 func (e *CompensationError) Error() string {
@@ -81,6 +92,9 @@ func (e *CompensationError) Error() string {
 	then := "undo it by hand"
 	if e.Relay {
 		then = "the relay goes on"
+	}
+	if e.Relay && e.noRelay {
+		then += " once it is started: no relay is running, call Executor.Run"
 	}
 	return fmt.Sprintf("saga %s: %v; not undone: %s; %s", e.Saga, e.Cause, strings.Join(texts, "; "), then)
 }

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/outbox"
 )
 
@@ -20,16 +22,20 @@ const (
 	DefaultLease           = time.Minute
 	DefaultRollbackTimeout = 2 * time.Minute
 	DefaultSettleTimeout   = 10 * time.Second
+	DefaultRulesTimeout    = 10 * time.Minute
 )
 
 // Bounds of a saga. The event that tells of its death must fit into a message.
 const (
 	maxSteps = 100
 	maxName  = 256
+	maxCode  = 128
+	maxText  = 2048
 )
 
-// A Transactor runs fn in a Postgres transaction, once: it commits if fn returns nil, and rolls back and returns fn's error
-// otherwise. COMMIT should not end with ctx, see [outbox.InTx]: a caller that goes away meanwhile leaves an unknown outcome.
+// A Transactor runs fn in a Postgres transaction: it commits if fn returns nil, and otherwise rolls back and returns fn's error.
+// If it retries, fn returns [ErrRetried] and the saga is undone, unless the first try committed. Once fn has succeeded, ctx no longer
+// ends with the caller's context. The executor also uses the Transactor for a few reads.
 type Transactor interface {
 	InTx(ctx context.Context, fn func(tx pgx.Tx) error) error
 }
@@ -42,29 +48,49 @@ type Config struct {
 	Transactor Transactor
 	// Schema of the outbox; default "mesh".
 	Schema outbox.Schema
-	// Registry of actions. Optional for commands that require nothing of others.
+	// Service names this service among the services that share the schema: at most 64 of A-Z a-z 0-9 _ . -. Steps are stored with
+	// the code "Service/Code", and each service has its own Work.IDs. Renaming it leaves open sagas without their actions. Optional.
+	Service string
+	// Actions fulfil the requirements of aggregates.
+	Actions Actions
+	// Registry instead of Actions, for actions that are registered one by one.
 	Registry *Registry
-	// Log makes sagas survive crashes, see [NewLog]. Default: in memory.
+	// Durable makes sagas survive crashes: steps are logged through Pool, and [Executor.Run] undoes unfinished sagas.
+	// Default: in memory.
+	Durable bool
+	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service and Logger are replaced by the executor's.
+	Relay RelayConfig
+	// Deprecated: set Durable.
 	Log Log
-	// Name of commands that have none, at most 256 bytes; default "saga".
+	// Name is the default of Work.Name, at most 256 bytes; default "saga".
 	Name string
 	// Instance names this process to operators; default host and process id.
 	Instance string
 	// Lease is how long a saga whose process is silent belongs to it; the process renews it. At least 1 s, default 1 min.
 	Lease time.Duration
 	// RollbackTimeout bounds all compensations of one saga in the caller's goroutine; it runs on when the caller's context
-	// ends. Default 2 min.
+	// ends. After that the relay takes over; in memory each remaining step gets one try. Default 2 min.
 	RollbackTimeout time.Duration
+	// RulesTimeout bounds the Rules of a saga with calls, and each Apply. After that their context ends, the lease is no longer
+	// renewed, and the saga is undone. Default 10 min.
+	RulesTimeout time.Duration
 	// SettleTimeout bounds how long Postgres is asked for an outcome. Default 10 s.
 	SettleTimeout time.Duration
 	Logger        zerolog.Logger
 }
 
-// An Executor runs commands. Safe for concurrent use; it starts nothing, so there is nothing to close.
+// An Executor runs sagas. Safe for concurrent use; there is nothing to close.
 type Executor struct {
-	cfg Config
-	tx  Transactor
+	cfg     Config
+	tx      Transactor
+	actions serviceActions
+	store   *postgres // nil unless the log is in Postgres
+	relay   *Relay    // nil without a store
 	metrics
+
+	sizeLimit    atomic.Pointer[sizeLimit]
+	sameDatabase atomic.Bool
+	relayCheck   throttle
 }
 
 // New makes an Executor. The error names everything that is wrong.
@@ -75,6 +101,7 @@ func New(cfg Config) (*Executor, error) {
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.RollbackTimeout = cmp.Or(cfg.RollbackTimeout, DefaultRollbackTimeout)
 	cfg.SettleTimeout = cmp.Or(cfg.SettleTimeout, DefaultSettleTimeout)
+	cfg.RulesTimeout = cmp.Or(cfg.RulesTimeout, DefaultRulesTimeout)
 	x := &Executor{cfg: cfg, tx: cfg.Transactor, metrics: newMetrics("executor")}
 	if x.tx == nil {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
@@ -86,19 +113,55 @@ func New(cfg Config) (*Executor, error) {
 		}
 	}
 	bad(cfg.Pool == nil && cfg.Transactor == nil, "Pool or Transactor is missing")
-	bad(len(cfg.Name) > maxName, "Name is longer than 256 bytes")
+	bad(cfg.Durable && cfg.Pool == nil, "Durable needs Pool, for the log")
+	bad(cfg.Durable && cfg.Log != nil, "Durable and Log are both set; remove Log")
+	bad(cfg.Actions != nil && cfg.Registry != nil, "Actions and Registry are both set; use one")
+	bad(cfg.RulesTimeout < 0, "RulesTimeout is negative")
 	bad(cfg.Lease < time.Second, "Lease must be at least 1 s")
 	bad(cfg.RollbackTimeout < 0, "RollbackTimeout is negative")
 	bad(cfg.SettleTimeout < 0, "SettleTimeout is negative")
-	errs = append(errs, cfg.Schema.Check())
+	errs = append(errs, cfg.Schema.Check(), checkService(cfg.Service), checkText("Name", cfg.Name, maxName), checkText("Instance", cfg.Instance, maxText))
+	if cfg.Actions != nil {
+		reg, err := cfg.Actions.registry()
+		x.cfg.Registry, errs = reg, append(errs, err)
+	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("saga: make an executor: %w", err)
+	}
+	x.actions = actionsOf(x.cfg.Registry, cfg.Service, false)
+	if cfg.Durable {
+		x.cfg.Log = &postgres{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
+	}
+	if x.store, _ = x.cfg.Log.(*postgres); x.store != nil {
+		var err error
+		if x.relay, err = NewRelay(x.relayConfig()); err != nil {
+			return nil, err
+		}
 	}
 	return x, nil
 }
 
-// Execute runs one command, see the package's comment. It is [Unit] for one aggregate.
-func Execute[A Aggregate](ctx context.Context, x *Executor, c Command[A]) error {
+func (x *Executor) relayConfig() RelayConfig {
+	cfg := x.cfg.Relay
+	cfg.Pool, cfg.Schema, cfg.Registry, cfg.Service, cfg.Logger = x.store.db.Pool, x.store.schema, x.cfg.Registry, x.cfg.Service, x.cfg.Logger
+	cfg.Instance, cfg.Lease = cmp.Or(cfg.Instance, x.cfg.Instance), cmp.Or(cfg.Lease, x.cfg.Lease)
+	return cfg
+}
+
+// Run undoes the sagas of crashed processes and retries failed compensations until ctx ends, see [Relay.Run]. At least one process
+// of a service with durable sagas must call it; all may.
+func (x *Executor) Run(ctx context.Context) error {
+	if x.relay == nil {
+		return errors.New("saga: Executor.Run needs Config.Durable")
+	}
+	return x.relay.Run(ctx)
+}
+
+// Relay returns the relay of [Executor.Run], for [Relay.RunOnce]. It is nil unless the executor is durable.
+func (x *Executor) Relay() *Relay { return x.relay }
+
+// Execute runs one work, see the package's comment. It is [Unit] for one aggregate.
+func Execute[A Aggregate](ctx context.Context, x *Executor, c Work[A]) error {
 	u := x.Unit()
 	Add(u, c)
 	return u.Commit(ctx)

@@ -38,8 +38,8 @@ type Saga struct {
 // Version changes whenever somebody else takes the saga, or decides about it.
 func (s Saga) Version() string { return fmt.Sprintf("%d-%d", s.Epoch, s.UpdatedAt.UnixMicro()) }
 
-// A StepInfo is a step as operators see it. Requests and results are the business's own and are not shown.
-type StepInfo struct {
+// A StepStatus is a step as operators see it. Requests and results are the business's own and are not shown.
+type StepStatus struct {
 	Seq       int
 	Code      string
 	State     string
@@ -53,7 +53,7 @@ type StepInfo struct {
 // A Detail is a saga with its steps, in their order.
 type Detail struct {
 	Saga
-	StepList []StepInfo
+	StepList []StepStatus
 }
 
 // A Filter selects sagas; fields that are set must all match.
@@ -61,6 +61,7 @@ type Filter struct {
 	Outcome     string // see OutcomeRunning and the others
 	Name        string
 	TraceID     string
+	RequestID   string    // the Work.ID that the saga was started with
 	CreatedFrom time.Time // inclusive
 	CreatedTo   time.Time // exclusive
 }
@@ -119,7 +120,7 @@ func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) 
 		}
 		where("h.id < ?::uuid", before)
 	}
-	for _, c := range []struct{ column, value string }{{"outcome", f.Outcome}, {"name", f.Name}, {"trace_id", f.TraceID}} {
+	for _, c := range []struct{ column, value string }{{"outcome", f.Outcome}, {"name", f.Name}, {"trace_id", f.TraceID}, {"request_id", f.RequestID}} {
 		if c.value != "" {
 			where("h."+c.column+" = ?", c.value)
 		}
@@ -170,7 +171,7 @@ func (f Filter) check() error {
 	if f.Outcome != "" && !slices.Contains([]string{OutcomeRunning, OutcomeCommitted, OutcomeAborting, OutcomeCompensated, OutcomeDead}, f.Outcome) {
 		return &mesh.FieldError{Field: "outcome", Reason: fmt.Sprintf("must be running, committed, aborting, compensated or dead, not %.40q", f.Outcome)}
 	}
-	for _, v := range []struct{ field, value string }{{"name", f.Name}, {"traceId", f.TraceID}} {
+	for _, v := range []struct{ field, value string }{{"name", f.Name}, {"traceId", f.TraceID}, {"requestId", f.RequestID}} {
 		if strings.ToValidUTF8(v.value, "") != v.value || strings.ContainsRune(v.value, 0) {
 			return &mesh.FieldError{Field: v.field, Reason: "is not valid UTF-8 or holds NUL"}
 		}
@@ -207,7 +208,7 @@ func (o Operator) detail(ctx context.Context, tx pgx.Tx, id string) (d Detail, e
 	if err != nil {
 		return d, fmt.Errorf("saga: read its steps: %w", err)
 	}
-	if d.StepList, err = pgx.CollectRows(rows, pgx.RowToStructByPos[StepInfo]); err != nil {
+	if d.StepList, err = pgx.CollectRows(rows, pgx.RowToStructByPos[StepStatus]); err != nil {
 		return d, fmt.Errorf("saga: read its steps: %w", err)
 	}
 	return d, nil

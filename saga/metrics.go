@@ -10,6 +10,8 @@ import (
 type metrics struct {
 	outcomes      *prometheus.CounterVec
 	compensations *prometheus.CounterVec
+	givenUp       *prometheus.CounterVec
+	hanging       prometheus.Gauge
 }
 
 // newMetrics: by is executor or relay, so that both fit one registry.
@@ -18,22 +20,32 @@ func newMetrics(by string) metrics {
 	m := metrics{
 		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_saga_executions_total",
-			Help: "Commands and units by how they ended: committed, failed (nothing is left of them), left (not all could be undone), unknown (Postgres did not say whether it committed).",
+			Help: "Executions by how they ended: committed, failed (nothing is left of them), left (not all could be undone), unknown (Postgres did not say whether it committed), repeated (the ID was known).",
 		}, []string{"outcome"}),
 		compensations: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_saga_compensations_total", ConstLabels: label,
 			Help: "Compensations of steps by action and by who made them (executor: the live rollback; relay) and how they ended: ok, failed.",
 		}, []string{"code", "result"}),
+		givenUp: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "jetmesh_saga_calls_given_up_total", ConstLabels: label,
+			Help: "Calls of Forward, Lookup or Compensate that ignored their context and were given up, by action.",
+		}, []string{"code"}),
+		hanging: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "jetmesh_saga_calls_hanging", ConstLabels: label,
+			Help: "Calls that were given up and have not returned.",
+		}),
 	}
-	for _, outcome := range []string{"committed", "failed", "left", "unknown"} {
+	for _, outcome := range []string{"committed", "failed", "left", "unknown", "repeated"} {
 		m.outcomes.WithLabelValues(outcome)
 	}
 	return m
 }
 
-func (m metrics) count(err error) {
+func (m metrics) count(repeated bool, err error) {
 	outcome := "committed"
 	switch {
+	case repeated:
+		outcome = "repeated"
 	case errors.Is(err, ErrOutcomeUnknown):
 		outcome = "unknown"
 	case errors.As(err, new(*CompensationError)):
@@ -53,24 +65,32 @@ func (m metrics) compensated(code, state string) {
 }
 
 // Collector tells Prometheus what the executor does. Register it once; a second executor in one registry needs
-// [prometheus.WrapRegistererWith]. A scrape asks nobody.
+// [prometheus.WrapRegistererWith]. With Config.Durable it includes [Relay.Collector].
 func (x *Executor) Collector() prometheus.Collector {
-	return collectors{x.metrics.outcomes, compensations{x.metrics.compensations, x.cfg.Registry}}
-}
-
-// compensations are there at 0 for each action, also for one that was registered since the last scrape.
-type compensations struct {
-	*prometheus.CounterVec
-	registry *Registry
-}
-
-func (c compensations) Collect(ch chan<- prometheus.Metric) {
-	for _, code := range c.registry.Codes() {
-		for _, result := range []string{"ok", "failed"} {
-			c.WithLabelValues(code, result)
-		}
+	all := collectors{x.metrics.outcomes, actionMetrics{x.metrics, x.actions}}
+	if x.cfg.Durable {
+		all = append(all, x.relay.Collector())
 	}
-	c.CounterVec.Collect(ch)
+	return all
+}
+
+// actionMetrics are there at 0 for each action, also for one that was registered since the last scrape.
+type actionMetrics struct {
+	metrics
+	actions serviceActions
+}
+
+func (m actionMetrics) Describe(ch chan<- *prometheus.Desc) {
+	collectors{m.compensations, m.givenUp, m.hanging}.Describe(ch)
+}
+
+func (m actionMetrics) Collect(ch chan<- prometheus.Metric) {
+	for _, code := range m.actions.written() {
+		m.compensations.WithLabelValues(code, "ok")
+		m.compensations.WithLabelValues(code, "failed")
+		m.givenUp.WithLabelValues(code)
+	}
+	collectors{m.compensations, m.givenUp, m.hanging}.Collect(ch)
 }
 
 type collectors []prometheus.Collector

@@ -44,7 +44,7 @@ type Decision struct {
 }
 
 // Replay has a relay compensate a saga at once: a dead one with five new passes, one that waits for its next pass without waiting. It
-// returns the saga as it is then. The error is [ErrNotFound], [ErrChanged], or a [*StateError] if the saga is neither, or is being
+// returns the saga as it is then. The error is [ErrNotFound], [ErrStaleDecision], or a [*StateError] if the saga is neither, or is being
 // worked on.
 func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
@@ -60,7 +60,7 @@ func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, er
 }
 
 // SkipStep says that nothing is to be undone of a step any more: somebody did it by hand, or accepts that it stays. The saga is
-// compensated when no other step is left. The error is [ErrNotFound], also for the step, [ErrChanged], or a [*StateError] if the saga
+// compensated when no other step is left. The error is [ErrNotFound], also for the step, [ErrStaleDecision], or a [*StateError] if the saga
 // is neither dead nor waiting for its next pass, or the step is done with.
 func (o Operator) SkipStep(ctx context.Context, id string, seq int, d Decision) (Detail, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
@@ -110,7 +110,7 @@ func (o Operator) operate(ctx context.Context, op, id string, decision Decision,
 		case err != nil:
 			return err
 		case decision.Version != "" && decision.Version != s.Version():
-			return fmt.Errorf("%w: saga %s is at version %s", ErrChanged, id, s.Version())
+			return fmt.Errorf("%w: saga %s is at version %s", ErrStaleDecision, id, s.Version())
 		case s.Outcome != OutcomeDead && s.Outcome != OutcomeAborting:
 			return &StateError{Op: op, ID: id, Outcome: s.Outcome}
 		case s.Outcome == OutcomeAborting && busy:
@@ -124,7 +124,7 @@ func (o Operator) operate(ctx context.Context, op, id string, decision Decision,
 	})
 	readcommitted.LeaveReadOnly(o.DB, err)
 	var refused *StateError
-	if err != nil && !errors.As(err, &refused) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrChanged) {
+	if err != nil && !errors.As(err, &refused) && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrStaleDecision) {
 		err = fmt.Errorf("saga: %s saga %s: %w", op, id, err)
 	}
 	return d, err

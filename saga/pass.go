@@ -29,22 +29,19 @@ func (r *Relay) next(ctx context.Context) (Stats, error) {
 }
 
 func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats) error {
-	failed := true
-	if !c.spent {
-		w := walker{log: r.log, registry: r.cfg.Registry, logger: log, lease: r.cfg.Lease, metrics: r.metrics}
-		failures, err := w.walk(ctx, c.Ref)
-		if err != nil {
-			if ctx.Err() != nil {
-				r.giveBack(c)
-			}
-			return err // it is due when the lease ends
+	w := walker{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, spent: c.spent}
+	failures, err := w.walk(ctx, c.Ref)
+	if err != nil {
+		if ctx.Err() != nil && !c.spent {
+			r.giveBack(c)
 		}
-		failed = len(failures) > 0
+		return err // it is due when the lease ends
 	}
+	ctx, cancel := lastWrite(ctx)
+	defer cancel()
 	fault("close")
-	var err error
 	switch {
-	case !failed:
+	case len(failures) == 0:
 		if err = r.log.Close(ctx, c.Ref, true); err == nil {
 			s.Compensated++
 			log.Info().Msg("a saga was compensated")

@@ -1,7 +1,6 @@
 package saga
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,10 +8,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/readcommitted"
 	"jetmesh/outbox"
+	"jetmesh/saga/internal/sagalog"
 )
 
 // postgres is the durable log.
@@ -21,26 +21,13 @@ type postgres struct {
 	schema outbox.Schema
 }
 
-// NewLog keeps sagas in tables saga and saga_step of the outbox's schema, which its migrations make. The pool must reach the
-// database that the business transactions run in; it need not be the same pool. schema "" means "mesh".
-func NewLog(pool *pgxpool.Pool, schema outbox.Schema) (Log, error) {
-	schema = cmp.Or(schema, outbox.DefaultSchema)
-	if err := schema.Check(); err != nil {
-		return nil, err
-	}
-	if pool == nil {
-		return nil, errors.New("saga: make a log: the pool is missing")
-	}
-	return &postgres{readcommitted.DB{Pool: pool}, schema}, nil
-}
-
 const beginSaga = `
 with h as (
 	insert into {{schema}}.saga (id, name, owner, trace_id, due_at) values ($1::uuid, $2, $3, $4, now() + $5::interval) returning id
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
 
-func (p *postgres) Begin(ctx context.Context, h Header, first Step) error {
+func (p *postgres) Begin(ctx context.Context, h sagalog.Header, first sagalog.Step) error {
 	return p.change(ctx, "begin a saga", beginSaga, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, text(first.Request))
 }
 
@@ -53,7 +40,7 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $7::int, $8::text, 'PENDING', $9::json from h`
 
-func (p *postgres) Append(ctx context.Context, ref Ref, before *Done, next Step) error {
+func (p *postgres) Append(ctx context.Context, ref sagalog.Ref, before *sagalog.Done, next sagalog.Step) error {
 	return p.change(ctx, "append a step", appendStep, ref.ID, ref.Epoch, before.State, text(before.Result), none(before.Error), before.Seq,
 		next.Seq, next.Code, text(next.Request))
 }
@@ -66,7 +53,7 @@ with h as (
 update {{schema}}.saga_step s set state = 'CONFIRMED', result = case when s.seq = $3 then $4::json else s.result end, updated_at = now()
 from h where s.saga_id = h.id`
 
-func (p *postgres) Decide(ctx context.Context, tx pgx.Tx, ref Ref, last *Done) error {
+func (p *postgres) Decide(ctx context.Context, tx pgx.Tx, ref sagalog.Ref, last *sagalog.Done) error {
 	tag, err := tx.Exec(ctx, p.schema.SQL(decideSaga), ref.ID, ref.Epoch, last.Seq, text(last.Result))
 	switch {
 	case err != nil:
@@ -86,11 +73,11 @@ with h as (
 )
 select outcome, epoch from h`
 
-func (p *postgres) Settle(ctx context.Context, h Header, last *Done, cause string) (Settled, error) {
+func (p *postgres) Settle(ctx context.Context, h sagalog.Header, last *sagalog.Done, cause string) (sagalog.Settled, error) {
 	if last == nil {
-		last = &Done{State: StepPending}
+		last = &sagalog.Done{State: StepPending}
 	}
-	var s Settled
+	var s sagalog.Settled
 	err := p.db.QueryRow(ctx, p.schema.SQL(settleSaga), h.ID, h.Epoch, cause, h.Lease, last.State, text(last.Result), none(last.Error), last.Seq).
 		Scan(&s.Outcome, &s.Epoch)
 	if err == nil {
@@ -113,12 +100,12 @@ func (p *postgres) Settle(ctx context.Context, h Header, last *Done, cause strin
 	return s, nil
 }
 
-func (p *postgres) Steps(ctx context.Context, ref Ref) ([]Step, error) {
+func (p *postgres) Steps(ctx context.Context, ref sagalog.Ref) ([]sagalog.Step, error) {
 	rows, err := p.db.Query(ctx, p.schema.SQL(`select seq, code, state, request::text, result::text from {{schema}}.saga_step where saga_id = $1::uuid order by seq`), ref.ID)
 	if err != nil {
 		return nil, fmt.Errorf("saga: read the steps: %w", err)
 	}
-	steps, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s Step, err error) {
+	steps, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s sagalog.Step, err error) {
 		var request string
 		var result *string
 		err = row.Scan(&s.Seq, &s.Code, &s.State, &request, &result)
@@ -139,7 +126,7 @@ with h as (
 )
 update {{schema}}.saga_step s set state = 'COMPENSATING', attempts = attempts + 1, updated_at = now() from h where s.saga_id = h.id and s.seq = $3`
 
-func (p *postgres) Start(ctx context.Context, ref Ref, seq int) error {
+func (p *postgres) Start(ctx context.Context, ref sagalog.Ref, seq int) error {
 	return p.change(ctx, "start a compensation", startStep, ref.ID, ref.Epoch, seq)
 }
 
@@ -149,7 +136,7 @@ with h as (
 )
 update {{schema}}.saga_step s set state = $4, error = coalesce($5, error), updated_at = now() from h where s.saga_id = h.id and s.seq = $3`
 
-func (p *postgres) End(ctx context.Context, ref Ref, seq int, state, failure string) error {
+func (p *postgres) End(ctx context.Context, ref sagalog.Ref, seq int, state, failure string) error {
 	return p.change(ctx, "end a compensation", endStep, ref.ID, ref.Epoch, seq, state, none(failure))
 }
 
@@ -159,7 +146,7 @@ where id = $1::uuid and outcome = 'aborting' and epoch = $2 and not exists (
 	select from {{schema}}.saga_step s where s.saga_id = h.id and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED', 'DEAD', 'CONFIRMED')
 )`
 
-func (p *postgres) Close(ctx context.Context, ref Ref, done bool) error {
+func (p *postgres) Close(ctx context.Context, ref sagalog.Ref, done bool) error {
 	if done {
 		return p.change(ctx, "close a saga", closeSaga, ref.ID, ref.Epoch)
 	}
@@ -167,7 +154,7 @@ func (p *postgres) Close(ctx context.Context, ref Ref, done bool) error {
 		`update {{schema}}.saga set owner = '', due_at = now(), updated_at = now() where id = $1::uuid and outcome = 'aborting' and epoch = $2`, ref.ID, ref.Epoch)
 }
 
-func (p *postgres) Extend(ctx context.Context, ref Ref, lease time.Duration) error {
+func (p *postgres) Extend(ctx context.Context, ref sagalog.Ref, lease time.Duration) error {
 	return p.change(ctx, "extend a lease",
 		`update {{schema}}.saga set due_at = now() + $3::interval where id = $1::uuid and outcome in ('running', 'aborting') and epoch = $2`, ref.ID, ref.Epoch, lease)
 }
@@ -177,7 +164,7 @@ func (p *postgres) change(ctx context.Context, what, sql string, args ...any) er
 	tag, err := p.db.Exec(ctx, p.schema.SQL(sql), args...)
 	switch {
 	case err != nil:
-		return fmt.Errorf("saga: %s: %w", what, err)
+		return fmt.Errorf("saga: %s: %w", what, explainSchema(err))
 	case tag.RowsAffected() == 0:
 		return ErrFenced
 	}
@@ -198,4 +185,17 @@ func none(s string) *string {
 		return nil
 	}
 	return &s
+}
+
+// notMigrated reports whether a table or a column is missing.
+func notMigrated(err error) bool {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (pg.Code == "42P01" || pg.Code == "42703")
+}
+
+func explainSchema(err error) error {
+	if notMigrated(err) {
+		return fmt.Errorf("%w; run `jetmesh migrate up`", err)
+	}
+	return err
 }

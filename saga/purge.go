@@ -2,7 +2,10 @@ package saga
 
 import (
 	"context"
+	"fmt"
 	"time"
+
+	"jetmesh/internal/readcommitted"
 )
 
 const (
@@ -21,42 +24,52 @@ func (r *Relay) purge(ctx context.Context) {
 }
 
 // Ids begin with the time they were made at, in milliseconds: the primary key finds the old ones.
+const purgeSagas = `
+with old as (
+	select id from {{schema}}.saga
+	where id < (lpad(to_hex((extract(epoch from now() - $1::interval) * 1000)::bigint), 12, '0') || repeat('0', 20))::uuid
+		and outcome in ('committed', 'compensated') and settled_at < now() - $1::interval
+	order by id limit $2 for update skip locked
+), steps as (
+	delete from {{schema}}.saga_step s using old where s.saga_id = old.id
+)
+delete from {{schema}}.saga h using old where h.id = old.id`
 
-// Purge deletes what is older than its retention; [Relay.Run] calls it every 10 min.
+// purgeBarrier deletes both rows of a key together: with only one of them the barrier would misjudge a late call or compensation.
+// If the schema has sagas, it keeps the keys of the unfinished ones.
+func purgeBarrier(hasSagas bool) string {
+	finished := ""
+	if hasSagas {
+		finished = `and not exists (select from {{schema}}.saga h where h.id = split_part(o.key, '/', 1)::uuid and h.outcome in ('running', 'aborting', 'dead'))`
+	}
+	return `
+		delete from {{schema}}.barrier b using (
+			select key from {{schema}}.barrier o where created_at < now() - $1::interval
+				and not exists (select from {{schema}}.barrier n where n.key = o.key and n.created_at >= now() - $1::interval)
+				` + finished + `
+			limit $2
+		) old where b.key = old.key`
+}
+
+// Purge deletes sagas and barrier rows that are older than their retention; [Relay.Run] calls it every 10 min.
 func (r *Relay) Purge(ctx context.Context) error {
-	for _, p := range []struct {
-		keep time.Duration
-		sql  string
-	}{
-		{r.cfg.Retention, `
-			with old as (
-				select id from {{schema}}.saga
-				where id < (lpad(to_hex((extract(epoch from now() - $1::interval) * 1000)::bigint), 12, '0') || repeat('0', 20))::uuid
-					and outcome in ('committed', 'compensated') and settled_at < now() - $1::interval
-				order by id limit $2 for update skip locked
-			), steps as (
-				delete from {{schema}}.saga_step s using old where s.saga_id = old.id
-			)
-			delete from {{schema}}.saga h using old where h.id = old.id`},
-		// Without the row of its call a compensation that comes yet would be taken for an empty one, and without that of the
-		// compensation a late call for the first.
-		{r.cfg.BarrierRetention, `
-			delete from {{schema}}.barrier b using (
-				select key from {{schema}}.barrier o where created_at < now() - $1::interval
-					and not exists (select from {{schema}}.barrier n where n.key = o.key and n.created_at >= now() - $1::interval)
-					and not exists (select from {{schema}}.saga h where h.id = split_part(o.key, '/', 1)::uuid and h.outcome in ('running', 'aborting', 'dead'))
-				limit $2
-			) old where b.key = old.key`},
-	} {
-		for p.keep >= 0 {
-			tag, err := r.log.db.Exec(ctx, r.cfg.Schema.SQL(p.sql), p.keep, purgeSlice)
-			if err != nil {
-				return err
-			}
-			if tag.RowsAffected() < purgeSlice {
-				break
-			}
+	_, err := purge(ctx, r.log.db, r.cfg.Schema.SQL(purgeSagas), r.cfg.Retention)
+	if err == nil {
+		_, err = purge(ctx, r.log.db, r.cfg.Schema.SQL(purgeBarrier(true)), r.cfg.BarrierRetention)
+	}
+	return err
+}
+
+// purge repeats a delete in short transactions. A negative retention keeps everything.
+func purge(ctx context.Context, db readcommitted.DB, sql string, retention time.Duration) (deleted int64, _ error) {
+	for retention >= 0 {
+		tag, err := db.Exec(ctx, sql, retention, purgeSlice)
+		if err != nil {
+			return deleted, fmt.Errorf("saga: purge: %w", err)
+		}
+		if deleted += tag.RowsAffected(); tag.RowsAffected() < purgeSlice {
+			break
 		}
 	}
-	return nil
+	return deleted, nil
 }

@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -15,19 +16,47 @@ type Registry struct {
 	byType map[reflect.Type]*action
 }
 
-// Register adds an action. A code or a type of requirement that is taken, or a missing function, is an error.
+// Register adds an action. It refuses a code or a requirement type that is taken, a missing function, and types that do not survive
+// JSON.
 func Register[A, R, T any](reg *Registry, act Action[A, R, T]) error {
-	e := act.erase()
-	if err := e.check(act.Forward != nil, act.Compensate != nil); err != nil {
-		return fmt.Errorf("saga: register action %.128q: %w", act.Code, err)
+	if reg == nil {
+		return errors.New("saga: register an action: the Registry is nil; use new(saga.Registry)")
 	}
+	e, err := act.erase(false)
+	if err == nil {
+		err = reg.add(e)
+	}
+	if err != nil {
+		return fmt.Errorf("saga: %w", err)
+	}
+	return nil
+}
+
+func (list Actions) registry() (*Registry, error) {
+	reg := new(Registry)
+	var errs []error
+	for i, act := range list {
+		if act == nil {
+			errs = append(errs, fmt.Errorf("action %d of Actions is nil", i+1))
+			continue
+		}
+		e, err := act.erase(true)
+		if err == nil {
+			err = reg.add(e)
+		}
+		errs = append(errs, err)
+	}
+	return reg, errors.Join(errs...)
+}
+
+func (reg *Registry) add(e *action) error {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if _, taken := reg.byCode[e.code]; taken {
-		return fmt.Errorf("saga: register action %q: the code is taken", e.code)
+		return fmt.Errorf("register action %q: the code is taken", e.code)
 	}
 	if other, taken := reg.byType[e.requirement]; taken {
-		return fmt.Errorf("saga: register action %q: action %q fulfils requirements of type %v already", e.code, other.code, e.requirement)
+		return fmt.Errorf("register action %q: action %q fulfils requirements of type %v already", e.code, other.code, e.requirement)
 	}
 	if reg.byCode == nil {
 		reg.byCode, reg.byType = map[string]*action{}, map[reflect.Type]*action{}
@@ -76,7 +105,7 @@ func (reg *Registry) resolve(requirement, aggregate any) (*action, error) {
 		reg.mu.RUnlock()
 	}
 	if act == nil {
-		return nil, fmt.Errorf("saga: no action is registered for requirements of type %v", t)
+		return nil, fmt.Errorf("saga: no action is registered for requirements of type %v; add one to Config.Actions", t)
 	}
 	if a := reflect.TypeOf(aggregate); a == nil || !a.AssignableTo(act.owner) {
 		return nil, fmt.Errorf("saga: action %q is for aggregates of type %v, not %v", act.code, act.owner, a)

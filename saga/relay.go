@@ -38,6 +38,11 @@ type RelayConfig struct {
 	Schema   outbox.Schema // default "mesh"
 	Registry *Registry     // of the actions it compensates
 	Instance string        // names this process to operators; default host and process id
+	// Service is the Config.Service of the executors whose sagas the relay undoes.
+	Service string
+	// PrefixedOnly makes the relay of a named Service ignore steps whose code has no prefix. By default it takes them for steps that
+	// the service stored before it had a name. Set it if a service without a name uses the same codes in this schema.
+	PrefixedOnly bool
 	// Lease is how long a saga belongs to a relay that is silent; it renews it. At least 1 s, default 1 min.
 	Lease time.Duration
 	// Interval between looks for sagas that are due; default 5 s.
@@ -69,9 +74,13 @@ type Relay struct {
 	log     *postgres
 	passes  passMetrics
 	metrics metrics
+	actions serviceActions
+
+	running   atomic.Int32 // calls of Run
+	announced throttle     // by RunOnce
 }
 
-// NewRelay makes a relay. The error names everything that is wrong.
+// NewRelay makes a relay for a process without an executor; others call [Executor.Run]. The error names everything that is wrong.
 func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Instance = cmp.Or(cfg.Instance, instance())
@@ -97,11 +106,14 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	bad(cfg.Concurrency < 0, "Concurrency is negative")
 	bad(cfg.Backoff < 0 || cfg.MaxBackoff < cfg.Backoff, "Backoff must lie between 0 and MaxBackoff")
 	bad(cfg.DrainTimeout < 0, "DrainTimeout is negative")
-	errs = append(errs, cfg.Schema.Check(), checkDeadConsumer(cfg.DeadConsumer))
+	errs = append(errs, cfg.Schema.Check(), checkDeadConsumer(cfg.DeadConsumer), checkService(cfg.Service), checkText("Instance", cfg.Instance, maxText))
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("saga: make a relay: %w", err)
 	}
-	return &Relay{cfg: cfg, log: &postgres{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}, passes: newPassMetrics(), metrics: newMetrics("relay")}, nil
+	return &Relay{
+		cfg: cfg, log: &postgres{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}, passes: newPassMetrics(), metrics: newMetrics("relay"),
+		actions: actionsOf(cfg.Registry, cfg.Service, !cfg.PrefixedOnly),
+	}, nil
 }
 
 // Stats is what a relay has done.
@@ -115,6 +127,9 @@ type Stats struct {
 // RunOnce makes a pass over each saga that is due, until none is. It is for a caller who owns the schedule; [Relay.Run] owns one. An
 // error is one of Postgres; what it did before is in the Stats.
 func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
+	if r.announced.due(announceEvery) {
+		r.announce(ctx, runOnceLifetime)
+	}
 	var (
 		wg    sync.WaitGroup
 		mu    sync.Mutex
@@ -150,6 +165,8 @@ func (s *Stats) add(one Stats) {
 // off does not count. A slow saga, or one that fails, holds up none but its worker. Faults of Postgres are waited out; an error is
 // a schema without the tables.
 func (r *Relay) Run(ctx context.Context) error {
+	r.running.Add(1)
+	defer r.running.Add(-1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
@@ -174,6 +191,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			}
 		})
 	}
+	wg.Go(func() { r.keepAnnouncing(ctx) })
 	wg.Go(func() { r.purge(ctx) })
 	wg.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {

@@ -84,7 +84,7 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 	}
 }
 
-// A compensation that kills its process counts a pass each time; the sixth never comes.
+// A compensation that kills its process counts a pass each time; the sixth never comes. The steps before it are still undone.
 func TestCompensationThatKillsTheProcessEndsInDeath(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -100,8 +100,20 @@ func TestCompensationThatKillsTheProcessEndsInDeath(t *testing.T) {
 		checked("I10")
 	}
 	w.expire()
-	if c := w.child(childSpec{Relay: true, Point: "compensate", At: 1}); c.killed {
+	id := query[string](w, `select id::text from mesh.saga`)
+	w.part.note(id+"/2", "undo failed", saga.OutcomeAborting) // its tries never reached the participant
+	if c := w.child(childSpec{Relay: true, Point: "compensate", At: 2}); c.killed {
 		t.Error("I10: there was a sixth pass")
+	}
+	d, err := saga.Operator{DB: w.pool}.Get(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s := d.StepList[0]; s.State != saga.StepCompensated {
+		t.Errorf("the step that no pass had reached: %+v", s)
+	}
+	if s := d.StepList[1]; s.State != saga.StepDead || s.Attempts != 1+saga.MaxPasses || !strings.Contains(s.Error, "the process ended") {
+		t.Errorf("I10: the step that kills: %+v", s)
 	}
 	if s := w.check(o, toldNothing); s.outcome != saga.OutcomeDead {
 		t.Errorf("I10: it is %s", s.outcome)

@@ -74,3 +74,25 @@ func (f findings) err() error {
 	}
 	return errors.Join(f...)
 }
+
+// RuleErrors are broken rules, in the order in which they were found.
+type RuleErrors []*RuleError
+
+// BrokenRules returns all broken rules in an error of [Execute] or [Unit.Commit], however they are wrapped or joined; nil if there
+// are none.
+func BrokenRules(err error) RuleErrors {
+	if left, ok := errors.AsType[*CompensationError](err); ok {
+		err = left.Cause
+	}
+	rules, _ := broken(err)
+	return rules
+}
+
+// ByField returns the messages of each field, as the body of an HTTP 422 needs them. Rules without a field have the key "".
+func (rules RuleErrors) ByField() map[string][]string {
+	fields := map[string][]string{}
+	for _, rule := range rules {
+		fields[rule.Field] = append(fields[rule.Field], rule.Message)
+	}
+	return fields
+}

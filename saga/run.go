@@ -2,28 +2,33 @@ package saga
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
+	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
 
 	"jetmesh/mesh"
+	"jetmesh/saga/internal/sagalog"
 )
 
 // A run is one execution of a unit.
 type run struct {
 	x       *Executor
 	entries []entry
-	header  Header
-	log     Log
+	request request
+	logger  zerolog.Logger
+	header  sagalog.Header
+	log     sagalog.Log
 	queue   []required
 	events  []mesh.Event
-	steps   int   // that the log may know
-	last    *Done // how the last step ended, not in the log yet
+	steps   int           // that the log may know
+	last    *sagalog.Done // how the last step ended, not in the log yet
 
-	inDoubt bool // everything but COMMIT succeeded
+	checkedRequirements, checkedEvents int // by preflight
+
+	inDoubt bool   // the business transaction may have committed
+	xid     string // its number, if rolledBack needs it
 }
 
 // required is a requirement and the aggregate that has it.
@@ -32,20 +37,39 @@ type required struct {
 	by    entry
 }
 
-func (r *run) run(ctx context.Context) error {
+func (r *run) run(ctx context.Context) (err error) {
+	repeated := false
+	if r.request.id == "" {
+		err = r.execute(ctx)
+	} else {
+		repeated, err = r.once(ctx)
+	}
+	r.x.count(repeated, err)
+	if r.logged() {
+		r.x.warnWithoutRelay(ctx, err)
+	}
+	return err
+}
+
+// logged reports whether a durable log holds steps of the saga.
+func (r *run) logged() bool { return r.x.cfg.Log != nil && r.steps > 0 }
+
+func (r *run) execute(ctx context.Context) (err error) {
 	if err := r.logic(ctx); err != nil {
 		return err
 	}
-	if len(r.queue) == 0 {
-		err := r.commit(ctx)
-		r.x.count(err)
-		if err != nil && r.inDoubt && !refused(err) {
-			return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	if len(r.queue) > 0 || r.request.id != "" {
+		if err := r.x.checkDatabase(ctx); err != nil {
+			return err
 		}
-		return err
+		if ctx, err = r.begin(ctx); err != nil {
+			return err
+		}
 	}
-	ctx, err := r.begin(ctx)
-	if err != nil {
+	if len(r.queue) == 0 {
+		return r.withoutCalls(ctx)
+	}
+	if err := r.preflight(ctx); err != nil {
 		return err
 	}
 	returned := false
@@ -60,9 +84,19 @@ func (r *run) run(ctx context.Context) error {
 	}
 	returned = true
 	if err != nil {
-		err = r.undo(ctx, err)
+		return r.undo(ctx, err)
 	}
-	r.x.count(err)
+	return nil
+}
+
+func (r *run) withoutCalls(ctx context.Context) error {
+	if err := r.rules(ctx); err != nil {
+		return err
+	}
+	err := r.commit(ctx)
+	if err != nil && r.inDoubt {
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	}
 	return err
 }
 
@@ -75,15 +109,26 @@ func (r *run) logic(ctx context.Context) error {
 		}
 		r.collect(e)
 	}
-	if err := found.err(); err != nil {
-		return err
-	}
-	for _, q := range r.queue {
-		if _, err := r.x.cfg.Registry.resolve(q.value, q.by.aggregate()); err != nil {
+	return found.err()
+}
+
+func (r *run) rules(ctx context.Context) error {
+	var found findings
+	for _, e := range r.entries {
+		if err := found.add(e.rules(ctx)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return found.err()
+}
+
+func (r *run) name() string {
+	for _, e := range r.entries {
+		if e.name() != "" {
+			return e.name()
+		}
+	}
+	return r.x.cfg.Name
 }
 
 func (r *run) collect(e entry) {
@@ -102,145 +147,114 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	}
 	var traced mesh.Event
 	traced.Trace(ctx)
-	r.header = Header{
-		Ref: Ref{ID: id.String(), Epoch: 1}, Name: r.x.cfg.Name, Owner: r.x.cfg.Instance + "#" + id.String()[24:],
+	r.header = sagalog.Header{
+		Ref: sagalog.Ref{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
-	for _, e := range r.entries {
-		if e.name() != "" {
-			r.header.Name = e.name()
-			break
-		}
-	}
+	r.logger = r.x.cfg.Logger.With().Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
 	if r.log = r.x.cfg.Log; r.log == nil {
 		r.log = new(memory)
 	}
 	return mesh.WithTraceID(ctx, traced.TraceID), nil
 }
 
-// forward is the second phase. Applying an answer may bring further requirements.
+// forward makes the calls and checks the rules, and keeps the lease meanwhile. Applying an answer may bring further requirements.
 func (r *run) forward(ctx context.Context) error {
+	act, step, err := r.appendStep(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	ctx, stop := keep(ctx, r.log, r.header.Ref, r.header.Lease)
 	defer stop()
-	for i := 0; i < len(r.queue); i++ {
-		if i == maxSteps {
-			return fmt.Errorf("saga: more than %d requirements in one saga", maxSteps)
+	// Apply and Rules run in the caller's goroutine and cannot be given up. If they hang, the lease must end.
+	bounded := func(fn func() error) error {
+		defer time.AfterFunc(r.x.cfg.RulesTimeout, func() { cancel(errRulesTimeout) }).Stop()
+		err := fn()
+		if cause := context.Cause(ctx); cause != nil && (err == nil || err == context.Canceled) {
+			return cause
 		}
-		if err := r.step(ctx, r.queue[i]); err != nil {
+		return err
+	}
+	for {
+		q := r.queue[step.Seq-1]
+		answer, err := r.call(ctx, act, step, q)
+		if err == nil && act.apply != nil {
+			err = bounded(func() error { return act.apply(q.by.aggregate(), answer) })
+		}
+		if err != nil {
+			return err
+		}
+		r.collect(q.by)
+		if r.steps == len(r.queue) {
+			return bounded(func() error { return r.rules(ctx) })
+		}
+		if err = r.preflight(ctx); err != nil {
+			return err
+		}
+		if act, step, err = r.appendStep(ctx); err != nil {
 			return err
 		}
 	}
-	return context.Cause(ctx)
 }
 
-// step does one action.
-func (r *run) step(ctx context.Context, q required) error {
+// encode finds a requirement's action, and returns the requirement as the log stores it.
+func (r *run) encode(q required) (*action, []byte, error) {
 	act, err := r.x.cfg.Registry.resolve(q.value, q.by.aggregate())
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
-	request, err := json.Marshal(q.value)
+	request, err := encode(q.value)
 	if err != nil {
-		return fmt.Errorf("saga: encode the request of action %q: %w", act.code, err)
+		return nil, nil, fmt.Errorf("saga: encode the request of action %q: %w", act.code, err)
 	}
-	next := Step{Seq: r.steps + 1, Code: act.code, State: StepPending, Request: request}
+	return act, request, nil
+}
+
+// appendStep logs the next step before its call.
+func (r *run) appendStep(ctx context.Context) (*action, sagalog.Step, error) {
+	// The requirement is encoded again: it may point to a value that an earlier Apply has set.
+	act, request, err := r.encode(r.queue[r.steps])
+	if err != nil {
+		return nil, sagalog.Step{}, err
+	}
+	next := sagalog.Step{Seq: r.steps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
 	fault("append")
-	if r.steps == 0 {
-		err = r.log.Begin(ctx, r.header, next)
-	} else {
+	switch {
+	case r.steps > 0:
 		err = r.log.Append(ctx, r.header.Ref, r.last, next)
+	case r.request.id != "":
+		err = r.beginRequest(ctx, next)
+	default:
+		err = r.log.Begin(ctx, r.header, next)
 	}
 	if err != nil { // not called, whether or not the log has the step
-		return err
+		return nil, next, err
 	}
 	r.steps, r.last = next.Seq, nil
 	fault("appended")
-	calling, cancel := context.WithTimeout(ctx, act.timeout)
-	answer, err := act.forward(calling, Key{r.header.ID, next.Seq}, q.by.aggregate(), q.value)
-	cancel()
+	return act, next, nil
+}
+
+// call runs Forward, and remembers how it ended.
+func (r *run) call(ctx context.Context, act *action, s sagalog.Step, q required) (answer any, err error) {
+	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.by.aggregate(), q.value, s.Request)
+	if reply.panicked != nil {
+		panic(reply.panicked)
+	}
 	fault("called")
-	switch {
-	case isNotApplied(err):
-		r.last = &Done{Seq: next.Seq, State: StepNotApplied, Error: short(err.Error())}
-		return err
-	case err != nil:
-		r.last = &Done{Seq: next.Seq, State: StepPending, Error: short(err.Error())}
-		return err
+	if reply.err != nil {
+		r.last = &sagalog.Done{Seq: s.Seq, State: StepPending, Error: short(reply.err.Error())}
+		if IsNotApplied(reply.err) {
+			r.last.State = StepNotApplied
+		}
+		return nil, reply.err
 	}
-	result, err := json.Marshal(answer)
+	result, err := encode(reply.answer)
 	if err != nil {
-		return fmt.Errorf("saga: encode the result of action %q: %w", act.code, err)
+		return nil, fmt.Errorf("saga: encode the result of action %q: %w", act.code, err)
 	}
-	r.last = &Done{Seq: next.Seq, State: StepExecuted, Result: result}
-	if act.apply != nil {
-		if err := act.apply(q.by.aggregate(), answer); err != nil {
-			return err
-		}
-	}
-	r.collect(q.by)
-	return nil
-}
-
-// commit is the third phase.
-func (r *run) commit(ctx context.Context) error {
-	var found findings
-	for _, e := range r.entries {
-		if err := found.add(e.rules(ctx)); err != nil {
-			return err
-		}
-	}
-	if err := found.err(); err != nil {
-		return err
-	}
-	tried := false
-	fault("begin")
-	err := r.x.tx.InTx(ctx, func(tx pgx.Tx) error {
-		if tried {
-			r.inDoubt = true // the first one may have committed
-			return errTwice
-		}
-		tried = true
-		if err := r.write(ctx, tx); err != nil {
-			return err
-		}
-		r.inDoubt = true
-		fault("commit")
-		return nil
-	})
-	if err == nil && !r.inDoubt {
-		return errors.New("saga: the Transactor reports success of a transaction that failed")
-	}
-	fault("committed")
-	return err
-}
-
-// write is the business transaction.
-func (r *run) write(ctx context.Context, tx pgx.Tx) error {
-	if r.steps > 0 {
-		if err := r.log.Decide(ctx, tx, r.header.Ref, r.last); err != nil {
-			return err
-		}
-		fault("decided")
-	}
-	for _, e := range r.entries {
-		if err := e.save(ctx, tx); err != nil {
-			return err
-		}
-	}
-	asked := len(r.queue)
-	for _, e := range r.entries {
-		r.collect(e)
-	}
-	if len(r.queue) > asked {
-		return fmt.Errorf("saga: %T was required after the actions; require it in Logic", r.queue[asked].value)
-	}
-	_, err := r.x.cfg.Schema.WriteMany(ctx, tx, r.events)
-	return outboxError(err)
-}
-
-func outboxError(err error) error {
-	if err != nil {
-		return fmt.Errorf("saga: write the events: %w", err)
-	}
-	return nil
+	r.last = &sagalog.Done{Seq: s.Seq, State: StepExecuted, Result: result}
+	return reply.answer, nil
 }

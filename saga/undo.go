@@ -5,26 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-
-	"jetmesh/internal/commit"
+	"jetmesh/saga/internal/sagalog"
 )
-
-// refused reports whether the transaction was certainly rolled back, though everything but COMMIT had succeeded: a deferred
-// constraint, a serialization failure, a caller that went away before COMMIT.
-func refused(err error) bool {
-	var pg *pgconn.PgError
-	return errors.Is(err, commit.ErrNotTried) || errors.Is(err, pgx.ErrTxCommitRollback) ||
-		errors.As(err, &pg) && pg.SeverityUnlocalized == "ERROR" && (strings.HasPrefix(pg.Code, "23") || strings.HasPrefix(pg.Code, "40") && pg.Code != "40003") // statement_completion_unknown
-}
 
 // undo follows every failure of a saga: what was decided is settled first, then what was done is compensated. It returns what the
 // caller is told.
 func (r *run) undo(ctx context.Context, cause error) error {
-	if r.x.cfg.Log == nil && r.inDoubt && !refused(cause) {
+	if r.x.cfg.Log == nil && r.inDoubt {
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
 	}
 	if r.steps == 0 && r.x.cfg.Log == nil {
@@ -32,7 +20,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.RollbackTimeout)
 	defer cancel()
-	log := r.x.cfg.Logger.With().Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
+	log := r.logger
 	decided, err := r.settle(ctx, cause)
 	switch {
 	case err != nil && r.inDoubt:
@@ -56,14 +44,16 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		return r.left(cause, ErrFenced)
 	}
 	fault("settled")
-	ref := Ref{r.header.ID, decided.Epoch}
+	ref := sagalog.Ref{ID: r.header.ID, Epoch: decided.Epoch}
 	failed, err := (&walker{
-		log: r.log, registry: r.x.cfg.Registry, logger: log, lease: r.x.cfg.Lease, metrics: r.x.metrics, retry: true,
+		log: r.log, actions: r.x.actions, logger: log, lease: r.x.cfg.Lease, metrics: r.x.metrics, retry: true, uncalled: r.steps + 1,
 	}).walk(ctx, ref)
 	if err != nil {
 		failed = append(failed, err)
 	}
-	if err == nil {
+	if err == nil || ctx.Err() != nil { // after RollbackTimeout the relay need not wait for the lease
+		ctx, cancel := lastWrite(ctx)
+		defer cancel()
 		fault("close")
 		if err := r.log.Close(ctx, ref, len(failed) == 0); err != nil && !errors.Is(err, ErrFenced) {
 			log.Warn().Err(err).Msg("the end of a saga's rollback could not be noted; the relay does it")
@@ -81,29 +71,22 @@ func (r *run) left(cause error, failed ...error) error {
 }
 
 // settle asks until Postgres answers, or the time is over. It waits for a transaction that is under way.
-func (r *run) settle(ctx context.Context, cause error) (Settled, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.x.cfg.SettleTimeout)
-	defer cancel()
+func (r *run) settle(ctx context.Context, cause error) (decided sagalog.Settled, err error) {
 	fault("settle")
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		decided, err := r.log.Settle(ctx, r.header, r.last, short(cause.Error()))
-		if err == nil {
-			return decided, nil
+	err = r.insist(ctx, func(ctx context.Context) (err error) {
+		if err = r.storeFailure(ctx, cause); err == nil {
+			decided, err = r.log.Settle(ctx, r.header, r.last, short(cause.Error()))
 		}
-		select {
-		case <-ctx.Done():
-			return Settled{}, err
-		case <-time.After(pause):
-		}
-	}
+		return err
+	})
+	return decided, err
 }
 
 // short bounds a text that is kept.
 func short(text string) string {
-	const most = 2048
 	text = strings.ReplaceAll(text, "\x00", "")
-	if len(text) > most {
-		text = text[:most]
+	if len(text) > maxText {
+		text = text[:maxText]
 	}
 	return strings.ToValidUTF8(text, "")
 }

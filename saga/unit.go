@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// A Unit of work is several commands that are done together or not at all. Nothing is open before Commit, so a unit may be dropped.
-// Commands are added by one goroutine.
+// A Unit of work is several works that are done together or not at all. Nothing is open before Commit, so a unit may be dropped.
+// Works are added by one goroutine.
 type Unit struct {
 	x       *Executor
 	entries []entry
@@ -17,10 +17,10 @@ type Unit struct {
 // Unit makes an empty unit of work.
 func (x *Executor) Unit() *Unit { return &Unit{x: x} }
 
-// Add adds a command. One aggregate is added once.
-func Add[A Aggregate](u *Unit, c Command[A]) { u.entries = append(u.entries, &c) }
+// Add adds a work. Commit refuses an aggregate that was added twice.
+func Add[A Aggregate](u *Unit, c Work[A]) { u.entries = append(u.entries, &c) }
 
-// Commit runs the logic of all commands, then the actions that they require, then all rules; broken rules of all aggregates come
+// Commit runs the logic of all works, then the actions that they require, then all rules; broken rules of all aggregates come
 // back together, as [*RuleError]s joined, and the transaction is never opened then. One transaction saves everything. A second
 // Commit is [ErrUnitDone].
 //
@@ -33,22 +33,32 @@ func (u *Unit) Commit(ctx context.Context) error {
 	if len(u.entries) == 0 {
 		return nil
 	}
+	if err := checkAggregates(u.entries); err != nil {
+		return err
+	}
 	for _, e := range u.entries {
 		if err := e.check(); err != nil {
 			return err
 		}
 	}
-	r := &run{x: u.x, entries: u.entries}
+	request, err := u.x.requestOf(u.entries)
+	if err != nil {
+		return err
+	}
+	r := &run{x: u.x, entries: u.entries, request: request}
 	return r.run(ctx)
 }
 
-// DryRun runs the logic and the rules of all commands. It is the unit's end, too: a second one is [ErrUnitDone]. Only broken
+// DryRun runs the logic and the rules of all works. It is the unit's end, too: a second one is [ErrUnitDone]. Only broken
 // rules become a verdict, every other error is returned. Nothing is written, called, locked or published.
 func (u *Unit) DryRun(ctx context.Context) (Verdict, error) {
 	if u.done.Swap(true) {
 		return Verdict{}, ErrUnitDone
 	}
 	defer u.clear()
+	if err := checkAggregates(u.entries); err != nil {
+		return Verdict{}, err
+	}
 	var v Verdict
 	var found findings
 	for _, e := range u.entries {
@@ -69,13 +79,18 @@ func (u *Unit) DryRun(ctx context.Context) (Verdict, error) {
 
 func (u *Unit) clear() {
 	for _, e := range u.entries {
-		e.take()
+		if !isNil(e.aggregate()) {
+			e.take()
+		}
 	}
 }
 
-// DryRun tells whether a command would be accepted. It takes a loader, so that the aggregate it tries is its own and cannot be
+// DryRun tells whether a work would be accepted. It takes a loader, so that the aggregate it tries is its own and cannot be
 // used again. See [Unit.DryRun].
-func DryRun[A Aggregate](ctx context.Context, load func(ctx context.Context) (Command[A], error)) (Verdict, error) {
+func DryRun[A Aggregate](ctx context.Context, load func(ctx context.Context) (Work[A], error)) (Verdict, error) {
+	if load == nil {
+		return Verdict{}, errors.New("saga: DryRun: load is nil")
+	}
 	c, err := load(ctx)
 	if err != nil {
 		return Verdict{}, err

@@ -3,26 +3,29 @@ package saga
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/saga/internal/sagalog"
 )
 
 // A walker compensates the steps of a saga, in reverse order: in the caller's goroutine, and in the relay.
 type walker struct {
-	log      Log
-	registry *Registry
+	log      sagalog.Log
+	actions  serviceActions
 	logger   zerolog.Logger
 	lease    time.Duration
 	metrics  metrics
 	retry    bool // as the action says; else once
+	uncalled int  // the step that may be logged although its call was never made; 0 if that is unknown
+	spent    bool // the last pass was interrupted: try only the steps that it did not reach
 }
 
 // walk tries every step that is to be undone. The failures are those of compensations; the error is one of the log, ErrFenced
 // above all, after which nothing more may be done.
-func (w *walker) walk(ctx context.Context, ref Ref) (failed []error, err error) {
+func (w *walker) walk(ctx context.Context, ref sagalog.Ref) (failed []error, err error) {
 	ctx, stop := keep(ctx, w.log, ref, w.lease)
 	defer stop()
 	defer func() {
@@ -34,23 +37,21 @@ func (w *walker) walk(ctx context.Context, ref Ref) (failed []error, err error) 
 	if err != nil {
 		return nil, err
 	}
+	interrupted := false // the walk has passed the step at which the last pass ended
 	for _, s := range slices.Backward(steps) {
 		if !open(s.State) {
 			continue
 		}
-		if err := w.log.Start(ctx, ref, s.Seq); err != nil {
-			return failed, err
+		if w.spent && (s.State == StepCompensating || s.State == StepFailed && !interrupted) {
+			interrupted = interrupted || s.State == StepCompensating
+			failed = append(failed, &FailedCompensation{Key{ref.ID, s.Seq}, s.Code, errSpent})
+			continue
 		}
-		fault("compensate")
-		state, text := StepCompensated, ""
-		if err := w.compensate(ctx, Key{ref.ID, s.Seq}, s); err != nil {
-			state, text = StepFailed, short(err.Error())
-			failed = append(failed, &StepError{Key: Key{ref.ID, s.Seq}, Code: s.Code, Err: err})
-			w.logger.Warn().Err(err).Int("step", s.Seq).Str("code", s.Code).Msg("a compensation failed")
+		failure, err := w.step(ctx, ref, s)
+		if failure != nil {
+			failed = append(failed, &FailedCompensation{Key{ref.ID, s.Seq}, s.Code, failure})
 		}
-		fault("compensated")
-		w.metrics.compensated(s.Code, state)
-		if err := w.log.End(ctx, ref, s.Seq, state, text); err != nil {
+		if err != nil {
 			return failed, err
 		}
 		fault("marked")
@@ -58,38 +59,65 @@ func (w *walker) walk(ctx context.Context, ref Ref) (failed []error, err error) 
 	return failed, nil
 }
 
+// step compensates one step, and logs how that ended.
+func (w *walker) step(ctx context.Context, ref sagalog.Ref, s sagalog.Step) (failure, err error) {
+	if s.Seq == w.uncalled {
+		return nil, w.log.End(ctx, ref, s.Seq, StepNotApplied, "the call was never made")
+	}
+	failure = errNoHandler
+	if act := w.actions.find(s.Code); act != nil {
+		if err := w.log.Start(ctx, ref, s.Seq); err != nil {
+			return nil, err
+		}
+		fault("compensate")
+		failure = w.compensate(ctx, caller{act, Key{ref.ID, s.Seq}, s.Code, w.metrics, &w.logger}, s)
+		fault("compensated")
+	}
+	state, text := StepCompensated, ""
+	if failure != nil {
+		state, text = StepFailed, short(failure.Error())
+		w.logger.Warn().Err(failure).Int("step", s.Seq).Str("code", s.Code).Msg("a compensation failed")
+	}
+	w.metrics.compensated(s.Code, state)
+	writing, cancel := lastWrite(ctx)
+	defer cancel()
+	if err = w.log.End(writing, ref, s.Seq, state, text); err == nil && failure != nil && !w.inMemory() {
+		err = ctx.Err() // the walk was cut off
+	}
+	return failure, err
+}
+
+func (w *walker) inMemory() bool {
+	_, is := w.log.(*memory)
+	return is
+}
+
+// lastWrite gives a write to the log a few seconds if ctx has ended already.
+func lastWrite(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() == nil {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+}
+
+var errSpent = errors.New("no pass is left")
+
 // errNoHandler: the program that knew the action is no more, or is another one.
 var errNoHandler = errors.New("no handler: no action of this code is registered in this process")
 
-func (w *walker) compensate(ctx context.Context, k Key, s Step) error {
-	act := w.registry.code(s.Code)
-	if act == nil {
-		return errNoHandler
+func (w *walker) compensate(ctx context.Context, c caller, s sagalog.Step) error {
+	calling := ctx
+	if w.inMemory() && ctx.Err() != nil { // no relay will follow, so this is the step's only try
+		calling = context.WithoutCancel(ctx)
 	}
-	tries := 1
-	if w.retry {
-		tries = act.retry.Tries
-	}
-	for {
-		err := w.once(ctx, act, k, s)
-		if tries--; err == nil || tries <= 0 || ctx.Err() != nil {
+	for try := 1; ; try++ {
+		err := c.compensate(calling, s.Request, s.Result)
+		// A call that was given up still runs: another try would most likely hang beside it.
+		if err == nil || !w.retry || try >= c.act.retry.Tries || errors.Is(err, ErrGivenUp) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if rest(ctx, c.act.retry.Pause); ctx.Err() != nil {
 			return err
-		case <-time.After(act.retry.Pause):
 		}
 	}
-}
-
-func (w *walker) once(ctx context.Context, act *action, k Key, s Step) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, act.timeout)
-	defer cancel()
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("the compensation panicked: %v", p)
-		}
-	}()
-	return act.compensate(ctx, k, s.Request, s.Result)
 }

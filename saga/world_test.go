@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
@@ -113,7 +114,7 @@ func (w *world) executorOn(pool *pgxpool.Pool, change ...func(*saga.Config)) *sa
 }
 
 func configure(pool *pgxpool.Pool, participant string, durable bool) (saga.Config, error) {
-	cfg := saga.Config{Pool: pool, Registry: registry(participant), SettleTimeout: 30 * time.Second}
+	cfg := saga.Config{Pool: pool, Registry: registry(participant), Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
 	var err error
 	if durable {
 		cfg.Log, err = saga.NewLog(pool, "")
@@ -123,7 +124,7 @@ func configure(pool *pgxpool.Pool, participant string, durable bool) (saga.Confi
 
 func (w *world) relay(change ...func(*saga.RelayConfig)) *saga.Relay {
 	w.t.Helper()
-	cfg := saga.RelayConfig{Pool: w.pool, Registry: registry(w.server.URL), OrphanAfter: time.Nanosecond}
+	cfg := saga.RelayConfig{Pool: w.pool, Registry: registry(w.server.URL), OrphanAfter: time.Nanosecond, Logger: zerolog.Nop()}
 	for _, c := range change {
 		c(&cfg)
 	}

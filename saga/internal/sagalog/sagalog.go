@@ -1,4 +1,5 @@
-package saga
+// Package sagalog is the contract between the saga executor and its two logs, in Postgres and in memory.
+package sagalog
 
 import (
 	"context"
@@ -6,28 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-)
-
-// Outcomes of a saga. They stand in its header, and operators filter by them.
-const (
-	OutcomeRunning     = "running"     // being executed, or its process died and nobody has looked yet
-	OutcomeCommitted   = "committed"   // done
-	OutcomeAborting    = "aborting"    // being undone
-	OutcomeCompensated = "compensated" // undone
-	OutcomeDead        = "dead"        // given up after five passes; waits for an operator
-)
-
-// States of a step.
-const (
-	StepPending      = "PENDING"      // the call was about to be made; its outcome is unknown
-	StepExecuted     = "EXECUTED"     // the call was answered
-	StepNotApplied   = "NOT_APPLIED"  // the call was certainly not applied
-	StepCompensating = "COMPENSATING" // being compensated, or its process died at it
-	StepCompensated  = "COMPENSATED"  // undone
-	StepConfirmed    = "CONFIRMED"    // the saga committed
-	StepFailed       = "FAILED"       // its compensation failed and is repeated
-	StepDead         = "DEAD"         // its compensation was given up
-	StepSkipped      = "SKIPPED"      // an operator says that nothing is to be undone
 )
 
 // A Ref names a saga as one owner knows it: whoever takes it over raises the epoch, and what a former owner still writes changes
@@ -70,7 +49,7 @@ type Settled struct {
 	Ours    bool // it is aborting, and the asker's to compensate
 }
 
-// A Log keeps what a saga has done. Every write names the saga by a [Ref]: it is [ErrFenced], and changes nothing, if the saga is
+// A Log keeps what a saga has done. Every write names the saga by a [Ref]: it is saga.ErrFenced, and changes nothing, if the saga is
 // no longer at that epoch.
 type Log interface {
 	// Begin writes the header and the first step, PENDING, at once.
@@ -91,13 +70,4 @@ type Log interface {
 	Close(ctx context.Context, ref Ref, done bool) error
 	// Extend the lease.
 	Extend(ctx context.Context, ref Ref, lease time.Duration) error
-}
-
-// open reports whether a step in that state is still to be undone.
-func open(state string) bool {
-	switch state {
-	case StepPending, StepExecuted, StepCompensating, StepFailed, StepDead:
-		return true
-	}
-	return false
 }

@@ -1,0 +1,147 @@
+package saga
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+)
+
+const (
+	// callGrace is how long a callback may take to return after its context has ended.
+	callGrace = time.Second
+	// maxHanging bounds the goroutines that one callback can leak.
+	maxHanging = 1000
+)
+
+// A callback is one function of an action: Forward, Lookup or Compensate.
+type callback struct {
+	name    string
+	timeout time.Duration
+	hanging atomic.Int64 // calls that were given up and have not returned
+}
+
+// A reply is how a call ended.
+type reply struct {
+	answer   any
+	err      error
+	panicked any
+}
+
+var errTooManyHanging = errors.New("too many earlier calls still hang; make the action honour its context, and restart the process")
+
+// A caller makes the calls of one step. Go cannot stop a function that ignores its context, so each call runs in a goroutine that
+// can be left behind.
+type caller struct {
+	act     *action
+	step    Key
+	code    string // as it is stored
+	metrics metrics
+	logger  *zerolog.Logger
+}
+
+// call runs fn, and gives it up shortly after its timeout or after interrupt is closed. If fn returns after that, late gets its reply.
+func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{}, fn func(context.Context) (any, error), late func(reply)) reply {
+	if cb.hanging.Load() >= maxHanging {
+		return reply{err: fmt.Errorf("%s of action %q was not called: %w", cb.name, c.code, errTooManyHanging)}
+	}
+	ctx, cancel := context.WithTimeout(ctx, cb.timeout)
+	defer cancel()
+	replied, left := make(chan reply), make(chan struct{})
+	go func() {
+		r := reply{err: errGoexit}
+		defer func() {
+			if r.panicked = recover(); r.panicked != nil {
+				r.err = fmt.Errorf("%s panicked: %v", cb.name, r.panicked)
+				c.describe(c.logger.Error()).Err(r.err).Bytes("stack", debug.Stack()).Msg("a saga action panicked")
+			}
+			select {
+			case replied <- r:
+			case <-left:
+				if late != nil {
+					late(r)
+				}
+				cb.hanging.Add(-1)
+				c.metrics.hanging.Dec()
+			}
+		}()
+		r.answer, r.err = fn(ctx)
+	}()
+	timer := time.NewTimer(cb.timeout)
+	defer timer.Stop()
+	select {
+	case r := <-replied:
+		return r
+	case <-timer.C:
+	case <-interrupt:
+	}
+	timer.Reset(callGrace)
+	select {
+	case r := <-replied:
+		return r
+	case <-timer.C:
+	}
+	cb.hanging.Add(1)
+	c.metrics.hanging.Inc()
+	c.metrics.givenUp.WithLabelValues(c.code).Inc()
+	close(left)
+	c.describe(c.logger.Warn()).Str("call", cb.name).Msg("a saga action ignores its context; the call was given up")
+	return reply{err: fmt.Errorf("%s of action %q (timeout %v) %w: %w", cb.name, c.code, cb.timeout, ErrGivenUp, context.Cause(ctx))}
+}
+
+func (c caller) describe(e *zerolog.Event) *zerolog.Event {
+	return e.Int("step", c.step.Seq).Str("code", c.code)
+}
+
+// forward makes the step's call. It waits for the whole timeout even if ctx ends, because a known outcome is safer to undo.
+func (c caller) forward(ctx context.Context, aggregate, requirement any, request []byte) reply {
+	r := c.call(ctx, &c.act.forwardCall, nil, func(ctx context.Context) (any, error) {
+		return c.act.forward(ctx, c.step, aggregate, requirement)
+	}, func(r reply) { c.undoLate(context.WithoutCancel(ctx), request, r) })
+	if errors.Is(r.err, errTooManyHanging) {
+		r.err = NotApplied(r.err)
+	}
+	return r
+}
+
+// undoLate compensates a Forward that returned after it was given up. A system without a barrier may have applied the call after
+// the saga's own compensation.
+func (c caller) undoLate(ctx context.Context, request []byte, r reply) {
+	if IsNotApplied(r.err) {
+		return
+	}
+	var result []byte
+	if r.err == nil {
+		result, _ = encode(r.answer) // without a result it is compensated as a call of unknown outcome
+	}
+	if err := c.compensate(ctx, request, result); err != nil {
+		c.describe(c.logger.Error()).Err(err).Msg("a call returned after it was given up, and could not be compensated")
+	}
+}
+
+// compensate undoes the step once, from its stored request and result.
+func (c caller) compensate(ctx context.Context, request, result []byte) error {
+	requirement, answer, err := c.act.decode(request, result)
+	if err != nil {
+		return err
+	}
+	if result == nil && c.act.lookup != nil {
+		found := c.call(ctx, &c.act.lookupCall, ctx.Done(), func(ctx context.Context) (any, error) {
+			return c.act.lookup(ctx, c.step, requirement)
+		}, nil)
+		switch {
+		case IsNotApplied(found.err):
+			return nil
+		case found.err != nil:
+			return fmt.Errorf("look the call up: %w", found.err)
+		}
+		answer = found.answer
+	}
+	return c.call(ctx, &c.act.compensateCall, ctx.Done(), func(ctx context.Context) (any, error) {
+		return nil, c.act.compensate(ctx, c.step, requirement, answer)
+	}, nil).err
+}

@@ -1,0 +1,61 @@
+package saga
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/readcommitted"
+	"jetmesh/outbox"
+	"jetmesh/saga/internal/sagalog"
+)
+
+// Deprecated: use [Work].
+type Command[A Aggregate] = Work[A]
+
+// Deprecated: use [AggregateRoot].
+type Changes = AggregateRoot
+
+// Deprecated: use [ConflictIfNoRows].
+func Changed(tag pgconn.CommandTag, err error) error { return ConflictIfNoRows(tag, err) }
+
+// Deprecated: use [ErrStaleDecision].
+var ErrChanged = ErrStaleDecision
+
+// Deprecated: use [StepStatus].
+type StepInfo = StepStatus
+
+// Deprecated: use [FailedCompensation].
+type StepError = FailedCompensation
+
+// Deprecated: use [DeadEvent].
+type Dead = DeadEvent
+
+// Deprecated: use [DeadEventStep].
+type DeadStep = DeadEventStep
+
+// Deprecated: the log is internal. Set Config.Durable.
+type (
+	Log     = sagalog.Log
+	Ref     = sagalog.Ref
+	Header  = sagalog.Header
+	Step    = sagalog.Step
+	Done    = sagalog.Done
+	Settled = sagalog.Settled
+)
+
+// NewLog returns a value for Config.Log. The pool must reach the database of the business transactions. schema "" means "mesh".
+//
+// Deprecated: set Config.Durable.
+func NewLog(pool *pgxpool.Pool, schema outbox.Schema) (Log, error) {
+	schema = cmp.Or(schema, outbox.DefaultSchema)
+	if err := schema.Check(); err != nil {
+		return nil, err
+	}
+	if pool == nil {
+		return nil, errors.New("saga: make a log: the pool is missing")
+	}
+	return &postgres{readcommitted.DB{Pool: pool}, schema}, nil
+}

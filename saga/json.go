@@ -1,0 +1,105 @@
+package saga
+
+import (
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"unicode/utf8"
+)
+
+// encode returns JSON that Postgres accepts.
+func encode(v any) (data []byte, err error) {
+	defer recoverJSON(&err)
+	if data, err = json.Marshal(v); err == nil && !utf8.Valid(data) {
+		return nil, errors.New("its JSON is not valid UTF-8")
+	}
+	return data, err
+}
+
+func decode(data []byte, v any) (err error) {
+	defer recoverJSON(&err)
+	return json.Unmarshal(data, v)
+}
+
+// recoverJSON keeps a type's own JSON methods from ending a relay's process.
+func recoverJSON(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("a JSON method panicked: %v", p)
+	}
+}
+
+// A typeCheck finds the types whose values cannot be written as JSON and read back.
+type typeCheck struct {
+	// strict also refuses types of which only empty values survive.
+	strict bool
+	seen   map[reflect.Type]bool
+}
+
+func checkJSON(t reflect.Type, strict bool) error {
+	return typeCheck{strict, map[reflect.Type]bool{}}.check(t, t.String(), true)
+}
+
+func implements[I any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
+}
+
+func (c typeCheck) check(t reflect.Type, path string, top bool) error {
+	if c.seen[t] {
+		return nil
+	}
+	c.seen[t] = true
+	if implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t) {
+		return nil
+	}
+	if implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
+		// The method may write a form that the default decoder reads.
+		if data, err := encode(reflect.New(t).Interface()); err == nil && decode(data, reflect.New(t).Interface()) != nil {
+			return fmt.Errorf("%s can be written but not read back: give %v an UnmarshalJSON method", path, t)
+		}
+		return nil
+	}
+	switch t.Kind() {
+	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer:
+		return fmt.Errorf("%s is a %v: remove it, or tag the field `json:\"-\"`", path, t.Kind())
+	case reflect.Interface:
+		if c.strict && t.NumMethod() > 0 {
+			return fmt.Errorf("%s is an interface: use a concrete type, or tag the field `json:\"-\"`", path)
+		}
+	case reflect.Map:
+		if key := reflect.Zero(t.Key()); key.Kind() != reflect.String && !key.CanInt() && !key.CanUint() && !implements[encoding.TextUnmarshaler](t.Key()) {
+			return fmt.Errorf("%s has keys of type %v: use strings or integers", path, t.Key())
+		}
+		return c.check(t.Elem(), path, top)
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		return c.check(t.Elem(), path, top)
+	case reflect.Struct:
+		return c.checkFields(t, path, top)
+	}
+	return nil
+}
+
+func (c typeCheck) checkFields(t reflect.Type, path string, top bool) error {
+	kept, lost := 0, 0
+	for f := range t.Fields() {
+		switch {
+		case f.Tag.Get("json") == "-" || f.Type.Size() == 0:
+		case f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct:
+			kept++
+			if err := c.check(f.Type, path+"."+f.Name, false); err != nil {
+				return err
+			}
+		case c.strict && f.Anonymous && f.Type.Kind() == reflect.Pointer:
+			return fmt.Errorf("%s embeds a pointer to the unexported type %s: embed the value", path, f.Name)
+		default:
+			lost++
+		}
+	}
+	// An empty protobuf message has only unexported fields, and loses nothing.
+	_, message := reflect.PointerTo(t).MethodByName("ProtoReflect")
+	if c.strict && top && kept == 0 && lost > 0 && !message {
+		return fmt.Errorf("%s has no exported field: export the fields that must be stored", path)
+	}
+	return nil
+}

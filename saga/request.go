@@ -1,0 +1,207 @@
+package saga
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/saga/internal/sagalog"
+)
+
+// A request is the ID and the Result of a [Work].
+type request struct {
+	id     string
+	result any
+}
+
+// A RepeatedError answers a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied] report the same for it
+// as for the first error. To try again, use a new ID.
+type RepeatedError struct {
+	Saga    string // the id of the first execution's saga
+	Outcome string // OutcomeAborting, OutcomeCompensated or OutcomeDead
+	Cause   string // the text of the first error
+	failure failure
+}
+
+// A failure is the part of an error that is stored for repeated requests, beside its text.
+type failure struct {
+	Broken     RuleErrors `json:"broken,omitempty"`
+	NotApplied bool       `json:"notApplied,omitempty"`
+	Conflict   bool       `json:"conflict,omitempty"`
+}
+
+func (e *RepeatedError) Error() string {
+	return fmt.Sprintf("saga: a request with this ID has failed before (saga %s, %s): %s", e.Saga, e.Outcome, e.Cause)
+}
+
+// Unwrap returns the broken rules of the first execution, its refusal, or [ErrConflict].
+func (e *RepeatedError) Unwrap() (errs []error) {
+	for _, rule := range e.failure.Broken {
+		errs = append(errs, rule)
+	}
+	if e.failure.NotApplied {
+		errs = append(errs, NotApplied(errors.New(e.Cause)))
+	}
+	if e.failure.Conflict {
+		errs = append(errs, ErrConflict)
+	}
+	return errs
+}
+
+// requestOf returns the unit's request, which is empty if no work has an ID.
+func (x *Executor) requestOf(entries []entry) (found request, err error) {
+	for _, e := range entries {
+		q := e.request()
+		switch {
+		case q.id == "":
+			continue
+		case found.id != "":
+			return found, errors.New("saga: Work.ID is set twice in one unit; set it on one work")
+		case x.store == nil:
+			return found, errors.New("saga: Work.ID needs Config.Durable")
+		}
+		found = q
+	}
+	if found.result == nil {
+		return found, nil
+	}
+	v := reflect.ValueOf(found.result)
+	if v.Kind() != reflect.Pointer || v.IsNil() {
+		return found, fmt.Errorf("saga: Work.Result must be a pointer that is not nil; it is a %T", found.result)
+	}
+	if err := checkJSON(v.Type(), true); err != nil {
+		return found, fmt.Errorf("saga: Work.Result does not survive JSON: %w", err)
+	}
+	return found, nil
+}
+
+// once executes the unit unless its request is known. The unique index on requests decides between concurrent executions.
+func (r *run) once(ctx context.Context) (repeated bool, err error) {
+	first, err := r.findRequest(ctx)
+	if err != nil {
+		return false, err
+	}
+	if first != nil {
+		return true, first.answer(r.request)
+	}
+	if err = r.execute(ctx); err == nil || r.steps > 0 {
+		return false, err
+	}
+	// Nothing was called. The failure may come from a concurrent execution of the request, or from a lost answer to COMMIT.
+	first, _ = r.findRequest(ctx)
+	switch {
+	case first == nil:
+		return false, err
+	case first.id != r.header.ID:
+		return true, first.answer(r.request)
+	case r.inDoubt:
+		return false, nil
+	}
+	return false, err
+}
+
+// A storedRequest is the saga of a request's first execution.
+type storedRequest struct {
+	id, outcome, cause, result string
+}
+
+const findRequest = `
+select id::text, outcome, coalesce(cause, ''), coalesce(result::text, '') from {{schema}}.saga
+where request_id = $1 and service = $2 and name = $3`
+
+func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
+	var s storedRequest
+	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name()).
+		Scan(&s.id, &s.outcome, &s.cause, &s.result)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("saga: look up Work.ID: %w", explainSchema(err))
+	}
+	return &s, nil
+}
+
+// answer is what Execute returns for a repeated request.
+func (s *storedRequest) answer(q request) error {
+	switch s.outcome {
+	case OutcomeRunning:
+		return fmt.Errorf("%w (saga %s)", ErrInProgress, s.id)
+	case OutcomeCommitted:
+		if q.result == nil || s.result == "" {
+			return nil
+		}
+		if err := decode([]byte(s.result), q.result); err != nil {
+			return fmt.Errorf("saga %s has committed, but its stored result does not fit Work.Result: %w", s.id, err)
+		}
+		return nil
+	}
+	e := &RepeatedError{Saga: s.id, Outcome: s.outcome, Cause: s.cause}
+	_ = decode([]byte(s.result), &e.failure) // most failures store their text alone
+	return e
+}
+
+const beginRequest = `
+with h as (
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service)
+	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7) on conflict do nothing returning id
+)
+insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, 1, $8::text, 'PENDING', $9::json from h`
+
+// beginRequest is the log's Begin for a saga with a request.
+func (r *run) beginRequest(ctx context.Context, first sagalog.Step) error {
+	h := r.header
+	err := r.x.store.change(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.x.cfg.Service,
+		first.Code, text(first.Request))
+	if errors.Is(err, ErrFenced) {
+		return ErrInProgress
+	}
+	return err
+}
+
+const commitRequest = `
+insert into {{schema}}.saga (id, name, outcome, owner, trace_id, due_at, settled_at, request_id, service)
+values ($1::uuid, $2, 'committed', '', $3, now(), now(), $4, $5) on conflict do nothing`
+
+// commitRequest writes the header of a saga without calls in its business transaction.
+func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
+	tag, err := tx.Exec(ctx, r.x.store.schema.SQL(commitRequest), r.header.ID, r.header.Name, r.header.TraceID, r.request.id, r.x.cfg.Service)
+	if err != nil {
+		return fmt.Errorf("saga: store Work.ID: %w", err)
+	}
+	if tag.RowsAffected() == 0 {
+		return ErrInProgress
+	}
+	return nil
+}
+
+func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
+	if r.request.result == nil {
+		return nil
+	}
+	result, err := encode(r.request.result)
+	if err == nil {
+		_, err = tx.Exec(ctx, r.x.store.schema.SQL(`update {{schema}}.saga set result = $2::json where id = $1::uuid`), r.header.ID, text(result))
+	}
+	if err != nil {
+		return fmt.Errorf("saga: store Work.Result: %w", err)
+	}
+	return nil
+}
+
+// storeFailure runs before the saga is settled, so that no repeated request sees the failure without its broken rules.
+func (r *run) storeFailure(ctx context.Context, cause error) error {
+	f := failure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict)}
+	if r.request.id == "" || len(f.Broken) == 0 && !f.NotApplied && !f.Conflict {
+		return nil
+	}
+	result, err := encode(f)
+	if err == nil {
+		_, err = r.x.store.db.Exec(ctx, r.x.store.schema.SQL(`
+			update {{schema}}.saga set result = $2::json where id = $1::uuid and outcome = 'running'`), r.header.ID, text(result))
+	}
+	return err
+}

@@ -1,0 +1,164 @@
+package saga
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/internal/commit"
+)
+
+// commitTimeout bounds the COMMIT of a Config.Transactor, as outbox.InTx bounds its own.
+const commitTimeout = 30 * time.Second
+
+// commit runs the business transaction. After an error, r.inDoubt says whether it may have committed.
+func (r *run) commit(ctx context.Context) error {
+	txCtx, detach, release := r.transactionContext(ctx)
+	defer release()
+	var tries int
+	var failure error // of the first try
+	fault("begin")
+	err := r.x.tx.InTx(txCtx, func(tx pgx.Tx) error {
+		// Save may have changed the aggregate, its version too: a second try could overwrite another writer's change.
+		if tries++; tries > 1 {
+			return ErrRetried
+		}
+		if failure = r.write(ctx, tx); failure == nil {
+			failure = detach()
+		}
+		if failure != nil {
+			return failure
+		}
+		r.inDoubt = true
+		fault("commit")
+		return nil
+	})
+	switch {
+	case tries > 1:
+		err = errors.Join(ErrRetried, failure)
+	case err == nil && !r.inDoubt:
+		return errors.Join(errors.New("saga: the Transactor reports success of a transaction that failed"), failure)
+	case tries == 0 && ctx.Err() != nil && !errors.Is(err, ctx.Err()):
+		err = fmt.Errorf("%w: %w", ctx.Err(), err)
+	}
+	fault("committed")
+	if err != nil && r.inDoubt && !r.logged() && r.rolledBack(ctx, err) {
+		r.inDoubt = false
+	}
+	return err
+}
+
+// transactionContext ends with ctx until detach is called. So a Transactor that commits with its context does not lose the answer to
+// COMMIT when the caller goes away.
+func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach func() error, release func()) {
+	if r.x.cfg.Transactor == nil {
+		return ctx, func() error { return nil }, func() {}
+	}
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, cancel)
+	detach = func() error {
+		if stop(); ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", commit.ErrNotTried, ctx.Err())
+		}
+		stop = time.AfterFunc(commitTimeout, cancel).Stop
+		return nil
+	}
+	return detached, detach, func() { stop(); cancel() }
+}
+
+// write is the body of the business transaction.
+func (r *run) write(ctx context.Context, tx pgx.Tx) error {
+	switch {
+	case r.steps > 0:
+		if err := r.log.Decide(ctx, tx, r.header.Ref, r.last); err != nil {
+			return err
+		}
+		fault("decided")
+	case r.request.id != "":
+		if err := r.commitRequest(ctx, tx); err != nil {
+			return err
+		}
+	}
+	for _, e := range r.entries {
+		if err := e.save(ctx, tx); err != nil {
+			return err
+		}
+	}
+	for _, e := range r.entries {
+		r.collect(e)
+	}
+	if len(r.queue) > r.steps {
+		return fmt.Errorf("saga: %T was required after the actions; require it in Logic", r.queue[r.steps].value)
+	}
+	if err := r.storeResult(ctx, tx); err != nil {
+		return err
+	}
+	if _, err := r.x.cfg.Schema.WriteMany(ctx, tx, r.events); err != nil {
+		r.x.sizeLimit.Store(nil) // the limit may have been lowered
+		return outboxError(err)
+	}
+	if r.x.cfg.Transactor != nil && r.steps > 0 && !r.logged() && tx != nil {
+		// If this fails, COMMIT fails too and reports it.
+		_ = tx.QueryRow(ctx, `select pg_current_xact_id()::text`).Scan(&r.xid)
+	}
+	return nil
+}
+
+func outboxError(err error) error {
+	if err != nil {
+		return fmt.Errorf("saga: write the events: %w", err)
+	}
+	return nil
+}
+
+// rolledBack reports whether Postgres says that the transaction was rolled back, although its body had succeeded.
+func (r *run) rolledBack(ctx context.Context, err error) bool {
+	// The error of a Config.Transactor need not be the answer to COMMIT: it may have retried, or run further statements.
+	if r.xid != "" {
+		if status, err := r.transactionStatus(ctx); err == nil {
+			return status == "aborted"
+		}
+	}
+	if errors.Is(err, commit.ErrNotTried) || errors.Is(err, pgx.ErrTxCommitRollback) {
+		return true
+	}
+	// Postgres answers COMMIT with an ERROR only after it has rolled back, whatever the code. The exceptions come from a proxy
+	// that lost its server.
+	pg, answered := errors.AsType[*pgconn.PgError](err)
+	return answered && pg.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(pg.Code, "08") && pg.Code != "40003"
+}
+
+// transactionStatus waits until the transaction has ended. Only "aborted" proves something: after a failover another transaction may
+// have committed under the same number.
+func (r *run) transactionStatus(ctx context.Context) (status string, err error) {
+	err = r.insist(ctx, func(ctx context.Context) error {
+		err := r.x.tx.InTx(ctx, func(tx pgx.Tx) error {
+			return tx.QueryRow(ctx, `select pg_xact_status($1::text::xid8)`, r.xid).Scan(&status)
+		})
+		if err == nil && status == "in progress" {
+			return ErrOutcomeUnknown
+		}
+		return err
+	})
+	return status, err
+}
+
+// insist repeats a request to Postgres until it succeeds or SettleTimeout is over, even if the caller has gone.
+func (r *run) insist(ctx context.Context, ask func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.SettleTimeout)
+	defer cancel()
+	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		err := ask(ctx)
+		if err == nil || notMigrated(err) {
+			return err
+		}
+		if rest(ctx, pause); ctx.Err() != nil {
+			return err
+		}
+	}
+}
