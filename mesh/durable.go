@@ -158,7 +158,7 @@ func (n Names) durable(kind, subscription string, consumers []string, ackWait ti
 	}
 	cfg := jetstream.ConsumerConfig{
 		Durable:        n.durableName(kind, subscription),
-		Description:    kind + " of " + strings.Join(consumers, ", "),
+		Description:    clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
 		FilterSubjects: filters,
 		DeliverPolicy:  jetstream.DeliverAllPolicy,
 		AckPolicy:      jetstream.AckExplicitPolicy,
@@ -188,7 +188,7 @@ func compareDurable(want, got jetstream.ConsumerConfig) error {
 	diff.check("ack_wait", got.AckWait, want.AckWait)
 	diff.check("backoff", got.BackOff, want.BackOff)
 	diff.check("max_deliver", got.MaxDeliver, want.MaxDeliver)
-	diff.check("max_ack_pending", got.MaxAckPending, want.MaxAckPending)
+	diff.check("max_ack_pending", wantedAckPending(got), wantedAckPending(want))
 	diff.check("headers_only", got.HeadersOnly, want.HeadersOnly)
 	if len(diff) == 0 {
 		return nil

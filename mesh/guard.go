@@ -120,6 +120,14 @@ func (g guardedJS) Consumer(ctx context.Context, stream, name string) (jetstream
 	})
 }
 
+func (g guardedJS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+	return g.consumer(ctx, stream, (&guardedStream{name: stream}).creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
+		return withinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+			return g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
+		})
+	})
+}
+
 func (g guardedJS) OrderedConsumer(ctx context.Context, stream string, cfg jetstream.OrderedConsumerConfig) (jetstream.Consumer, error) {
 	return g.consumer(ctx, stream, jsAPI+"CONSUMER.CREATE."+stream+".>", func(ctx context.Context) (jetstream.Consumer, error) {
 		return g.JetStream.OrderedConsumer(ctx, stream, cfg)
@@ -190,13 +198,13 @@ func (s *guardedStream) Consumer(ctx context.Context, name string) (jetstream.Co
 
 func (s *guardedStream) CreateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.consumer(ctx, s.name, s.creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return s.Stream.CreateConsumer(ctx, cfg)
+		return withinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
 	})
 }
 
 func (s *guardedStream) CreateOrUpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.consumer(ctx, s.name, s.creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return s.Stream.CreateOrUpdateConsumer(ctx, cfg)
+		return withinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
 	})
 }
 

@@ -227,6 +227,7 @@ func TestStalledDurableIsTold(t *testing.T) {
 		"nothing to do":    {func(i *jetstream.ConsumerInfo) { i.NumPending = 0 }, true, 1, false},
 		"no room":          {func(*jetstream.ConsumerInfo) {}, false, 1, false},
 		"paused":           {func(i *jetstream.ConsumerInfo) { i.Paused = true }, true, 1, false},
+		"at a lower limit": {func(i *jetstream.ConsumerInfo) { i.NumAckPending, i.Config.MaxAckPending = 50, 50 }, true, 1, false},
 		"full of retries":  {func(i *jetstream.ConsumerInfo) { i.NumAckPending = maxAckPending }, true, 1, false},
 		"just bound again": {func(*jetstream.ConsumerInfo) {}, true, 2, false},
 	} {

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,7 +146,7 @@ type idle struct {
 const stallAfter = 3 * pullExpiry
 
 func (i *idle) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, now time.Time) bool {
-	if !room || info.NumPending == 0 || info.Paused || info.NumAckPending >= maxAckPending {
+	if !room || info.NumPending == 0 || info.Paused || info.NumAckPending >= cmp.Or(info.Config.MaxAckPending, maxAckPending) {
 		*i = idle{}
 		return false
 	}

@@ -16,7 +16,7 @@ import (
 
 // Topology is the size of a mesh's streams. Zero values mean the defaults.
 type Topology struct {
-	Replicas     int   // 1 (default), or 3 on a cluster
+	Replicas     int   // 1, or 3 on a cluster; default: as the streams that exist, else 1
 	MaxBytes     int64 // of the events stream; default 4 GiB. A full stream pauses the relays
 	MaxDeadBytes int64 // of the dead letters; default 1 GiB
 	MaxLedger    int64 // bytes of failure records, of outcomes on their way, of the admin API's bucket and of its log, each; default 512 MiB
@@ -93,6 +93,7 @@ func (m *Mesh) verifyOwn(ctx context.Context) error {
 const (
 	StreamCreated = "created"
 	StreamExists  = "exists"  // and is as it should be
+	StreamChanged = "changed" // by [Mesh.ChangeStreams]; see the note
 	StreamDiffers = "differs" // see the error
 	StreamFailed  = "failed"  // to be looked up, or created
 )
@@ -141,7 +142,7 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 		note = ""
 		s, err := m.js.Stream(ctx, want.Name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
-			s, err = m.createStream(ctx, full[want.Name])
+			s, err = m.createStream(ctx, t, want, full[want.Name])
 			created[want.Name] = err == nil
 			if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 				s, err = m.js.Stream(ctx, want.Name)
@@ -155,7 +156,7 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 		}
 		info := s.CachedInfo()
 		// Nobody may change the log of operators' actions.
-		if r == RoleAdmin && info.Config.MaxConsumers <= 0 && want.Name != m.Names.AuditStream() && compareStream(want, info.Config) == nil {
+		if r == RoleAdmin && info.Config.MaxConsumers <= 0 && want.Name != m.Names.AuditStream() && m.compareOwnStream(want, info.Config) == nil {
 			err = m.allowConsumers(ctx, want.Name)
 		}
 		if most := full[want.Name].MaxBytes; most > 0 && info.Config.MaxBytes <= 0 {
@@ -225,13 +226,7 @@ func (m *Mesh) eachStream(ctx context.Context, t Topology, role Role, get func(c
 	for _, want := range t.streams(m.Names, role) {
 		info, err := get(ctx, want)
 		if err == nil {
-			switch want.Name {
-			case m.Names.AuditStream():
-				want.MaxAge = cmp.Or(want.MaxAge, info.Config.MaxAge) // a size, as it were
-			case "KV_" + m.Names.FloorsBucket():
-				want.MaxBytes = 0 // the first release made it without a limit
-			}
-			err = compareStream(want, info.Config)
+			err = m.compareOwnStream(want, info.Config)
 		}
 		errs = append(errs, err)
 		done(want.Name, err)

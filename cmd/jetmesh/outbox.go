@@ -13,9 +13,9 @@ import (
 )
 
 func newOutbox(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "outbox", Short: "Look after an outbox whose database was moved", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "outbox", Short: "Look after an outbox whose database was moved, or is gone", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newOutboxAdopt(s))
+	cmd.AddCommand(newOutboxAdopt(s), newOutboxForget(s))
 	return cmd
 }
 

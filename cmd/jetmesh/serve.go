@@ -152,7 +152,7 @@ func ballast() []byte {
 }
 
 func registerTopology(flags *pflag.FlagSet, t *mesh.Topology) {
-	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default 1)")
+	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: as those that exist, else 1)")
 	flags.Int64Var(&t.MaxBytes, "max-bytes", 0, "size of the events stream to create, in bytes (default 4 GiB)")
 	flags.Int64Var(&t.MaxCommandBytes, "max-command-bytes", 0, "size of the bucket of compensation commands to create, in bytes (default 512 MiB)")
 	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "how long the stream to create for operators' actions keeps them (default 8760h)")

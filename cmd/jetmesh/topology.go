@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,18 +26,33 @@ func newTopology(s *settings) *cobra.Command {
 
 func newTopologyApply(s *settings) *cobra.Command {
 	var t mesh.Topology
+	var change bool
+	var sizes map[string]int64
 	cmd := &cobra.Command{
 		Use:   "apply",
 		Short: "Create the streams and buckets that do not exist, and compare those that do",
-		Long: `Create the streams and buckets that do not exist, and compare those that do, one line for each. Nothing that exists
-is changed: what differs is named, and the exit code is 1.
+		Long: `Create the streams and buckets that do not exist, and compare those that do, one line for each.
+A stream that differs is named, and the exit code is 1.
+
+With --change, existing streams get the replicas and sizes that are given. No message is deleted:
+
+  jetmesh topology apply --change --replicas 3
+  jetmesh topology apply --change --size KV_mesh-failures=1073741824
 
 It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222. Relay and handlers only look
 whether the streams are there.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				states, err := m.ApplyStreams(ctx, t)
+			if len(sizes) > 0 && !change {
+				return usageError{errors.New("--size needs --change")}
+			}
+			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
+				var states []mesh.StreamState
+				if !change {
+					states, err = m.ApplyStreams(ctx, t)
+				} else if states, err = m.ChangeStreams(ctx, t, sizes); errors.As(err, new(*mesh.FieldError)) {
+					return usageError{err}
+				}
 				for _, st := range states {
 					switch {
 					case st.Err != nil:
@@ -47,11 +63,17 @@ whether the streams are there.`,
 						fmt.Fprintf(cmd.OutOrStdout(), "%-8s %s\n", st.State, st.Stream)
 					}
 				}
+				if !change && slices.ContainsFunc(states, func(st mesh.StreamState) bool { return st.State == mesh.StreamDiffers }) {
+					return fmt.Errorf("%w; --change alters replicas and sizes", summary(states, err))
+				}
 				return summary(states, err)
 			})
 		},
 	}
 	registerTopology(cmd.Flags(), &t)
+	cmd.Flags().BoolVar(&change, "change", false, "alter the replicas and sizes of streams that exist")
+	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
+	argument(cmd, "change", "size")
 	return cmd
 }
 

@@ -382,7 +382,7 @@ func TestOutcomesThatNobodyReads(t *testing.T) {
 	}
 	_, by := examine(t, p.cfg)
 	expect(t, by, "outboxes", doctor.OK, "this outbox is")
-	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes wait"); !strings.Contains(f.Advice, durable.Durable) {
+	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes wait"); !strings.Contains(f.Advice, "jetmesh outbox forget "+source) {
 		t.Errorf("%+v", f)
 	}
 	// A copy of it, and one that has taken its place while a relay of an older release works.

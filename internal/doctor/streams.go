@@ -101,7 +101,7 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	if advice != "" {
 		advice += "; or "
 	}
-	switch advice += "give it a larger max_bytes"; {
+	switch advice += "give it a larger max_bytes: `jetmesh topology apply --change --size " + name + "=BYTES`"; {
 	case share > fullError:
 		return f.level(Error, "%s", advice)
 	case share > fullWarning:

@@ -186,6 +186,17 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			}
 		}
 	}
+	own := e.sources.Source
+	_, known := readers[own]
+	unread, err := e.m.UnreadOutcomes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for source, n := range unread {
+		if _, has := readers[source]; !has { // its durable was deleted, which frees nothing
+			readers[source] = mesh.OutcomeReader{Pending: n}
+		}
+	}
 	var findings []Finding
 	others := 0
 	for source, r := range readers {
@@ -199,8 +210,6 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			findings = append(findings, f)
 		}
 	}
-	own := e.sources.Source
-	_, known := readers[own]
 	f := ok("this outbox is %s; relays of %d others work on this mesh", own, others).fact("source", own).fact("others", others).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
@@ -218,7 +227,7 @@ func (e *examination) unread(source string) string {
 		return "this outbox is a copy of it: if the original is gone, run `jetmesh outbox adopt`, else start its relay"
 	default:
 		return fmt.Sprintf("start its relay; if its database was moved to this one, run `jetmesh outbox adopt %s`; if that outbox is gone, "+
-			"delete durable %s of stream %s: unread outcomes fill the stream for everybody", source, e.m.Names.OutcomesDurable(source), e.m.Names.OutcomesStream())
+			"run `jetmesh outbox forget %[1]s`: unread outcomes fill the stream for everybody", source)
 	}
 }
 

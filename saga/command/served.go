@@ -76,7 +76,7 @@ func (s *served) bind(ctx context.Context) error {
 		return fmt.Errorf("command: bind durable %s: %w", want.Durable, err)
 	}
 	if got := c.CachedInfo().Config; got.FilterSubject != want.FilterSubject || got.AckPolicy != want.AckPolicy || got.AckWait != want.AckWait ||
-		got.MaxDeliver != want.MaxDeliver || got.MaxAckPending != want.MaxAckPending {
+		got.MaxDeliver != want.MaxDeliver || got.MaxAckPending > want.MaxAckPending { // the server may allow less
 		return fmt.Errorf("command: durable %s exists with another configuration than this executor needs (ack_wait %s, want %s): agree on AckWait, or delete the durable",
 			want.Durable, got.AckWait, want.AckWait)
 	}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
+)
+
+func newOutboxForget(s *settings) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: usage(cobra.ExactArgs(1)),
+		Long: `Purge the outcomes of an outbox that is gone for good, and delete its durable. Unread outcomes fill
+a stream that all outboxes share. jetmesh doctor shows their SOURCE as outboxes.unread.
+
+It needs the NATS user admin, and refuses an outbox whose relay runs. If the outbox comes back after
+all, its unsettled events are delivered again. If its database has moved, use jetmesh outbox adopt.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ask := func(messages uint64) error {
+				return confirm(cmd, fmt.Sprintf("This deletes %d messages with outcomes of outbox %s.\nIs its database gone for good?", messages, args[0]))
+			}
+			if yes {
+				ask = nil
+			}
+			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				purged, err := m.ForgetOutbox(ctx, args[0], ask)
+				switch {
+				case errors.Is(err, mesh.ErrNoOutbox):
+					return operate.NotFound(err.Error())
+				case errors.Is(err, mesh.ErrOutboxInUse):
+					return operate.Conflict(err.Error())
+				case err != nil:
+					return err
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s is forgotten: %d messages purged\n", args[0], purged)
+				return err
+			})
+		}}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	argument(cmd, "yes")
+	return cmd
+}

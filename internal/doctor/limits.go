@@ -1,0 +1,52 @@
+package doctor
+
+import (
+	"context"
+	"time"
+)
+
+// Below these a limit is worth a warning.
+const (
+	fewAckPending   = 1000
+	shortDuplicates = 2 * time.Minute
+)
+
+// checkLimits names each limit of the NATS account and server, with its consequence.
+var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination) ([]Finding, error) {
+	l, err := e.m.Limits(ctx)
+	var findings []Finding
+	add := func(limit string, value any, f Finding) {
+		f.Subject = limit
+		findings = append(findings, f.fact("limit", value))
+	}
+	if l.MaxBytesRequired {
+		add("max_bytes_required", true, ok("every stream is created with a size"))
+	}
+	if n := l.MaxStreamBytes; n > 0 {
+		add("disk_max_stream_bytes", n, ok("%s: no stream is larger", size(n)))
+	}
+	if n := l.MaxConsumers; n > 0 {
+		add("max_consumers", n, ok("%d: each subscription and each outbox takes one", n))
+	}
+	if n := l.MaxAckPending; n > 0 {
+		f := ok("%d: a subscription pauses while that many of its events run or wait for a retry", n)
+		if n < fewAckPending {
+			f = f.level(Warning, "have the limit raised, then run `jetmesh topology apply --change`")
+		}
+		add("max_ack_pending", n, f)
+	}
+	if n := l.MaxRequestBatch; n > 0 {
+		add("max_request_batch", n, ok("%d: no pull request asks for more messages", n))
+	}
+	if d := l.DuplicateWindow; d > 0 {
+		f := ok("%s: a message that is published again later than that is stored twice", age(d))
+		if d < shortDuplicates {
+			f = f.level(Warning, "expect more repeated deliveries after a relay's crash; handlers must be idempotent, as with outbox.Once")
+		}
+		add("duplicate_window", seconds(d), f)
+	}
+	if len(findings) == 0 && err == nil {
+		return []Finding{ok("none restricts the mesh")}, nil
+	}
+	return findings, err
+}}

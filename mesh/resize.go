@@ -1,0 +1,122 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets. sizes holds bytes by
+// the name of a stream, and wins over t. Durables whose max_ack_pending a limit has lowered get as much as is allowed now.
+//
+// It deletes nothing: a smaller size of which the stream's messages fill more than four fifths is refused. It needs the admin role.
+func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
+	wanted := map[string]jetstream.StreamConfig{}
+	for _, cfg := range t.streams(m.Names, RoleAdmin) {
+		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
+		wanted[cfg.Name] = cfg
+	}
+	for name, size := range sizes {
+		if _, ok := wanted[name]; !ok {
+			return nil, fieldErrorf("size", "names no stream of the mesh: %q is not one of %s", clip(name, 60), strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
+		}
+		if size <= 0 {
+			return nil, fieldErrorf("size", "of %s must be a positive number of bytes, not %d", name, size)
+		}
+	}
+	states, err := m.applyStreams(ctx, t, RoleAdmin)
+	if len(states) == 0 {
+		return nil, err
+	}
+	var errs []error
+	for i := range states {
+		st := &states[i]
+		if st.State != StreamFailed {
+			var changes []string
+			st.Err = m.awaitCluster(ctx, func() (err error) {
+				changes, err = m.changeStream(ctx, wanted[st.Stream])
+				return err
+			})
+			switch {
+			case errors.As(st.Err, new(*TopologyError)):
+				st.State = StreamDiffers
+			case st.Err != nil:
+				st.State = StreamFailed
+			case len(changes) > 0:
+				st.State, st.Note = StreamChanged, strings.Join(changes, "; ")
+			case st.State == StreamDiffers: // from t alone, not from sizes
+				st.State = StreamExists
+			}
+		}
+		errs = append(errs, st.Err)
+	}
+	return states, errors.Join(errs...)
+}
+
+// changeStream leaves a stream alone that differs in more than replicas and size.
+func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (changes []string, err error) {
+	stream, err := m.js.Stream(ctx, want.Name)
+	if err != nil {
+		return nil, fmt.Errorf("mesh: look up stream %s: %w", want.Name, err)
+	}
+	got, used := stream.CachedInfo().Config, int64(stream.CachedInfo().State.Bytes)
+	replicas, size := cmp.Or(want.Replicas, got.Replicas), cmp.Or(want.MaxBytes, got.MaxBytes)
+	want.Replicas, want.MaxBytes = 0, 0
+	if err := m.compareOwnStream(want, got); err != nil {
+		return nil, err
+	}
+	if size > 0 && (size < got.MaxBytes || got.MaxBytes <= 0) && used > size/5*4 {
+		return nil, fmt.Errorf("mesh: a size of %d bytes could delete messages: %s needs at least %d", size, want.Name, (used/4+1)*5)
+	}
+	if replicas != got.Replicas {
+		changes = append(changes, fmt.Sprintf("num_replicas from %d to %d", got.Replicas, replicas))
+	}
+	if size != got.MaxBytes {
+		changes = append(changes, fmt.Sprintf("max_bytes from %d to %d", got.MaxBytes, size))
+	}
+	if want.Name == m.Names.EventsStream() { // first: durables do not answer while they get new replicas
+		raised, err := m.raiseAckPending(ctx, stream)
+		if err != nil {
+			return nil, err
+		}
+		if raised > 0 {
+			changes = append(changes, fmt.Sprintf("max_ack_pending of %d durables raised", raised))
+		}
+	}
+	if replicas == got.Replicas && size == got.MaxBytes {
+		return changes, nil
+	}
+	err = m.updateStream(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
+	if denied, ok := errors.AsType[*PermissionError](err); ok && want.Name == m.Names.AuditStream() {
+		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mesh: change stream %s: %w", want.Name, placed(err))
+	}
+	return changes, nil
+}
+
+// raiseAckPending asks again for the max_ack_pending that a limit refused.
+func (m *Mesh) raiseAckPending(ctx context.Context, events jetstream.Stream) (raised int, err error) {
+	durables, _, err := m.listDurables(ctx, m.Names.EventsStream())
+	for _, d := range durables {
+		cfg := d.Config
+		if cfg.MaxAckPending = wantedAckPending(cfg); cfg.MaxAckPending == d.Config.MaxAckPending {
+			continue
+		}
+		c, err := withinAckLimit(ctx, cfg, events.UpdateConsumer)
+		if err != nil {
+			return raised, fmt.Errorf("mesh: raise max_ack_pending of durable %s: %w", d.Name, err)
+		}
+		if c.CachedInfo().Config.MaxAckPending > d.Config.MaxAckPending {
+			raised++
+		}
+	}
+	return raised, err
+}
