@@ -105,7 +105,7 @@ func problemOf(err error) *problem {
 		return p
 	}
 	switch {
-	case errors.Is(err, errPrecondition), errors.Is(err, saga.ErrChanged):
+	case errors.Is(err, errPrecondition), errors.Is(err, saga.ErrStaleDecision):
 		return problemf(412, codePrecondition, plain(err)+": read it again")
 	case errors.Is(err, errCursor):
 		return problemf(422, codeCursor, plain(err)+": begin again without it").field("cursor", "is none that this list has returned")

@@ -154,8 +154,8 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 	serve(t, env)
 	shop := env.Shop()
 	env.Relay(outbox.RelayConfig{})
-	events := make(chan saga.Dead, 100)
-	m, _ := env.Handle(mesh.On(saga.DefaultDeadConsumer, saga.DeadEventType, func(_ context.Context, d mesh.Delivery[saga.Dead]) error {
+	events := make(chan saga.DeadEvent, 100)
+	m, _ := env.Handle(mesh.On(saga.DefaultDeadConsumer, saga.DeadEventType, func(_ context.Context, d mesh.Delivery[saga.DeadEvent]) error {
 		events <- d.Data
 		return nil
 	}))

@@ -19,7 +19,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-type order struct{ saga.Changes }
+type order struct{ saga.AggregateRoot }
 
 type reserveStock struct{ Count int }
 
@@ -32,16 +32,12 @@ func writeBySaga(t *testing.T, env *meshtest.Env, e mesh.Event) (event, by strin
 		Forward:    func(_ context.Context, k saga.Key, _ *order, _ reserveStock) (int, error) { return 1, nil },
 		Compensate: func(context.Context, saga.Key, reserveStock, *int) error { return nil },
 	})
-	log, err := saga.NewLog(env.Pool, "")
+	x, err := saga.New(saga.Config{Pool: env.Pool, Registry: reg, Durable: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	x, err := saga.New(saga.Config{Pool: env.Pool, Registry: reg, Log: log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = saga.Execute(t.Context(), x, saga.Command[*order]{
-		Name: "place-order", Aggregate: new(order),
+	err = saga.Execute(t.Context(), x, saga.Work[*order]{
+		Name: "place-order", ID: "request-1", Aggregate: new(order),
 		Logic: func(_ context.Context, o *order) error { o.Require(reserveStock{1}); o.Raise(e); return nil },
 		Save:  func(context.Context, pgx.Tx, *order) error { return nil },
 	})
@@ -80,6 +76,9 @@ func TestTraceTellsWhoHadToDoWithAnEvent(t *testing.T) {
 
 	id, by := writeBySaga(t, env, about("orders", "down"))
 	env.AwaitStatus(id, outbox.StatusFailed)
+	if got := s.ask("GET", base+"/trace/request-1", ""); !strings.Contains(string(got.body), by) {
+		t.Errorf("the saga is not found by its request's id: %s", got)
+	}
 	ann := s.newToken("ann", "outbox:event:replay")
 	job := as[client.Job](s, ann, "POST", "/events/replay-batch", `{"ids":["`+id+`"],"reason":"all at once"}`, 202)
 	s.awaitJob(ann, job.Id, func(j client.Job) bool { return j.FailedAgain == 1 })

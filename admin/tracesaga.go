@@ -12,11 +12,16 @@ import (
 	"jetmesh/saga"
 )
 
-// sagas adds the sagas that have the id or trace id, and returns how many there are.
+// sagas adds the sagas that have the id, trace id or request id, and returns how many there are.
 func (t *tracer) sagas(ctx context.Context) (int, error) {
 	page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: t.id}, traceSagas, "")
 	if err != nil {
 		return 0, t.lacks(err, "the sagas")
+	}
+	if len(page.Items) == 0 {
+		if page, err = t.s.Sagas.List(ctx, saga.Filter{RequestID: t.id}, traceSagas, ""); err != nil {
+			return 0, t.lacks(err, "the sagas")
+		}
 	}
 	if page.NextCursor != "" {
 		t.lack(fmt.Sprintf("sagas beyond the latest %d", traceSagas))

@@ -73,16 +73,14 @@ func (s *childSpec) main() error {
 		fmt.Printf("points=%d\n", points.Load())
 		return err
 	}
-	cfg, err := configure(pool, s.Participant, true)
-	if err != nil {
-		return err
-	}
-	x, err := saga.New(cfg)
+	x, err := saga.New(configure(pool, s.Participant, true))
 	if err != nil {
 		return err
 	}
 	o := &order{ID: s.ID, Modes: s.Modes, Fail: s.Fail}
-	fmt.Printf("told=%s ", told(saga.Execute(ctx, x, o.command())))
+	work := o.command()
+	work.ID, work.Result = o.ID, &o.answers
+	fmt.Printf("told=%s ", told(saga.Execute(ctx, x, work)))
 	fmt.Printf("points=%d\n", points.Load())
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/outbox"
 )
@@ -95,6 +96,7 @@ type Executor struct {
 
 // New makes an Executor. The error names everything that is wrong.
 func New(cfg Config) (*Executor, error) {
+	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, "saga")
 	cfg.Instance = cmp.Or(cfg.Instance, instance())

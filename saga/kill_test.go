@@ -2,6 +2,8 @@ package saga_test
 
 import (
 	"testing"
+
+	"jetmesh/saga"
 )
 
 // A process that is killed before or after each write, call and commit leaves a saga that the relay ends as it must.
@@ -33,7 +35,13 @@ func TestSagaSurvivesAKillAtEachPoint(t *testing.T) {
 					t.Fatalf("it was not killed at point %d", at)
 				}
 				w.toTheEnd(r)
-				w.check(o, toldNothing)
+				first := w.check(o, toldNothing)
+				again := o.command()
+				again.ID = o.ID
+				err := saga.Execute(t.Context(), w.executor(), again)
+				if first.id != "" && (o.saga != "" || first.committed != (err == nil)) {
+					t.Errorf("killed at point %d, %s: the repeated request began saga %q, and was told %v", at, first.outcome, o.saga, err)
+				}
 			}
 		})
 	}

@@ -77,7 +77,7 @@ func TestCompensationIsGivenWhatWasPersisted(t *testing.T) {
 func TestSagaIsSeenByItsTraceAndItsMetrics(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	x, r := w.executor(), w.relay()
+	x, r := w.executor(inMemory, func(c *saga.Config) { c.Log = must(saga.NewLog(w.pool, "")) }), w.relay()
 	ctx := mesh.WithTraceID(t.Context(), "trace-7")
 	o := w.order("", ok)
 	if _, err := execute(ctx, x, o); err != nil {

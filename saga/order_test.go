@@ -18,7 +18,7 @@ import (
 
 // order asks the participant for one thing per mode, and then does as Fail says.
 type order struct {
-	saga.Changes
+	saga.AggregateRoot
 	ID      string
 	Modes   []string
 	Fail    string // "", rule, save, conflict, unique, apply, deferred, panic in …
@@ -40,8 +40,8 @@ var (
 // orig is what Execute is to return, if everything was undone, for those failures that are a value of their own.
 var orig = map[string]error{"rule": ruleBig, "save": errSave, "conflict": saga.ErrConflict, "apply": errApply}
 
-func (o *order) command() saga.Command[*order] {
-	return saga.Command[*order]{Name: o.ID, Aggregate: o, Logic: o.place, Rules: o.rules, Save: o.save}
+func (o *order) command() saga.Work[*order] {
+	return saga.Work[*order]{Name: o.ID, Aggregate: o, Logic: o.place, Rules: o.rules, Save: o.save}
 }
 
 func (*order) place(_ context.Context, o *order) error {
@@ -76,7 +76,7 @@ func (*order) save(ctx context.Context, tx pgx.Tx, o *order) error {
 	case "save":
 		return errSave
 	case "conflict":
-		return saga.Changed(tx.Exec(ctx, `update orders set version = 3 where id = $1 and version = 2`, o.ID))
+		return saga.ConflictIfNoRows(tx.Exec(ctx, `update orders set version = 3 where id = $1 and version = 2`, o.ID))
 	case "unique":
 		_, err := tx.Exec(ctx, `insert into orders (id, answers) values ($1, '')`, o.ID)
 		return err

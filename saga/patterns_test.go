@@ -11,7 +11,7 @@ import (
 
 // Cart, RenameCart and the rest are the service's own: none of these patterns needs a type of the library.
 type Cart struct {
-	saga.Changes
+	saga.AggregateRoot
 	Name    string
 	Version int
 }
@@ -33,7 +33,7 @@ func (s Carts) Rename(ctx context.Context, cmd RenameCart) error {
 	if err != nil {
 		return err
 	}
-	return saga.Execute(ctx, s.X, saga.Command[*Cart]{
+	return saga.Execute(ctx, s.X, saga.Work[*Cart]{
 		Name: "rename-cart", Aggregate: cart, Save: s.Save,
 		Logic: func(_ context.Context, c *Cart) error { c.Rename(cmd.Name); return nil },
 	})
@@ -54,7 +54,7 @@ func Example_applicationService() {
 		Load: func(context.Context, string) (*Cart, error) { return cart, nil },
 		Save: func(ctx context.Context, tx pgx.Tx, c *Cart) error {
 			// update carts set … where id = $1 and version = $2
-			return saga.Changed(tx.Exec(ctx, `update orders set version = version + 1 where id = 'none' and version = $1`, c.Version))
+			return saga.ConflictIfNoRows(tx.Exec(ctx, `update orders set version = version + 1 where id = 'none' and version = $1`, c.Version))
 		},
 	}
 	fmt.Println(carts.Rename(context.Background(), RenameCart{ID: "C-1", Name: "new"}))

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/outbox"
 )
@@ -82,6 +83,7 @@ type Relay struct {
 
 // NewRelay makes a relay for a process without an executor; others call [Executor.Run]. The error names everything that is wrong.
 func NewRelay(cfg RelayConfig) (*Relay, error) {
+	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Instance = cmp.Or(cfg.Instance, instance())
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)

@@ -54,7 +54,7 @@ func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {
 	if err := w.pool.QueryRow(t.Context(), `select consumer, payload from mesh.outbox where event_type = 'mesh.saga.dead' and aggregate_id = $1`, id).Scan(&consumer, &payload); err != nil {
 		t.Fatal(err)
 	}
-	var dead saga.Dead
+	var dead saga.DeadEvent
 	if err := json.Unmarshal(payload, &dead); err != nil {
 		t.Fatal(err)
 	}

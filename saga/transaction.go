@@ -102,7 +102,7 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 		r.x.sizeLimit.Store(nil) // the limit may have been lowered
 		return outboxError(err)
 	}
-	if r.x.cfg.Transactor != nil && r.steps > 0 && !r.logged() && tx != nil {
+	if r.x.cfg.Transactor != nil && !r.logged() && tx != nil {
 		// If this fails, COMMIT fails too and reports it.
 		_ = tx.QueryRow(ctx, `select pg_current_xact_id()::text`).Scan(&r.xid)
 	}
@@ -120,7 +120,7 @@ func outboxError(err error) error {
 func (r *run) rolledBack(ctx context.Context, err error) bool {
 	// The error of a Config.Transactor need not be the answer to COMMIT: it may have retried, or run further statements.
 	if r.xid != "" {
-		if status, err := r.transactionStatus(ctx); err == nil {
+		if status := r.transactionStatus(ctx); status != "" {
 			return status == "aborted"
 		}
 	}
@@ -134,18 +134,18 @@ func (r *run) rolledBack(ctx context.Context, err error) bool {
 }
 
 // transactionStatus waits until the transaction has ended. Only "aborted" proves something: after a failover another transaction may
-// have committed under the same number.
-func (r *run) transactionStatus(ctx context.Context) (status string, err error) {
-	err = r.insist(ctx, func(ctx context.Context) error {
+// have committed under the same number. The status is empty if Postgres does not answer.
+func (r *run) transactionStatus(ctx context.Context) (status string) {
+	_ = r.insist(ctx, func(ctx context.Context) error {
 		err := r.x.tx.InTx(ctx, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, `select pg_xact_status($1::text::xid8)`, r.xid).Scan(&status)
 		})
-		if err == nil && status == "in progress" {
-			return ErrOutcomeUnknown
+		if status == "" || status == "in progress" {
+			return errors.Join(ErrOutcomeUnknown, err)
 		}
-		return err
+		return nil
 	})
-	return status, err
+	return status
 }
 
 // insist repeats a request to Postgres until it succeeds or SettleTimeout is over, even if the caller has gone.

@@ -60,14 +60,14 @@ func TestNothingCollectedOutlivesAFailure(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	x := w.executor()
-	for name, fail := range map[string]func(cmd *saga.Command[*order], failing func(*order) error){
-		"logic": func(cmd *saga.Command[*order], failing func(*order) error) {
+	for name, fail := range map[string]func(cmd *saga.Work[*order], failing func(*order) error){
+		"logic": func(cmd *saga.Work[*order], failing func(*order) error) {
 			cmd.Logic = func(_ context.Context, o *order) error { return failing(o) }
 		},
-		"rules": func(cmd *saga.Command[*order], failing func(*order) error) {
+		"rules": func(cmd *saga.Work[*order], failing func(*order) error) {
 			cmd.Rules = func(_ context.Context, o *order) error { return failing(o) }
 		},
-		"save": func(cmd *saga.Command[*order], failing func(*order) error) {
+		"save": func(cmd *saga.Work[*order], failing func(*order) error) {
 			cmd.Save = func(_ context.Context, _ pgx.Tx, o *order) error { return failing(o) }
 		},
 	} {
@@ -97,7 +97,7 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 		err  string
 	}{{"", true, ""}, {"rule", false, ""}, {"error", false, "away"}} {
 		o := w.order(c.fail, ok, ok)
-		v, err := saga.DryRun(t.Context(), func(context.Context) (saga.Command[*order], error) {
+		v, err := saga.DryRun(t.Context(), func(context.Context) (saga.Work[*order], error) {
 			cmd := o.command()
 			cmd.Save = func(context.Context, pgx.Tx, *order) error { t.Error("I11: a dry-run saved"); return nil }
 			if c.fail == "error" {
@@ -133,7 +133,7 @@ func TestDryRunLeavesNoTrace(t *testing.T) {
 		t.Error("I11: the participant was called")
 	}
 	failing := errors.New("no such order")
-	if _, err := saga.DryRun(t.Context(), func(context.Context) (c saga.Command[*order], err error) { return c, failing }); err != failing {
+	if _, err := saga.DryRun(t.Context(), func(context.Context) (c saga.Work[*order], err error) { return c, failing }); err != failing {
 		t.Error(err)
 	}
 }
@@ -176,14 +176,14 @@ func TestRegistryRefuses(t *testing.T) {
 	c := o.command()
 	c.Logic = func(_ context.Context, o *order) error { o.Require(other{1}); return nil }
 	refused("no action", saga.Execute(t.Context(), w.executor(), c), "no action is registered for requirements of type saga_test.other")
-	type stranger struct{ saga.Changes }
-	s := saga.Command[*stranger]{
+	type stranger struct{ saga.AggregateRoot }
+	s := saga.Work[*stranger]{
 		Aggregate: new(stranger),
 		Logic:     func(_ context.Context, s *stranger) error { s.Require(thing{ok}); return nil },
 		Save:      func(context.Context, pgx.Tx, *stranger) error { return nil },
 	}
 	refused("a wrong aggregate", saga.Execute(t.Context(), w.executor(), s), "is for aggregates of type *saga_test.order")
-	refused("no Save", saga.Execute(t.Context(), w.executor(), saga.Command[*order]{Aggregate: o}), "no Save")
+	refused("no Save", saga.Execute(t.Context(), w.executor(), saga.Work[*order]{Aggregate: o}), "no Save")
 	_, err := saga.New(saga.Config{Schema: "No", Lease: 1})
 	refused("a wrong Config", err, "Pool or Transactor is missing\nLease must be at least 1 s\n")
 	_, err = saga.NewRelay(saga.RelayConfig{DeadConsumer: "a b"})

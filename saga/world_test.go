@@ -99,10 +99,7 @@ func (w *world) executor(change ...func(*saga.Config)) *saga.Executor {
 
 func (w *world) executorOn(pool *pgxpool.Pool, change ...func(*saga.Config)) *saga.Executor {
 	w.t.Helper()
-	cfg, err := configure(pool, w.server.URL, w.durable)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	cfg := configure(pool, w.server.URL, w.durable)
 	for _, c := range change {
 		c(&cfg)
 	}
@@ -113,13 +110,8 @@ func (w *world) executorOn(pool *pgxpool.Pool, change ...func(*saga.Config)) *sa
 	return x
 }
 
-func configure(pool *pgxpool.Pool, participant string, durable bool) (saga.Config, error) {
-	cfg := saga.Config{Pool: pool, Registry: registry(participant), Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
-	var err error
-	if durable {
-		cfg.Log, err = saga.NewLog(pool, "")
-	}
-	return cfg, err
+func configure(pool *pgxpool.Pool, participant string, durable bool) saga.Config {
+	return saga.Config{Pool: pool, Durable: durable, Registry: registry(participant), Logger: zerolog.Nop(), SettleTimeout: 30 * time.Second}
 }
 
 func (w *world) relay(change ...func(*saga.RelayConfig)) *saga.Relay {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
 
 	"jetmesh/saga"
 )
@@ -18,7 +19,7 @@ type sagaWay struct {
 
 // sagaOrder needs two things of others.
 type sagaOrder struct {
-	saga.Changes
+	saga.AggregateRoot
 	id string
 }
 
@@ -39,18 +40,15 @@ func (b *bench) sagaWays(ctx context.Context, pool *pgxpool.Pool) ([]sagaWay, er
 		create table if not exists {{schema}}.bench_call (id text, seq int, request json not null, primary key (id, seq))`)); err != nil {
 		return nil, fmt.Errorf("create tables: %w", err)
 	}
-	log, err := saga.NewLog(pool, b.Schema)
-	if err != nil {
-		return nil, err
-	}
 	save := func(ctx context.Context, tx pgx.Tx, id string) error {
 		_, err := tx.Exec(ctx, b.schemaSQL(`insert into {{schema}}.bench_order (id, answers) values ($1, '')`), id)
 		return err
 	}
-	execute := func(way string, log saga.Log) (sagaWay, error) {
-		x, err := saga.New(saga.Config{Pool: pool, Schema: b.Schema, Registry: idleActions(), Log: log, Logger: b.Logger})
+	execute := func(way string, durable bool) (sagaWay, error) {
+		// No saga fails here, so no relay runs, and the warning about that is left out.
+		x, err := saga.New(saga.Config{Pool: pool, Schema: b.Schema, Registry: idleActions(), Durable: durable, Logger: b.Logger.Level(zerolog.ErrorLevel)})
 		return sagaWay{way, func(ctx context.Context, n int) error {
-			return saga.Execute(ctx, x, saga.Command[*sagaOrder]{
+			return saga.Execute(ctx, x, saga.Work[*sagaOrder]{
 				Aggregate: &sagaOrder{id: fmt.Sprintf("%s-%d", way, n)},
 				Logic: func(_ context.Context, o *sagaOrder) error {
 					o.Require(reserve{"pen", "as soon as it is there"}, charge{1290, "4242"})
@@ -61,11 +59,11 @@ func (b *bench) sagaWays(ctx context.Context, pool *pgxpool.Pool) ([]sagaWay, er
 			})
 		}}, err
 	}
-	durable, err := execute("durable", log)
+	durable, err := execute("durable", true)
 	if err != nil {
 		return nil, err
 	}
-	memory, err := execute("memory", nil)
+	memory, err := execute("memory", false)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/rs/zerolog"
 
 	"jetmesh/saga"
 )
@@ -16,12 +17,11 @@ import (
 type Shop struct {
 	e      *Env
 	x      *saga.Executor
-	relay  *saga.Relay
 	mended atomic.Bool
 }
 
 type (
-	sale    struct{ saga.Changes }
+	sale    struct{ saga.AggregateRoot }
 	reserve struct{ Count int }
 	charge  struct{ Cents int }
 )
@@ -45,14 +45,9 @@ func (e *Env) Shop() *Shop {
 		Compensate: func(context.Context, saga.Key, charge, *int) error { return s.undo() },
 		Retry:      saga.Retry{Tries: 1},
 	})
-	log, err := saga.NewLog(e.Pool, "")
-	if err != nil {
-		e.tb.Fatal(err)
-	}
-	if s.x, err = saga.New(saga.Config{Pool: e.Pool, Registry: reg, Log: log}); err != nil {
-		e.tb.Fatal(err)
-	}
-	if s.relay, err = saga.NewRelay(saga.RelayConfig{Pool: e.Pool, Registry: reg, Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}); err != nil {
+	var err error
+	relay := saga.RelayConfig{Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}
+	if s.x, err = saga.New(saga.Config{Pool: e.Pool, Registry: reg, Durable: true, Relay: relay, Logger: zerolog.Nop()}); err != nil {
 		e.tb.Fatal(err)
 	}
 	return s
@@ -60,7 +55,7 @@ func (e *Env) Shop() *Shop {
 
 // Collectors are those of its executor and its relay.
 func (s *Shop) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{s.x.Collector(), s.relay.Collector()}
+	return []prometheus.Collector{s.x.Collector(), s.x.Relay().Collector()}
 }
 
 func (s *Shop) undo() error {
@@ -76,7 +71,7 @@ func (s *Shop) Mend() { s.mended.Store(true) }
 // Sell begins a saga, which fails and cannot be undone, and returns its id.
 func (s *Shop) Sell(ctx context.Context, name string) (id string) {
 	s.e.tb.Helper()
-	err := saga.Execute(ctx, s.x, saga.Command[*sale]{
+	err := saga.Execute(ctx, s.x, saga.Work[*sale]{
 		Name: name, Aggregate: &sale{},
 		Logic: func(_ context.Context, a *sale) error { a.Require(reserve{2}, charge{900}); return nil },
 		Save:  func(context.Context, pgx.Tx, *sale) error { return nil },
@@ -91,7 +86,7 @@ func (s *Shop) Sell(ctx context.Context, name string) (id string) {
 // Pass lets the relay work until no saga is due.
 func (s *Shop) Pass(ctx context.Context) saga.Stats {
 	s.e.tb.Helper()
-	stats, err := s.relay.RunOnce(ctx)
+	stats, err := s.x.Relay().RunOnce(ctx)
 	if err != nil {
 		s.e.tb.Fatal(err)
 	}

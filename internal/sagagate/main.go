@@ -2,9 +2,9 @@
 
 // Command sagagate removes one element of the saga protocol at a time, and has the tests of package saga find it out.
 //
-// It changes no file: the compiler is given a changed copy (go test -overlay). It prints how often the tests check each invariant
-// when nothing is removed, then each element with the test that caught its absence. It exits with 1 if the tests fail with nothing
-// removed, or if a mutant survives, or no longer applies because the code has changed.
+// It changes no file: the compiler is given a changed copy (go test -overlay). Each mutant names the test that must notice it, and
+// only that test runs against it. The gate exits with 1 if one of these tests fails with nothing removed, or if a mutant survives or
+// no longer applies.
 package main
 
 import (
@@ -17,6 +17,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -24,7 +25,7 @@ import (
 
 func main() {
 	only := flag.String("run", "", "mutants whose element matches this regular expression; default all")
-	each := flag.Duration("timeout", 10*time.Minute, "of the tests against one mutant; many times what they take, or a slow machine catches it")
+	each := flag.Duration("timeout", 20*time.Second, "after which a test counts as hanging; raised to five times what it takes with nothing removed")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -47,15 +48,16 @@ func gate(ctx context.Context, only string, each time.Duration) error {
 	if err := os.Chmod(dir, 0o711); err != nil { // for the user of Postgres
 		return err
 	}
-	t := tests{dir, each}
-	if err := t.whole(ctx); err != nil { // such tests would catch anything
+	chosen := slices.DeleteFunc(slices.Clone(mutants), func(m mutant) bool { return !pattern.MatchString(m.element) })
+	if len(chosen) == 0 {
+		return fmt.Errorf("-run %q matches no mutant", only)
+	}
+	t := tests{dir, map[string]time.Duration{}}
+	if err := t.baseline(ctx, chosen, each); err != nil { // such tests would catch anything
 		return fmt.Errorf("with nothing removed: %w", err)
 	}
 	bad := 0
-	for _, m := range mutants {
-		if !pattern.MatchString(m.element) {
-			continue
-		}
+	for _, m := range chosen {
 		verdict, caught := m.try(ctx, t)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -68,12 +70,14 @@ func gate(ctx context.Context, only string, each time.Duration) error {
 	if bad > 0 {
 		return fmt.Errorf("%d mutants were not caught", bad)
 	}
+	fmt.Printf("all %d mutants were caught\n", len(chosen))
 	return nil
 }
 
 // A mutant is the package without one element of the protocol.
 type mutant struct {
 	element string
+	test    string // that must notice it
 	edits   []edit
 }
 
@@ -89,15 +93,15 @@ func (m mutant) try(ctx context.Context, t tests) (verdict string, caught bool) 
 	if err := t.build(ctx, "-overlay", overlay); err != nil {
 		return "DOES NOT APPLY: " + err.Error(), false
 	}
-	out, err := t.run(ctx)
+	out, err := t.run(ctx, m.test, t.timeouts[m.test])
 	switch {
 	case err == nil:
-		return "SURVIVED", false
+		return "SURVIVED " + m.test, false
 	case bytes.Contains(out, []byte("panic: test timed out")):
-		return "caught: the tests do not end", true
+		return "caught: its test hangs", true
 	}
-	if name := failed.FindSubmatch(out); name != nil {
-		return "caught by " + string(name[1]) + invariants(out), true
+	if failed.Match(out) {
+		return "caught" + invariants(out), true
 	}
 	return "caught, but by no test: " + last(out), false
 }

@@ -6,12 +6,14 @@ package cards
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/checkout/participant"
+	"jetmesh/saga"
 )
 
 // Prepare creates the service's tables: nobody else reads them.
@@ -31,10 +33,8 @@ func Add(ctx context.Context, db *pgxpool.Pool, name string, cents int64) error 
 
 // Handler answers the requests.
 func Handler(db *pgxpool.Pool) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("PUT /charges/{key...}", participant.Do(db, "cards", charge))
-	mux.Handle("DELETE /charges/{key...}", participant.Undo(db, "cards", refund))
-	return mux
+	const answer = `select json_build_object('receipt', receipt) from cards.charge where key = $1`
+	return participant.Handler(saga.Participant{DB: db, Schema: "cards"}, "/charges", charge, answer, refund)
 }
 
 type request struct {
@@ -42,29 +42,21 @@ type request struct {
 	Cents int64
 }
 
-type answer struct {
-	Receipt int64 `json:"receipt"`
-}
-
-func charge(ctx context.Context, tx pgx.Tx, key string, r request) (any, error) {
+func charge(ctx context.Context, tx pgx.Tx, key string, r request) error {
 	if r.Cents < 1 {
-		return nil, participant.Declined("at least 1 cent must be charged")
+		return errors.New("at least 1 cent must be charged")
 	}
 	tag, err := tx.Exec(ctx, `update cards.card set cents = cents - $2 where name = $1 and cents >= $2`, r.Card, r.Cents)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if tag.RowsAffected() == 0 {
-		return nil, participant.Declined("the card was declined")
+		return errors.New("the card was declined")
 	}
-	var a answer
-	err = tx.QueryRow(ctx, `insert into cards.charge (key, card, cents) values ($1, $2, $3) returning receipt`, key, r.Card, r.Cents).Scan(&a.Receipt)
-	return a, err
-}
-
-func refund(ctx context.Context, tx pgx.Tx, key string) error {
-	_, err := tx.Exec(ctx, `
-		with c as (delete from cards.charge where key = $1 returning card, cents)
-		update cards.card set cents = card.cents + c.cents from c where name = c.card`, key)
+	_, err = tx.Exec(ctx, `insert into cards.charge (key, card, cents) values ($1, $2, $3)`, key, r.Card, r.Cents)
 	return err
 }
+
+const refund = `
+with c as (delete from cards.charge where key = $1 returning card, cents)
+update cards.card set cents = card.cents + c.cents from c where name = c.card`

@@ -8,6 +8,7 @@ package shipping
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/checkout/participant"
+	"jetmesh/saga"
 )
 
 // Prepare creates the service's table: nobody else reads it.
@@ -25,10 +27,8 @@ func Prepare(ctx context.Context, db *pgxpool.Pool) error {
 
 // Handler answers the requests.
 func Handler(db *pgxpool.Pool) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("PUT /shipments/{key...}", participant.Do(db, "shipping", book))
-	mux.Handle("DELETE /shipments/{key...}", participant.Undo(db, "shipping", callBack))
-	return mux
+	const answer = `select to_json(p) from shipping.parcel p where key = $1`
+	return participant.Handler(saga.Participant{DB: db, Schema: "shipping"}, "/shipments", book, answer, callBack)
 }
 
 type request struct {
@@ -36,18 +36,15 @@ type request struct {
 	Count         int64
 }
 
-func book(ctx context.Context, tx pgx.Tx, key string, r request) (any, error) {
+func book(ctx context.Context, tx pgx.Tx, key string, r request) error {
 	if r.Count < 1 {
-		return nil, participant.Declined("the count must be at least 1")
+		return errors.New("the count must be at least 1")
 	}
 	if r.Address == "" || strings.Contains(r.Address, "Atlantis") {
-		return nil, participant.Declined("no carrier goes to that address")
+		return errors.New("no carrier goes to that address")
 	}
 	_, err := tx.Exec(ctx, `insert into shipping.parcel (key, address, item, count) values ($1, $2, $3, $4)`, key, r.Address, r.Item, r.Count)
-	return nil, err
-}
-
-func callBack(ctx context.Context, tx pgx.Tx, key string) error {
-	_, err := tx.Exec(ctx, `delete from shipping.parcel where key = $1`, key)
 	return err
 }
+
+const callBack = `delete from shipping.parcel where key = $1`

@@ -17,14 +17,14 @@ import (
 var ErrRefused = errors.New("refused")
 
 // actions say how each requirement is fulfilled, and how that is undone.
-func actions(at Services) *saga.Registry {
+func actions(at Services) saga.Actions {
 	type none struct{}
 	type receipt struct{ Receipt int }
-	reg := new(saga.Registry)
-	saga.MustRegister(reg, action[Reserve, none]("reserve-stock", at.Stock+"/reservations/", nil))
-	saga.MustRegister(reg, action[Charge]("charge-card", at.Cards+"/charges/", func(o *Order, r receipt) error { o.Receipt = r.Receipt; return nil }))
-	saga.MustRegister(reg, action[Ship, none]("ship-parcel", at.Shipping+"/shipments/", nil))
-	return reg
+	return saga.Actions{
+		action[Reserve, none]("reserve-stock", at.Stock+"/reservations/", nil),
+		action[Charge]("charge-card", at.Cards+"/charges/", func(o *Order, r receipt) error { o.Receipt = r.Receipt; return nil }),
+		action[Ship, none]("ship-parcel", at.Shipping+"/shipments/", nil),
+	}
 }
 
 // action puts a requirement to a URL that ends in its key, and undoes it by a DELETE there. The key is the same for every repetition.

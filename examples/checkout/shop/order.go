@@ -12,7 +12,7 @@ import (
 
 // An Order is the aggregate: it says what must happen elsewhere, and never calls anybody itself.
 type Order struct {
-	saga.Changes
+	saga.AggregateRoot
 	ID      string `json:"id"`
 	Item    string `json:"item"`
 	Count   int    `json:"count"`
@@ -57,6 +57,6 @@ create table if not exists shop.orders (id text primary key, item text not null,
 
 // save refuses an order that is there already: then all that was done for this one is undone.
 func (o *Order) save(ctx context.Context, tx pgx.Tx) error {
-	return saga.Changed(tx.Exec(ctx, `insert into shop.orders (id, item, count, receipt) values ($1, $2, $3, $4) on conflict do nothing`,
+	return saga.ConflictIfNoRows(tx.Exec(ctx, `insert into shop.orders (id, item, count, receipt) values ($1, $2, $3, $4) on conflict do nothing`,
 		o.ID, o.Item, o.Count, o.Receipt))
 }

@@ -16,11 +16,8 @@ import (
 // Services are the base URLs of those that the shop calls.
 type Services struct{ Stock, Cards, Shipping string }
 
-// A Shop takes orders.
-type Shop struct {
-	sagas *saga.Executor
-	relay *saga.Relay
-}
+// A Shop takes orders. Its Run undoes the sagas of crashed processes.
+type Shop struct{ *saga.Executor }
 
 // Prepare creates the shop's table.
 func Prepare(ctx context.Context, db *pgxpool.Pool) error {
@@ -30,31 +27,17 @@ func Prepare(ctx context.Context, db *pgxpool.Pool) error {
 	return nil
 }
 
-// New makes a shop on a database that was prepared, and whose outbox is migrated. The relay undoes what could not be undone at once; its zero value will do.
+// New makes a shop on a database that is prepared and migrated. The zero value of relay will do.
 func New(db *pgxpool.Pool, at Services, relay saga.RelayConfig) (*Shop, error) {
-	log, err := saga.NewLog(db, "") // without it a crash leaves what was done
-	if err != nil {
-		return nil, err
-	}
-	reg := actions(at)
-	x, err := saga.New(saga.Config{Pool: db, Registry: reg, Log: log})
-	if err != nil {
-		return nil, err
-	}
-	relay.Pool, relay.Registry = db, reg
-	r, err := saga.NewRelay(relay)
-	return &Shop{x, r}, err
+	x, err := saga.New(saga.Config{Pool: db, Service: "shop", Durable: true, Actions: actions(at), Relay: relay, Logger: relay.Logger})
+	return &Shop{x}, err
 }
 
-// Place returns nil if the order is placed. Otherwise nothing is left of it, or Run sees to that.
+// Place returns nil if the order is placed; otherwise its calls are undone. Placing an ID again returns the first outcome and receipt.
 func (s *Shop) Place(ctx context.Context, o *Order) error {
-	return saga.Execute(ctx, s.sagas, saga.Command[*Order]{
-		Name:      "place-order",
-		Aggregate: o,
-		Logic:     func(_ context.Context, o *Order) error { return o.Place() },
-		Save:      func(ctx context.Context, tx pgx.Tx, o *Order) error { return o.save(ctx, tx) },
+	return saga.Execute(ctx, s.Executor, saga.Work[*Order]{
+		Name: "place-order", ID: o.ID, Aggregate: o, Result: &o.Receipt,
+		Logic: func(_ context.Context, o *Order) error { return o.Place() },
+		Save:  func(ctx context.Context, tx pgx.Tx, o *Order) error { return o.save(ctx, tx) },
 	})
 }
-
-// Run undoes what processes left that died, and what could not be undone at once, until ctx ends.
-func (s *Shop) Run(ctx context.Context) error { return s.relay.Run(ctx) }

@@ -1,6 +1,7 @@
 package shop
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -96,7 +97,7 @@ func (c *town) check(after string, want left) {
 }
 
 func order() *Order {
-	return &Order{ID: "O-1", Item: "tea", Count: 2, Cents: 1290, Card: "ada", Address: "Oslo"}
+	return &Order{ID: rand.Text(), Item: "tea", Count: 2, Cents: 1290, Card: "ada", Address: "Oslo"}
 }
 
 func TestOrderIsPlacedWholeOrLeavesNothing(t *testing.T) {
@@ -130,13 +131,15 @@ func TestOrderIsPlacedWholeOrLeavesNothing(t *testing.T) {
 		t.Errorf("Place() = %v, receipt %d", err, o.Receipt)
 	}
 	c.check("placed", placed)
-	if err := c.Place(t.Context(), order()); !errors.Is(err, saga.ErrConflict) {
-		t.Errorf("Place() of the same order = %v, want a conflict", err)
+	again := order()
+	again.ID = o.ID
+	if err := c.Place(t.Context(), again); err != nil || again.Receipt != o.Receipt {
+		t.Errorf("Place() of the same order = %v, receipt %d; want %d", err, again.Receipt, o.Receipt)
 	}
 	c.check("placed again", placed)
 }
 
-func TestLostAnswerIsUndoneAndTheOrderMayBeRetried(t *testing.T) {
+func TestLostAnswerIsUndoneAndANewOrderSucceeds(t *testing.T) {
 	t.Parallel()
 	c := newTown(t)
 	for i, s := range []service{c.stock, c.cards, c.shipping} {
@@ -148,8 +151,8 @@ func TestLostAnswerIsUndoneAndTheOrderMayBeRetried(t *testing.T) {
 		c.check("an answer was lost", untouched)
 	}
 	var done int
-	if err := c.db.QueryRow(t.Context(), `select (select count(*) from stock.answer) + (select count(*) from cards.answer) +
-		(select count(*) from shipping.answer)`).Scan(&done); err != nil || done != 3+2+1 {
+	if err := c.db.QueryRow(t.Context(), `select count(*) from (table stock.barrier union all table cards.barrier union all table shipping.barrier) b
+		where by = 'forward'`).Scan(&done); err != nil || done != 3+2+1 {
 		t.Errorf("the services did %d things, %v; want 6, or not all was undone", done, err)
 	}
 	if err := c.Place(t.Context(), order()); err != nil {
@@ -170,7 +173,7 @@ func TestRelayUndoesWhatCouldNotBeUndoneAtOnce(t *testing.T) {
 			t.Errorf("Place() = %v, want what failed, and that the relay goes on", err)
 		}
 		s.down.Store("")
-		if did, err := c.relay.RunOnce(t.Context()); err != nil || did.Compensated != 1 {
+		if did, err := c.Relay().RunOnce(t.Context()); err != nil || did.Compensated != 1 {
 			t.Errorf("the relay did %+v, %v", did, err)
 		}
 		c.check("the relay was there", untouched)
@@ -207,7 +210,7 @@ func TestRelayUndoesWhatADeadShopLeft(t *testing.T) {
 			if _, err := c.db.Exec(t.Context(), `update mesh.saga set due_at = now() - interval '1 second'`); err != nil { // its lease runs out
 				t.Fatal(err)
 			}
-			if did, err := c.relay.RunOnce(t.Context()); err != nil || did.Compensated != 1 {
+			if did, err := c.Relay().RunOnce(t.Context()); err != nil || did.Compensated != 1 {
 				t.Errorf("the relay did %+v, %v", did, err)
 			}
 			c.check("the relay was there", untouched)

@@ -6,12 +6,14 @@ package stock
 
 import (
 	"context"
+	"errors"
 	"net/http"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/checkout/participant"
+	"jetmesh/saga"
 )
 
 // Prepare creates the service's tables: nobody else reads them.
@@ -29,10 +31,8 @@ func Add(ctx context.Context, db *pgxpool.Pool, item string, count int64) error 
 
 // Handler answers the requests.
 func Handler(db *pgxpool.Pool) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("PUT /reservations/{key...}", participant.Do(db, "stock", reserve))
-	mux.Handle("DELETE /reservations/{key...}", participant.Undo(db, "stock", release))
-	return mux
+	const answer = `select to_json(r) from stock.reservation r where key = $1`
+	return participant.Handler(saga.Participant{DB: db, Schema: "stock"}, "/reservations", reserve, answer, release)
 }
 
 type request struct {
@@ -40,24 +40,21 @@ type request struct {
 	Count int64
 }
 
-func reserve(ctx context.Context, tx pgx.Tx, key string, r request) (any, error) {
+func reserve(ctx context.Context, tx pgx.Tx, key string, r request) error {
 	if r.Count < 1 {
-		return nil, participant.Declined("the count must be at least 1")
+		return errors.New("the count must be at least 1")
 	}
 	tag, err := tx.Exec(ctx, `update stock.item set available = available - $2 where name = $1 and available >= $2`, r.Item, r.Count)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if tag.RowsAffected() == 0 {
-		return nil, participant.Declined("out of stock")
+		return errors.New("out of stock")
 	}
 	_, err = tx.Exec(ctx, `insert into stock.reservation (key, item, count) values ($1, $2, $3)`, key, r.Item, r.Count)
-	return nil, err
-}
-
-func release(ctx context.Context, tx pgx.Tx, key string) error {
-	_, err := tx.Exec(ctx, `
-		with r as (delete from stock.reservation where key = $1 returning item, count)
-		update stock.item set available = available + r.count from r where name = r.item`, key)
 	return err
 }
+
+const release = `
+with r as (delete from stock.reservation where key = $1 returning item, count)
+update stock.item set available = available + r.count from r where name = r.item`

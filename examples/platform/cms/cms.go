@@ -62,7 +62,7 @@ func (s *Service) Save(ctx context.Context, c Content) error {
 	if c.VisibleAt != nil && c.ExpiredAt != nil && !c.VisibleAt.Before(*c.ExpiredAt) {
 		return ErrWindow
 	}
-	return saga.Changed(s.DB.Exec(ctx, `
+	return saga.ConflictIfNoRows(s.DB.Exec(ctx, `
 		update cms.content set title = $3, body = $4, status = $5, visible_at = $6, expired_at = $7, version = version + 1
 		where id = $1 and version = $2`, c.ID, c.Version, c.Title, c.Body, c.Status, c.VisibleAt, c.ExpiredAt))
 }

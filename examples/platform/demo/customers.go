@@ -107,7 +107,11 @@ func (d *Demo) checkout(ctx context.Context, r *rand.Rand) error {
 	case n < 3:
 		o.Address = "Atlantis" // no carrier goes there
 	}
-	return but(d.world.shop.Place(ctx, o), shop.ErrRefused)
+	err := d.world.shop.Place(ctx, o)
+	if err == nil && r.IntN(4) == 0 { // the customer clicks twice
+		err = d.world.shop.Place(ctx, o)
+	}
+	return but(err, shop.ErrRefused)
 }
 
 // sendBack returns something that was paid for.

@@ -78,7 +78,7 @@ func (s *Service) Get(ctx context.Context, id string) (Code, error) {
 
 // Save stores a code as it was read and changed. If somebody else has saved it meanwhile, the error is [saga.ErrConflict].
 func (s *Service) Save(ctx context.Context, f Form) error {
-	return saga.Changed(s.DB.Exec(ctx, `
+	return saga.ConflictIfNoRows(s.DB.Exec(ctx, `
 		update livecode.code set code = $3, target_url = $4, rules = $5, qr_style = $6, valid_from = $7, valid_until = $8, status = $9, version = version + 1,
 			access_password = case $10 when 'keep' then access_password when 'set' then $11 else '' end
 		where id = $1 and version = $2`,

@@ -59,7 +59,7 @@ func (s *Service) App(ctx context.Context, id string) (App, error) {
 
 // SaveApp stores an application as it was read and changed. If somebody else has saved it meanwhile, the error is [saga.ErrConflict].
 func (s *Service) SaveApp(ctx context.Context, a App) error {
-	return saga.Changed(s.DB.Exec(ctx, `
+	return saga.ConflictIfNoRows(s.DB.Exec(ctx, `
 		update openplatform.app set name = $3, package_id = $4, whitelist = $5, rate_limit = $6, day_quota = $7, month_quota = $8, remark = $9, status = $10,
 			version = version + 1
 		where id = $1 and version = $2`,

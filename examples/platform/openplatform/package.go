@@ -59,7 +59,7 @@ func (s *Service) Package(ctx context.Context, id string) (p Package, err error)
 // [saga.ErrConflict].
 func (s *Service) SavePackage(ctx context.Context, p Package) error {
 	return pgx.BeginFunc(ctx, s.DB, func(tx pgx.Tx) error {
-		err := saga.Changed(tx.Exec(ctx, `
+		err := saga.ConflictIfNoRows(tx.Exec(ctx, `
 			update openplatform.package set code = $3, name = $4, quota = $5, unit_price = $6, currency = $7, valid_days = $8, sort = $9, remark = $10, status = $11,
 				version = version + 1
 			where id = $1 and version = $2`,

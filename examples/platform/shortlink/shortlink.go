@@ -64,7 +64,7 @@ func (s *Service) Get(ctx context.Context, id string) (Link, error) {
 
 // Save stores a link as it was read and changed. If somebody else has saved it meanwhile, the error is [saga.ErrConflict].
 func (s *Service) Save(ctx context.Context, f Form) error {
-	return saga.Changed(s.DB.Exec(ctx, `
+	return saga.ConflictIfNoRows(s.DB.Exec(ctx, `
 		update shortlink.link set code = $3, target_url = $4, utm = $5, expires_at = $6, status = $7, version = version + 1,
 			access_password = case $8 when 'keep' then access_password when 'set' then $9 else '' end
 		where id = $1 and version = $2`,

@@ -1,0 +1,78 @@
+package saga_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pgtest"
+	"jetmesh/saga"
+)
+
+func TestParticipantsRefusalIsFinal(t *testing.T) {
+	t.Parallel()
+	w := &world{t: t, pool: pgtest.Pool(t, participantDatabase)}
+	p, ctx := saga.Participant{DB: w.pool}, t.Context()
+	for sql, final := range map[string]bool{
+		`select 1`:     true,
+		`select 1 / 0`: true,
+		`do $$ begin raise serialization_failure; end $$`: false,
+		`select pg_terminate_backend(pg_backend_pid())`:   false,
+	} {
+		key := saga.Key{Saga: uuid.NewString(), Seq: 1}.String()
+		apply := func(tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, `insert into effect values ($1, 1, true)`, key)
+			return err
+		}
+		err := p.Forward(ctx, key, func(tx pgx.Tx) error {
+			applied := apply(tx)
+			_, err := tx.Exec(ctx, sql)
+			return errors.Join(applied, err, errAway)
+		})
+		if err == nil || errors.Is(err, saga.ErrCompensated) != final || final && !errors.Is(err, errAway) {
+			t.Errorf("%s: %v", sql, err)
+		}
+		var want error
+		effects := 1
+		if final {
+			want, effects = saga.ErrCompensated, 0
+		}
+		for range 2 {
+			if err := p.Forward(ctx, key, apply); err != want {
+				t.Errorf("%s: a repeated call: %v, want %v", sql, err, want)
+			}
+		}
+		if err := pgx.BeginFunc(ctx, w.pool, func(tx pgx.Tx) error {
+			_, err := saga.Barrier(ctx, tx, key, saga.Forward)
+			return err
+		}); err != want {
+			t.Errorf("%s: a participant that calls Barrier: %v, want %v", sql, err, want)
+		}
+		undone := 0
+		for range 2 {
+			if err := p.Compensate(ctx, key, func(pgx.Tx) error { undone++; return nil }); err != nil {
+				t.Error(err)
+			}
+		}
+		if n := query[int](w, `select count(*) from effect where key = $1`, key); n != effects || undone != effects {
+			t.Errorf("%s: %d effects and %d compensations, want %d", sql, n, undone, effects)
+		}
+	}
+}
+
+func TestBarrierWithoutAnOutboxIsPurged(t *testing.T) {
+	t.Parallel()
+	w := &world{t: t, pool: pgtest.Pool(t, participantDatabase)}
+	w.exec(`insert into mesh.barrier select gen_random_uuid() || '/1', 'forward', 'forward', now() - interval '29 days' from generate_series(1, 1500);
+		insert into mesh.barrier select min(key), 'compensate', 'compensate', now() - interval '27 days' from mesh.barrier`)
+	p := saga.Participant{DB: w.pool}
+	if n, err := p.Purge(t.Context(), 0); err != nil || n != 1499 {
+		t.Errorf("by default: %d rows, %v", n, err)
+	}
+	if n, err := p.Purge(t.Context(), time.Hour); err != nil || n != 2 {
+		t.Errorf("older than an hour: %d rows, %v", n, err)
+	}
+}

@@ -1,0 +1,98 @@
+package saga_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/saga"
+)
+
+type transactor func(ctx context.Context, fn func(pgx.Tx) error) error
+
+func (f transactor) InTx(ctx context.Context, fn func(pgx.Tx) error) error { return f(ctx, fn) }
+
+// refuseCommits makes COMMIT fail for each transaction that saved an order.
+func (s *shop) refuseCommits(code string) {
+	s.t.Helper()
+	s.exec(`create or replace function veto() returns trigger language plpgsql as $$ begin raise 'vetoed' using errcode = '` + code + `'; end $$;
+		drop trigger if exists veto on orders;
+		create constraint trigger veto after insert on orders initially deferred for each row execute function veto()`)
+}
+
+func TestCommitThatPostgresRefusesIsUndoneWhateverTheCode(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	x := s.executor(inMemory)
+	for _, code := range []string{"P0001", "22012", "ZZ123"} {
+		s.refuseCommits(code)
+		for _, modes := range [][]string{{ok}, nil} {
+			if err := saga.Execute(t.Context(), x, s.order("", modes...).command()); told(err) != toldOriginal {
+				t.Errorf("%s, %v: the caller was told %v", code, modes, err)
+			}
+		}
+		s.expectCalls(code, 1, 1)
+	}
+}
+
+func TestCallerThatLeavesDuringATransactorsCommitGetsItsAnswer(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	x := s.executor(inMemory, func(c *saga.Config) {
+		c.Transactor = transactor(func(ctx context.Context, fn func(pgx.Tx) error) error {
+			return pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { defer leave(); return fn(tx) })
+		})
+	})
+	if err := saga.Execute(ctx, x, s.order("", ok).command()); err != nil || query[int](s.world, `select count(*) from orders`) != 1 {
+		t.Errorf("the caller was told %v", err)
+	}
+	s.expectCalls("committed", 1, 0)
+}
+
+func TestTransactorsErrorAfterCommitUndoesNothing(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	x := s.executor(inMemory, func(c *saga.Config) {
+		c.Transactor = transactor(func(ctx context.Context, fn func(pgx.Tx) error) error {
+			err := pgx.BeginFunc(ctx, s.pool, fn)
+			_, later := s.pool.Exec(ctx, `select 1 / 0`)
+			return errors.Join(err, later)
+		})
+	})
+	for _, modes := range [][]string{{ok}, nil} {
+		if err := saga.Execute(t.Context(), x, s.order("", modes...).command()); told(err) != toldUnknown {
+			t.Errorf("%v: the caller was told %v", modes, err)
+		}
+	}
+	s.expectCalls("committed", 1, 0)
+}
+
+func TestTransactorThatRetriesLeavesNothingOfItsFirstTry(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.refuseCommits("40001")
+	retrying := transactor(func(ctx context.Context, fn func(pgx.Tx) error) error {
+		if pgx.BeginFunc(ctx, s.pool, fn) == nil {
+			return nil
+		}
+		return pgx.BeginFunc(ctx, s.pool, fn)
+	})
+	for _, durable := range []bool{false, true} {
+		x := s.executor(func(c *saga.Config) { c.Durable, c.Transactor = durable, retrying })
+		for _, fail := range []string{"save", ""} { // in Save, and at COMMIT
+			what := fmt.Sprintf("durable %v, %q", durable, fail)
+			for _, modes := range [][]string{{ok, ok}, nil} {
+				err := saga.Execute(t.Context(), x, s.order(fail, modes...).command())
+				if told(err) != toldOriginal || !errors.Is(err, saga.ErrRetried) || errors.Is(err, errSave) != (fail == "save") {
+					t.Errorf("%s, %v: the caller was told %v", what, modes, err)
+				}
+			}
+			s.expectCalls(what, 2, 2)
+		}
+	}
+}
