@@ -28,14 +28,14 @@ type world struct {
 
 const serviceTables = `
 create table orders (id text primary key, version int not null default 1, answers text not null);
--- What became of each header, in order.
+-- Each transaction's first change of a header, in order.
 create table audit (n bigint generated always as identity, id uuid, old_outcome text, new_outcome text, old_epoch bigint, new_epoch bigint);
 create function audit() returns trigger language plpgsql as $$
 begin
 	insert into audit (id, old_outcome, new_outcome, old_epoch, new_epoch) values (new.id, old.outcome, new.outcome, old.epoch, new.epoch);
 	return null;
 end $$;
-create trigger audit after update on mesh.saga for each row execute function audit();`
+create trigger audit after update on mesh.saga for each row when (old.xmin <> new.xmin) execute function audit();`
 
 func serviceDatabase(ctx context.Context, url string) error {
 	if err := meshtest.Migrate(ctx, url); err != nil {
