@@ -47,7 +47,7 @@ type Config struct {
 	MaxInFlight    int           // requests at work at once; default 64. Others are answered 429
 	MaxConns       int           // connections at once; default 256
 
-	Notify   notify.Config        // how people are told of failures; its Mesh and Logger are those of here
+	Notify   notify.Config        // how people are told of failures; its servers, views and Logger are set from here
 	Webhooks webhook.ClientConfig // what a test of a webhook endpoint may reach
 
 	// ConsoleURL is where people reach this server, such as https://mesh.example.com: notifications lead there, and consoles of other
@@ -143,6 +143,8 @@ func New(cfg Config) (*Admin, error) {
 	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, cfg.ConsoleURL
 	var notifier *notify.Notifier
 	if cfg.Mesh != nil {
+		cfg.Notify.DB, cfg.Notify.Schema = cfg.DB, cfg.Schema
+		cfg.Notify.Failures, cfg.Notify.Commands = mesh.NewView(cfg.Mesh), command.NewView(cfg.Mesh, cfg.Logger)
 		notifier, err = notify.New(cfg.Notify)
 		errs = append(errs, err)
 	}
@@ -156,7 +158,7 @@ func New(cfg Config) (*Admin, error) {
 		Service: &Service{
 			DB: cfg.DB, Schema: cfg.Schema, Mesh: cfg.Mesh,
 			Operator: outbox.Operator{DB: cfg.DB, Mesh: cfg.Mesh, Schema: cfg.Schema}, Sagas: saga.Operator{DB: cfg.DB, Schema: cfg.Schema},
-			Failures: mesh.NewView(cfg.Mesh), Commands: command.Commands{Mesh: cfg.Mesh, Retention: cfg.CommandRetention}, CommandView: command.NewView(cfg.Mesh, log),
+			Failures: cfg.Notify.Failures, Commands: command.Commands{Mesh: cfg.Mesh, Retention: cfg.CommandRetention}, CommandView: cfg.Notify.Commands,
 			Audit: NewAudit(cfg.Mesh), Tokens: NewTokens(cfg.Mesh, log), Now: time.Now, Notifier: notifier,
 			Backup: copies, Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,
 		},

@@ -30,7 +30,7 @@ func (s *service) createNotificationRule(ctx context.Context, r in[client.Create
 		return out{}, renamed(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, made.ID)
-	return out{Status: 201, ETag: etagOf(made.Revision), Body: ruleOf(&made)}, nil
+	return out{Status: 201, ETag: etagOf(made.Revision), Body: s.checkedRule(ctx, &made)}, nil
 }
 
 // getNotificationRule answers the operation.
@@ -66,7 +66,7 @@ func (s *service) updateNotificationRule(ctx context.Context, r in[client.Update
 		return out{}, renamed(err)
 	}
 	s.Backup.Save(ctx, backup.Rule, rule.ID)
-	return out{ETag: etagOf(rule.Revision), Body: ruleOf(&rule)}, nil
+	return out{ETag: etagOf(rule.Revision), Body: s.checkedRule(ctx, &rule)}, nil
 }
 
 // deleteNotificationRule answers the operation.
@@ -124,9 +124,16 @@ func renamed(err error) error {
 func ruleFrom(b *client.NotificationRuleInput) notify.Rule {
 	r := notify.Rule{Name: b.Name, Enabled: b.Enabled, Source: b.Source, Consumer: b.Consumer, Type: b.Type, DedupeWindow: time.Duration(b.DedupeWindowSeconds) * time.Second}
 	for _, to := range b.Receivers {
-		r.Receivers = append(r.Receivers, notify.Receiver{Kind: string(to.Kind), Target: to.Target, Format: string(to.Format)})
+		r.Receivers = append(r.Receivers, notify.Receiver{Kind: string(to.Kind), Target: to.Target, Format: string(to.Format), Secret: to.Secret})
 	}
 	return r
+}
+
+// checkedRule is the answer to a change: the rule with its warnings.
+func (s *service) checkedRule(ctx context.Context, r *notify.Rule) client.NotificationRule {
+	answer := ruleOf(r)
+	answer.Warnings = s.Notifier.Warnings(ctx, *r)
+	return answer
 }
 
 func ruleOf(r *notify.Rule) client.NotificationRule {
@@ -136,7 +143,7 @@ func ruleOf(r *notify.Rule) client.NotificationRule {
 	}
 	for _, receiver := range r.Receivers {
 		shown := receiver.Shown()
-		to.Receivers = append(to.Receivers, client.NotificationReceiver{Kind: client.NotificationReceiverKind(shown.Kind), Target: shown.Target, Format: client.NotificationReceiverFormat(shown.Format)})
+		to.Receivers = append(to.Receivers, client.NotificationReceiver{Kind: client.NotificationReceiverKind(shown.Kind), Target: shown.Target, Format: client.NotificationReceiverFormat(shown.Format), Secret: shown.Secret})
 	}
 	return to
 }

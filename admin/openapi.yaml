@@ -2327,7 +2327,8 @@ components:
       properties:
         kind: {type: string, enum: [subject, webhook, email]}
         target: {type: string, maxLength: 1024, description: 'subject: what stands behind mesh.notifications. (default: the source); webhook: the URL, shown without its path; email: the address'}
-        format: {type: string, enum: [json, text], description: 'of a webhook; text is {"text": …}, as chats take it (default: json)'}
+        format: {type: string, enum: [json, text, alert, slack, teams, pagerduty], description: 'of a webhook (default: json). json gets a notification for each failure; the others get grouped alerts: text as {"text": …}, alert as JSON. pagerduty needs no target for the US region'}
+        secret: {type: string, maxLength: 256, description: 'json, alert: signs the requests; pagerduty: the integration key. Shown as …, and kept by an update that gives the target as shown'}
     NotificationRuleInput:
       type: object
       additionalProperties: false
@@ -2335,11 +2336,11 @@ components:
       properties:
         name: {type: string, minLength: 1, maxLength: 128}
         enabled: {type: boolean}
-        source: {type: string, minLength: 1, maxLength: 64, description: 'outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled'}
+        source: {type: string, minLength: 1, maxLength: 64, description: 'all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled, subscription.unserved, relay.stalled'}
         consumer: {type: string, maxLength: 64, description: 'empty: of all'}
         type: {type: string, maxLength: 128, description: 'of the event or command; empty: of all'}
         receivers: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/NotificationReceiver'}}
-        dedupeWindowSeconds: {type: integer, minimum: 60, maximum: 604800, description: 'in which one failure is told of once (default: 3600)'}
+        dedupeWindowSeconds: {type: integer, minimum: 60, maximum: 604800, description: 'least time between repeats of a notification, or updates of an alert (default: 3600)'}
     NotificationRule:
       type: object
       required: [id, name, enabled, source, receivers, dedupeWindowSeconds, createdAt, updatedAt]
@@ -2355,6 +2356,7 @@ components:
         createdAt: {type: string, format: date-time}
         updatedAt: {type: string, format: date-time}
         updatedBy: {type: string}
+        warnings: {type: array, items: {type: string}, description: 'in the answer to a create or update: why the rule may not work as expected'}
     NotificationRuleList:
       type: object
       required: [items]

@@ -95,7 +95,7 @@ func (d *sagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, 
 			return told, err
 		}
 		for i := range dead {
-			if err := d.notifier.Notify(ctx, deathOf(&dead[i])); err != nil {
+			if err := d.notifier.NotifyPrograms(ctx, deathOf(&dead[i])); err != nil {
 				return told, err
 			}
 			if at := dead[i].SettledAt; at.After(told) {

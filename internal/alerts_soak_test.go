@@ -170,7 +170,8 @@ func newTown(t *testing.T) *town {
 	w.shop = w.env.Shop()
 	w.services = newProgram(t, append(w.shop.Collectors(), handlers.Collector(), commands.Collector(), hooks)...)
 
-	a, err := admin.New(admin.Config{DB: w.env.Pool, Mesh: w.m, Anonymous: true, Logger: w.env.Log}) // which sends no webhooks
+	a, err := admin.New(admin.Config{DB: w.env.Pool, Mesh: w.m, Anonymous: true, Logger: w.env.Log,
+		Notify: notify.Config{HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, Attempts: 1}})
 	w.must(err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	w.must(err)
@@ -178,7 +179,7 @@ func newTown(t *testing.T) *town {
 	w.env.Run("admin", a.Run)
 	w.env.Run("admin's socket", func(ctx context.Context) error { return a.Serve(ctx, l) })
 	_, err = a.Service.Notifier.Rules.Create(t.Context(), notify.Rule{Name: "on call", Enabled: true, Source: "outbox.dispatch-failed", Consumer: "orders", Type: "order.lost",
-		Receivers: []notify.Receiver{{Kind: notify.KindWebhook, Target: "http://127.0.0.1:1/hook"}}}, "test")
+		Receivers: []notify.Receiver{{Kind: notify.KindWebhook, Target: w.api + "/no-such-hook"}}}, "test")
 	w.must(err)
 
 	w.prom = promtest.Start(t, "..", w.config(map[string]*program{"relay": w.relay, "services": w.services, "admin": newProgram(t, a.Collector())}))

@@ -32,6 +32,9 @@ type Backlog struct {
 // their consumer that is absent or lags, or their outcome.
 type oldestAges struct{ relay, owner, outcome time.Duration }
 
+// OldestUnpublished is the age of the oldest event that waits for the relay, and not for an owner; 0 if there is none.
+func (b Backlog) OldestUnpublished() time.Duration { return b.oldest.relay }
+
 // TrackedStates are the keys of [Backlog].Tracked.
 var TrackedStates = []string{
 	StatusPending,     // wait for an owner that is absent or lags

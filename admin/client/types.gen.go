@@ -271,14 +271,26 @@ func (e JobState) Valid() bool {
 
 // Defines values for NotificationReceiverFormat.
 const (
-	Json NotificationReceiverFormat = "json"
-	Text NotificationReceiverFormat = "text"
+	Alert     NotificationReceiverFormat = "alert"
+	Json      NotificationReceiverFormat = "json"
+	Pagerduty NotificationReceiverFormat = "pagerduty"
+	Slack     NotificationReceiverFormat = "slack"
+	Teams     NotificationReceiverFormat = "teams"
+	Text      NotificationReceiverFormat = "text"
 )
 
 // Valid indicates whether the value is a known member of the NotificationReceiverFormat enum.
 func (e NotificationReceiverFormat) Valid() bool {
 	switch e {
+	case Alert:
+		return true
 	case Json:
+		return true
+	case Pagerduty:
+		return true
+	case Slack:
+		return true
+	case Teams:
 		return true
 	case Text:
 		return true
@@ -1366,15 +1378,18 @@ type Me struct {
 
 // NotificationReceiver defines model for NotificationReceiver.
 type NotificationReceiver struct {
-	// Format of a webhook; text is {"text": …}, as chats take it (default: json)
+	// Format of a webhook (default: json). json gets a notification for each failure; the others get grouped alerts: text as {"text": …}, alert as JSON. pagerduty needs no target for the US region
 	Format NotificationReceiverFormat `json:"format,omitempty,omitzero"`
 	Kind   NotificationReceiverKind   `json:"kind"`
+
+	// Secret json, alert: signs the requests; pagerduty: the integration key. Shown as …, and kept by an update that gives the target as shown
+	Secret string `json:"secret,omitempty,omitzero"`
 
 	// Target subject: what stands behind mesh.notifications. (default: the source); webhook: the URL, shown without its path; email: the address
 	Target string `json:"target,omitempty,omitzero"`
 }
 
-// NotificationReceiverFormat of a webhook; text is {"text": …}, as chats take it (default: json)
+// NotificationReceiverFormat of a webhook (default: json). json gets a notification for each failure; the others get grouped alerts: text as {"text": …}, alert as JSON. pagerduty needs no target for the US region
 type NotificationReceiverFormat string
 
 // NotificationReceiverKind defines model for NotificationReceiver.Kind.
@@ -1393,6 +1408,9 @@ type NotificationRule struct {
 	Type                string                 `json:"type,omitempty,omitzero"`
 	UpdatedAt           time.Time              `json:"updatedAt"`
 	UpdatedBy           string                 `json:"updatedBy,omitempty,omitzero"`
+
+	// Warnings in the answer to a create or update: why the rule may not work as expected
+	Warnings []string `json:"warnings,omitempty,omitzero"`
 }
 
 // NotificationRuleInput defines model for NotificationRuleInput.
@@ -1400,13 +1418,13 @@ type NotificationRuleInput struct {
 	// Consumer empty: of all
 	Consumer string `json:"consumer,omitempty,omitzero"`
 
-	// DedupeWindowSeconds in which one failure is told of once (default: 3600)
+	// DedupeWindowSeconds least time between repeats of a notification, or updates of an alert (default: 3600)
 	DedupeWindowSeconds int                    `json:"dedupeWindowSeconds,omitempty,omitzero"`
 	Enabled             bool                   `json:"enabled"`
 	Name                string                 `json:"name"`
 	Receivers           []NotificationReceiver `json:"receivers"`
 
-	// Source outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled
+	// Source all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled, subscription.unserved, relay.stalled
 	Source string `json:"source"`
 
 	// Type of the event or command; empty: of all

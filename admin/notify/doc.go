@@ -1,19 +1,22 @@
-// Package notify tells people of failures: by a JetStream subject, a webhook, or e-mail.
+// Package notify reports failures to people and to programs. Nothing is sent unless an enabled [Rule] names receivers.
 //
-// Nobody is told unless an enabled [Rule] for the source names receivers. A [Notifier] reads the failure records and the
-// compensation commands through durables that all notifiers of a mesh share, and makes a notice of each failure for each
-// receiver of each rule that matches, in the bucket mesh-rules:
+// Programs (a subject, a webhook in the format json) get one [Notification] for each failure. All notifiers of a mesh read the
+// failures through shared durables, and ack each when its notices are stored.
 //
-//	(none) --create--> waiting --claim, with a lease--> sending --> sent     ends with the dedupe window
-//	                      ^                               |  '----> failed   after the last attempt
+// People (mail, chat, pager) get a few [Alert]s for each incident. Every notifier surveys the mesh for problems that need a
+// person, groups them into incidents, and advances those by compare-and-set, so each step happens once:
+//
+//	began --> worse --> waiting --> over
+//
+// Both travel as notices in the bucket mesh-rules, one for each receiver:
+//
+//	(none) --create--> waiting --claim, with a lease--> sending --> sent     suppresses repeats until it expires
+//	                      ^                               |  '----> failed   after a day; suppresses nothing
 //	                      '---- failed attempt, backoff --'
 //
-// The key of a notice is made of rule, receiver and dedupe key, and only one process creates it; so it is the de-duplication,
-// over processes and restarts. A failure is acked when its notices are stored. A notifier that dies while a notice is being
-// sent leaves a lease, after which another sends it: a notification is lost only after its last attempt, which is logged
-// and counted, and arrives twice only if a process dies, or loses NATS for longer than the lease, between the sink's
-// acceptance and the note of it. Both carry the same id.
+// The key of a notice is derived from rule, receiver and message, so only one process can create it. If a notifier dies while
+// it sends, another takes over after the lease. A message arrives twice, with the same id, only if its sender dies or loses
+// NATS between the receiver's acceptance and the write that records it.
 //
-// Each receiver has a lane of its own, one notification at a time: one that is dead delays no other. Nothing here is in the
-// way of events, whose records are only read.
+// Each receiver has its own lane, so a dead receiver delays no other. Notifiers only read events and never delay them.
 package notify

@@ -64,21 +64,26 @@ func (s *SMTP) complete() error {
 // emailSink sends each notification by a connection of its own: they are rare.
 type emailSink struct{ smtp SMTP }
 
-func (s emailSink) send(ctx context.Context, to *Receiver, n *Notification) error {
+func (s emailSink) missing() error {
 	if s.smtp.Address == "" {
-		return mesh.Permanent(errors.New("this server sends no mail: it has no --smtp-address"))
+		return errors.New("this server has no --smtp-address")
 	}
+	return nil
+}
+
+func (s emailSink) send(ctx context.Context, to *Receiver, m message) error {
 	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	if err := errors.Join(msg.From(s.smtp.From), msg.To(to.Target)); err != nil {
 		return mesh.Permanent(fmt.Errorf("write a mail: %w", err))
 	}
-	msg.Subject("[jetmesh] " + n.Title())
+	msg.Subject("[jetmesh] " + oneLine(m.Alert.Title))
 	from, _ := netmail.ParseAddress(s.smtp.From)
 	_, domain, _ := strings.Cut(from.Address, "@")
-	msg.SetMessageIDWithValue(n.ID + "@" + domain) // a mail that comes twice is known by it
-	msg.SetDateWithValue(n.At)
+	msg.SetMessageIDWithValue(m.id() + "@" + domain)                             // a mail that comes twice is known by it
+	msg.SetGenHeader(mail.HeaderReferences, "<"+m.Alert.Incident+"@"+domain+">") // threads the mails of an incident
+	msg.SetDateWithValue(m.Alert.At)
 	msg.SetBulk()
-	msg.SetBodyString(mail.TypeTextPlain, n.Text())
+	msg.SetBodyString(mail.TypeTextPlain, m.text())
 	client, err := s.client(ctx)
 	if err != nil {
 		return mesh.Permanent(err)

@@ -13,7 +13,7 @@ import (
 	hooks "jetmesh/webhook"
 )
 
-// A receiver of events that answers 410 is disabled, and people are told of it, once for each time, over HTTP and SMTP.
+// A receiver of events that answers 410 is disabled, and programs are told of it, once for each time.
 func TestDisabledEndpointIsToldOfOnce(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -26,11 +26,11 @@ func TestDisabledEndpointIsToldOfOnce(t *testing.T) {
 		}
 	}))
 	t.Cleanup(customer.Close)
-	hook, box := newReceiver(t, nil), newMailbox(t)
-	cfg := notify.Config{Mesh: m, HTTP: httpClient(t), SMTP: notify.SMTP{Address: box.address, TLS: notify.TLSNone, From: "mesh@example.com"}, Logger: env.Log}
+	hook := newReceiver(t, nil)
+	cfg := notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}
 	first, _ := start(t, cfg)
 	second, _ := start(t, cfg)
-	create(t, first, notify.Rule{Source: notify.SourceEndpointDisabled, Receivers: []notify.Receiver{webhook(hook), mail("ops@example.com")}})
+	create(t, first, notify.Rule{Source: notify.SourceEndpointDisabled, Receivers: []notify.Receiver{webhook(hook)}})
 
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(hooks.Subscription(hooks.Config{Mesh: m, Endpoint: hooks.Endpoint{
@@ -41,10 +41,10 @@ func TestDisabledEndpointIsToldOfOnce(t *testing.T) {
 	}
 	told := func(n int) {
 		t.Helper()
-		meshtest.Await(t, "the notifications", func() bool { return len(hook.of("default")) >= n && len(box.about("default")) >= n })
+		meshtest.Await(t, "the notifications", func() bool { return len(hook.of("default")) >= n })
 		calm(t, m, first, second)
-		if hooks, mails := hook.of("default"), box.about("default"); len(hooks) != n || len(mails) != n {
-			t.Fatalf("%d by HTTP and %d by SMTP, want %d", len(hooks), len(mails), n)
+		if got := len(hook.of("default")); got != n {
+			t.Fatalf("%d notifications, want %d", got, n)
 		}
 	}
 	told(1)

@@ -25,7 +25,7 @@ func (n *Notifier) Waits(ctx context.Context) (int, error) {
 func (n *Notifier) LeaveClaimed(ctx context.Context, r Rule, to Receiver, about Notification, lease time.Duration) error {
 	now := n.m.Now().UTC()
 	about.complete(now)
-	left := notice{State: stateSending, RuleID: r.ID, Receiver: &to, Notification: &about, CreatedAt: now, DedupeUntil: now.Add(r.DedupeWindow),
+	left := notice{State: stateSending, RuleID: r.ID, Receiver: &to, message: message{Notification: &about}, CreatedAt: now, DedupeUntil: now.Add(r.DedupeWindow),
 		Attempts: 1, LeaseUntil: now.Add(lease), key: noticeOf(&r, to, about.Key)}
 	data, err := json.Marshal(left)
 	if err != nil {
@@ -33,4 +33,33 @@ func (n *Notifier) LeaveClaimed(ctx context.Context, r Rule, to Receiver, about 
 	}
 	_, err = n.view.bucket.Put(ctx, left.key, data, 0, time.Hour)
 	return err
+}
+
+// SurveyByHand leaves surveys to the test, on its clock. Call it before Run.
+func (n *Notifier) SurveyByHand(clock func() time.Time) {
+	n.surveyEvery, n.surveyClock = time.Hour, clock
+}
+
+// Survey looks once for what needs a person.
+func (n *Notifier) Survey(ctx context.Context) error { return n.survey(ctx) }
+
+// Age rewrites every waiting notice as if it had been tried many times since long ago, and is due now. It returns their number, and the
+// longest time for which one had been held beyond its creation.
+func (n *Notifier) Age(ctx context.Context, age time.Duration) (changed int, held time.Duration) {
+	var list []notice
+	n.view.mu.Lock()
+	for _, lane := range n.view.waiting {
+		for _, it := range lane {
+			list = append(list, *it)
+		}
+	}
+	n.view.mu.Unlock()
+	for _, it := range list {
+		held = max(held, it.HoldUntil.Sub(it.CreatedAt))
+		it.CreatedAt, it.Attempts, it.NextAt, it.HoldUntil = n.m.Now().Add(-age), 100, time.Time{}, time.Time{}
+		if it.State == stateWaiting && n.store(ctx, &it, it.revision) == nil {
+			changed++
+		}
+	}
+	return changed, held
 }

@@ -125,7 +125,7 @@ func (f feed) handle(ctx context.Context, msg jetstream.Msg) error {
 	if err := f.n.view.agree(ctx, meta.Timestamp); err != nil {
 		return err
 	}
-	return f.n.notify(ctx, about, mended)
+	return f.n.notify(ctx, about, mended, false)
 }
 
 // firstFailure is the first attempt that failed of all that there were, and the last one; none if not all are known.

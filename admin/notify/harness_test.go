@@ -47,11 +47,14 @@ func meshOn(t *testing.T, nc *nats.Conn) *mesh.Mesh {
 }
 
 // start runs a notifier until the test ends, or until stop is called.
-func start(t *testing.T, cfg notify.Config) (n *notify.Notifier, stop func()) {
+func start(t *testing.T, cfg notify.Config, prepare ...func(*notify.Notifier)) (n *notify.Notifier, stop func()) {
 	t.Helper()
 	n, err := notify.New(cfg)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, p := range prepare {
+		p(n)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -11,5 +11,6 @@ import (
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
+	maybeAdminMain()
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

@@ -6,6 +6,7 @@ import "github.com/prometheus/client_golang/prometheus"
 const (
 	outcomeSent      = "sent"
 	outcomeRetried   = "retried"   // an attempt failed, another is to come
+	outcomeOverdue   = "overdue"   // still not sent after some minutes
 	outcomeFailed    = "failed"    // for good
 	outcomeDropped   = "dropped"   // too many, or the rule was disabled or removed
 	outcomeDuplicate = "duplicate" // it was told already
@@ -28,7 +29,7 @@ func newMeters(waits func() int) *meters {
 			Help: "Notifications that are not sent yet, of all notifiers."}, func() float64 { return float64(waits()) }),
 	}
 	for _, kind := range []string{KindSubject, KindWebhook, KindEmail} {
-		for _, outcome := range []string{outcomeSent, outcomeRetried, outcomeFailed, outcomeDropped, outcomeDuplicate} {
+		for _, outcome := range []string{outcomeSent, outcomeRetried, outcomeOverdue, outcomeFailed, outcomeDropped, outcomeDuplicate} {
 			m.total.WithLabelValues(kind, outcome)
 		}
 	}

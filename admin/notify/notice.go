@@ -16,19 +16,47 @@ const (
 	stateFailed  = "failed"
 )
 
-const noticeKey = "notice."
+// Prefixes of the keys of notices. Older servers do not see those for people: they would give them up within minutes, or at once
+// without a mail server.
+const (
+	noticeKey = "notice."
+	alertKey  = "alert."
+)
 
-// A notice is one notification on its way to one receiver. When it is over it holds no more than when it may be forgotten.
-type notice struct {
-	State        string        `json:"state"`
-	RuleID       string        `json:"ruleId,omitempty"`
-	Receiver     *Receiver     `json:"receiver,omitempty"`
+// A message is stored with one of its fields set. Sinks for people always get an Alert.
+type message struct {
 	Notification *Notification `json:"notification,omitempty"`
-	CreatedAt    time.Time     `json:"createdAt"`
-	DedupeUntil  time.Time     `json:"dedupeUntil"`
-	Attempts     int           `json:"attempts,omitempty"` // that were begun
-	NextAt       time.Time     `json:"nextAt,omitzero"`
-	LeaseUntil   time.Time     `json:"leaseUntil,omitzero"` // of the notifier that sends it
+	Alert        *Alert        `json:"alert,omitempty"`
+}
+
+func (m message) id() string {
+	if m.Notification != nil {
+		return m.Notification.ID
+	}
+	return m.Alert.ID
+}
+
+func (m message) text() string {
+	if m.Notification != nil {
+		return m.Notification.Text()
+	}
+	return m.Alert.Text()
+}
+
+func (m message) isTest() bool { return m.Alert != nil && m.Alert.State == AlertTest }
+
+// A notice is one message on its way to one receiver. When it is over it holds no more than when it may be forgotten.
+type notice struct {
+	message
+	State       string    `json:"state"`
+	RuleID      string    `json:"ruleId,omitempty"`
+	Receiver    *Receiver `json:"receiver,omitempty"`
+	CreatedAt   time.Time `json:"createdAt"`
+	DedupeUntil time.Time `json:"dedupeUntil"`
+	Attempts    int       `json:"attempts,omitempty"` // that were begun
+	NextAt      time.Time `json:"nextAt,omitzero"`
+	LeaseUntil  time.Time `json:"leaseUntil,omitzero"` // of the notifier that sends it
+	HoldUntil   time.Time `json:"holdUntil,omitzero"`  // the receiver's Retry-After, which holds the whole lane
 
 	key      string
 	revision uint64
@@ -36,19 +64,36 @@ type notice struct {
 
 // noticeOf is the key of what a receiver of a rule is told under a dedupe key. The target is in it as a digest.
 func noticeOf(r *Rule, to Receiver, dedupe string) string {
-	sum := sha256.Sum256([]byte(strings.Join([]string{r.ID, to.Kind, to.Target, to.Format, dedupe}, "\x00")))
-	return noticeKey + hex.EncodeToString(sum[:16])
+	if to.forPeople() {
+		return alertKey + digest(r.ID, to.id(), dedupe)
+	}
+	return noticeKey + digest(r.ID, to.Kind, to.Target, to.Format, dedupe)
+}
+
+func digest(parts ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
+	return hex.EncodeToString(sum[:16])
+}
+
+func newNotice(r *Rule, to Receiver, dedupe string, now time.Time, window time.Duration) *notice {
+	return &notice{State: stateWaiting, RuleID: r.ID, Receiver: &to, CreatedAt: now.UTC(), DedupeUntil: now.Add(window).UTC(), key: noticeOf(r, to, dedupe)}
 }
 
 func decodeNotice(key string, data []byte, revision uint64) (*notice, bool) {
 	n := &notice{key: key, revision: revision}
-	if json.Unmarshal(data, n) != nil || !n.over() && (n.Receiver == nil || n.Notification == nil) {
+	if json.Unmarshal(data, n) != nil || !n.over() && (n.Receiver == nil || n.message == message{}) {
 		return nil, false
 	}
 	return n, true
 }
 
 func (n *notice) over() bool { return n.State == stateSent || n.State == stateFailed }
+
+// expired reports whether it was tried for long enough.
+func (n *notice) expired(now time.Time) bool {
+	age := now.Sub(n.CreatedAt)
+	return age > giveUpAfter || n.isTest() && age > testTimeout
+}
 
 // due is when somebody has to look at it next; zero: never.
 func (n *notice) due() time.Time {
@@ -62,7 +107,7 @@ func (n *notice) due() time.Time {
 }
 
 // lane is what must not be delayed by another lane.
-func (n *notice) lane() string { return n.Receiver.Kind + " " + n.Receiver.Target }
+func (n *notice) lane() string { return n.Receiver.id() }
 
 // ttl is how long the server keeps it: while it is on its way longer than that may take.
 func (n *notice) ttl(now time.Time) time.Duration {

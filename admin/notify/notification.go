@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A Notification is what a receiver is told. Its JSON is the body of webhooks and of messages to subjects.
+// A Notification reports one failure to a program. Its JSON is the body of webhooks and of messages to subjects.
 type Notification struct {
 	ID     string    `json:"id"` // made by the notifier: the same at each attempt to send it
 	Source string    `json:"source"`

@@ -1,32 +1,45 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/logging"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
 // Config of a [Notifier]. Zero values mean the documented defaults.
 type Config struct {
 	Mesh *mesh.Mesh // on a connection of the admin role
 
-	// HTTP sends to webhooks. It decides which addresses may be reached: a rule's target is an operator's, or whoever
-	// stole an operator's token. Without it no webhook is sent.
-	HTTP HTTPClient
-	SMTP SMTP // without an address no mail is sent
+	// DB holds an outbox. Without it there are no alerts about its relay, its sagas and its consumers without an owner.
+	DB     *pgxpool.Pool
+	Schema outbox.Schema // default "mesh"
+	// Failures and Commands are views that the caller runs anyway. Default: the notifier runs its own.
+	Failures *mesh.View
+	Commands *command.View
 
-	Attempts int           // to send one notification; default 8, 1 to 20. Their backoff is 1s, doubled each time, at most 5m
+	// HTTP sends to webhooks. It decides which addresses may be reached: a rule's target is an operator's, or whoever
+	// stole an operator's token. Without it webhooks are left to other notifiers.
+	HTTP HTTPClient
+	SMTP SMTP // without an address mail is left to other notifiers
+
+	Attempts int           // to send one message, 1 to 20; default: as many as fit a day. Their backoff is 1s, doubled each time, at most 5m
 	Timeout  time.Duration // of an attempt; default 10s, 100ms to 60s
 
 	ConsoleURL string // where people reach the console: links lead there. Without it they are paths
@@ -46,10 +59,16 @@ type Notifier struct {
 	sinks map[string]sink
 	meter *meters
 
-	mu   sync.Mutex
-	busy map[string]bool // lanes at work
+	ownViews []func(context.Context) error
 
-	overflowed time.Time // when the log was last told of notifications that were dropped
+	surveying   sync.Mutex
+	seen        sightings
+	surveyEvery time.Duration
+	surveyClock func() time.Time
+
+	mu     sync.Mutex
+	busy   map[string]bool      // lanes at work
+	warned map[string]time.Time // see rarely
 }
 
 const (
@@ -59,6 +78,9 @@ const (
 	mostOnWay   = 1000             // notifications that wait in a lane
 	mostTold    = 50_000           // notices, with those that only remember what was told
 	mostLanes   = 64               // at work at once
+
+	overdueAttempts = 8 // take about two minutes
+	unclaimedAfter  = time.Minute
 )
 
 // New makes a notifier. It starts nothing. Everything wrong with its settings is told by [mesh.FieldError]s, joined.
@@ -72,25 +94,32 @@ func New(cfg Config) (*Notifier, error) {
 		return nil, errors.Join(errs...)
 	}
 	cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
-	if cfg.Attempts == 0 {
-		cfg.Attempts = 8
-	}
+	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 10 * time.Second
 	}
-	if cfg.Attempts < 1 || cfg.Attempts > 20 {
+	if cfg.Attempts < 0 || cfg.Attempts > 20 {
 		wrong("attempts", "must be 1 to 20, not %d", cfg.Attempts)
 	}
 	if cfg.Timeout < 100*time.Millisecond || cfg.Timeout > time.Minute {
 		wrong("timeout", "must be 100ms to 1m, not %s", cfg.Timeout)
 	}
-	errs = append(errs, cfg.SMTP.complete())
+	errs = append(errs, cfg.SMTP.complete(), cfg.Schema.Check())
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	n := &Notifier{
 		Rules: NewRules(cfg.Mesh), cfg: cfg, m: cfg.Mesh, log: cfg.Logger, view: newView(mesh.Documents{Mesh: cfg.Mesh, Bucket: cfg.Mesh.Names.RulesBucket()}), busy: map[string]bool{},
-		sinks: map[string]sink{KindSubject: subjectSink{cfg.Mesh}, KindWebhook: webhookSink{cfg.HTTP}, KindEmail: emailSink{cfg.SMTP}},
+		sinks:       map[string]sink{KindSubject: subjectSink{cfg.Mesh}, KindWebhook: webhookSink{cfg.HTTP}, KindEmail: emailSink{cfg.SMTP}},
+		surveyEvery: surveyEvery, surveyClock: cfg.Mesh.Now, warned: map[string]time.Time{},
+	}
+	if cfg.Failures == nil {
+		n.cfg.Failures = mesh.NewView(n.m)
+		n.ownViews = append(n.ownViews, n.cfg.Failures.Run)
+	}
+	if cfg.Commands == nil {
+		n.cfg.Commands = command.NewView(n.m, n.log)
+		n.ownViews = append(n.ownViews, n.cfg.Commands.Run)
 	}
 	n.meter = newMeters(n.view.waits)
 	return n, nil
@@ -108,9 +137,14 @@ func (n *Notifier) Run(ctx context.Context) error {
 	for _, of := range n.feeds() {
 		wg.Go(func() { n.keep(ctx, "failures cannot be read for notifications, reading again", of.follow) })
 	}
+	errs := make([]error, len(n.ownViews))
+	for i, run := range n.ownViews {
+		wg.Go(func() { errs[i] = run(ctx) })
+	}
+	wg.Go(func() { n.watch(ctx) })
 	wg.Go(func() { n.send(ctx) })
 	wg.Wait()
-	return nil
+	return errors.Join(errs...)
 }
 
 // keep runs rounds one after the other until ctx ends, with growing pauses while they fail.
@@ -136,29 +170,43 @@ func (n *Notifier) keep(ctx context.Context, what string, round func(context.Con
 // Notify tells whoever a rule names of something that has failed, once within the rule's dedupe window: it returns when
 // that is stored, so that it will be sent even if this process ends. Source is needed, and whatever is known; see
 // [Notification] for what is made up. It works while [Notifier.Run] does, else it returns an error after some seconds.
+//
+// People get a message for each call, too: give failures that belong together the same Key.
 func (n *Notifier) Notify(ctx context.Context, about Notification) error {
+	return n.notifyNow(ctx, about, true)
+}
+
+// NotifyPrograms is [Notifier.Notify] for a failure that people learn of through an alert.
+func (n *Notifier) NotifyPrograms(ctx context.Context, about Notification) error {
+	return n.notifyNow(ctx, about, false)
+}
+
+func (n *Notifier) notifyNow(ctx context.Context, about Notification, people bool) error {
 	if !slices.Contains(Sources(), about.Source) {
 		return &mesh.FieldError{Field: "source", Reason: fmt.Sprintf("is unknown: %.80q", about.Source)}
 	}
 	if err := n.view.agree(ctx, always); err != nil {
 		return err
 	}
-	return n.notify(ctx, about, time.Time{})
+	return n.notify(ctx, about, time.Time{}, people)
 }
 
 // notify stores a notice for each receiver. mended is when something that is in order by now had failed first; then only
 // rules whose dedupe window holds that moment tell of it, since they remember whether they told of it then.
-func (n *Notifier) notify(ctx context.Context, about Notification, mended time.Time) error {
+func (n *Notifier) notify(ctx context.Context, about Notification, mended time.Time, people bool) error {
 	now := n.m.Now()
 	about.complete(now.UTC())
 	if n.cfg.ConsoleURL != "" && about.Link == consolePath {
 		about.Link = n.cfg.ConsoleURL + consolePath + "?id=" + url.QueryEscape(about.BusinessID)
 	}
-	for _, r := range n.view.matching(&about) {
+	for _, r := range n.view.matching(func(r *Rule) bool { return r.matches(&about) }) {
 		if !mended.IsZero() && !now.Before(mended.Add(r.DedupeWindow)) {
 			continue
 		}
 		for _, to := range r.Receivers {
+			if to.forPeople() && !people {
+				continue
+			}
 			if err := n.create(ctx, &r, to, about, now); err != nil {
 				return err
 			}
@@ -168,36 +216,41 @@ func (n *Notifier) notify(ctx context.Context, about Notification, mended time.T
 }
 
 func (n *Notifier) create(ctx context.Context, r *Rule, to Receiver, about Notification, now time.Time) error {
-	key := noticeOf(r, to, about.Key)
-	about.ID = key[len(noticeKey):] + fmt.Sprintf("-%x", now.Unix())
-	made := &notice{State: stateWaiting, RuleID: r.ID, Receiver: &to, Notification: &about, CreatedAt: now.UTC(), DedupeUntil: now.Add(r.DedupeWindow).UTC(), key: key}
-	switch known, all, waiting := n.view.known(key, made.lane(), now); {
-	case known:
-		n.meter.count(to.Kind, outcomeDuplicate)
-		return nil
-	case all >= mostTold || waiting >= mostOnWay:
-		n.meter.count(to.Kind, outcomeDropped)
-		n.overflow(r, to)
+	it := newNotice(r, to, about.Key, now, r.DedupeWindow)
+	_, id, _ := strings.Cut(it.key, ".")
+	about.ID, it.Notification = fmt.Sprintf("%s-%x", id, now.Unix()), &about
+	if known, _ := n.view.known(it.key, now); !known && n.view.full(it.lane()) {
+		if n.meter.count(to.Kind, outcomeDropped); n.rarely("full") {
+			n.log.Warn().Str("rule", r.Name).Str("sink", to.Kind).Msg("notifications are dropped, since too many wait or were sent")
+		}
 		return nil
 	}
-	switch err := n.store(ctx, made, 0); {
-	case errors.Is(err, mesh.ErrConflict):
+	queued, err := n.queue(ctx, it)
+	if err == nil && !queued {
 		n.meter.count(to.Kind, outcomeDuplicate)
-		return nil
-	default:
-		return err
 	}
+	return err
 }
 
-// overflow is said once a minute: there are many.
-func (n *Notifier) overflow(r *Rule, to Receiver) {
+// queue stores a new notice, unless one with its key is on its way or was sent.
+func (n *Notifier) queue(ctx context.Context, it *notice) (queued bool, err error) {
+	known, revision := n.view.known(it.key, it.CreatedAt)
+	if known {
+		return false, nil
+	}
+	return n.putDocument(ctx, it.key, it, revision, it.ttl(it.CreatedAt))
+}
+
+// rarely is true once a minute for each topic, to keep a flood out of the log.
+func (n *Notifier) rarely(topic string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if time.Since(n.overflowed) < time.Minute {
-		return
+	if time.Since(n.warned[topic]) < time.Minute {
+		return false
 	}
-	n.overflowed = time.Now()
-	n.log.Warn().Str("rule", r.ID).Str("sink", to.Kind).Msg("notifications are dropped, since too many wait or were sent")
+	maps.DeleteFunc(n.warned, func(_ string, at time.Time) bool { return time.Since(at) > time.Minute })
+	n.warned[topic] = time.Now()
+	return true
 }
 
 // store writes a notice at its revision and takes it over into the view.

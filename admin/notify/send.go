@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -70,15 +71,22 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	if err := n.view.agree(ctx, time.Time{}); err != nil {
 		return false
 	}
-	enabled, read := n.view.speaks(&it)
-	switch now := n.m.Now(); {
+	r, read := n.view.rule(it.RuleID)
+	to := receiverOf(&r, &it)
+	switch now, missing := n.m.Now(), n.missing(it.Receiver.Kind); {
 	case !read:
 		return false
-	case !enabled:
+	case to == nil:
 		return n.finish(ctx, it, stateFailed, outcomeDropped)
-	case it.Attempts >= n.cfg.Attempts || now.Sub(it.CreatedAt) > giveUpAfter:
-		n.failed(&it, errors.New("whoever sent it last came to no end"))
+	case it.expired(now) || n.spent(&it):
+		n.failed(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
+	case missing != nil: // left to a notifier that can send it
+		if now.Sub(it.CreatedAt) > unclaimedAfter && now.Sub(it.due()) > unclaimedAfter && n.rarely("unclaimed") {
+			n.meter.count(to.Kind, outcomeOverdue)
+			n.log.Warn().Err(missing).Str("rule", r.Name).Str("sink", to.Kind).Msg("a notification waits for an admin server that can send it")
+		}
+		return false
 	}
 	it.State, it.Attempts = stateSending, it.Attempts+1
 	it.LeaseUntil, it.NextAt = n.m.Now().Add(n.cfg.Timeout+leaseRoom).UTC(), time.Time{}
@@ -86,18 +94,27 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	if err := n.store(ctx, &it, it.revision); err != nil {
 		return errors.Is(err, mesh.ErrConflict) && n.lost(ctx) // another has it
 	}
-	err := n.try(ctx, &it)
+	err := n.try(ctx, &r, to, it.message)
 	if err == nil {
 		n.keepLog(&it, nil)
 		return n.finish(ctx, it, stateSent, outcomeSent)
 	}
-	if permanent := (*mesh.PermanentError)(nil); errors.As(err, &permanent) || it.Attempts >= n.cfg.Attempts {
-		n.failed(&it, err)
+	// A refusal ends only a program's notification. People need theirs after a password or a channel was mended.
+	if permanent := (*mesh.PermanentError)(nil); errors.As(err, &permanent) && !to.forPeople() || n.spent(&it) {
+		n.failed(&r, &it, err)
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	}
-	n.log.Debug().Err(err).Str("rule", it.RuleID).Str("sink", it.Receiver.Kind).Int("attempt", it.Attempts).Msg("send a notification")
-	n.meter.count(it.Receiver.Kind, outcomeRetried)
+	if n.rarely(it.lane()) {
+		n.log.Warn().Err(err).Str("rule", r.Name).Str("sink", to.Kind).Str("receiver", to.Shown().Target).Int("attempt", it.Attempts).
+			Msg("a notification was not sent, and is retried")
+	}
+	if n.meter.count(to.Kind, outcomeRetried); it.Attempts >= overdueAttempts {
+		n.meter.count(to.Kind, outcomeOverdue)
+	}
 	it.State, it.LeaseUntil, it.NextAt = stateWaiting, time.Time{}, n.m.Now().Add(backoff(it.Attempts)).UTC()
+	if answer := (*statusError)(nil); errors.As(err, &answer) && answer.retryAfter > 0 {
+		it.HoldUntil = n.m.Now().Add(answer.retryAfter).UTC()
+	}
 	// If it cannot be written, the lease ends all the same.
 	if err := n.store(context.WithoutCancel(ctx), &it, it.revision); err != nil {
 		n.log.Debug().Err(err).Msg("note an attempt to send a notification")
@@ -105,18 +122,36 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	return false
 }
 
+// receiverOf is a notice's receiver as the rule has it now, with the present secret; nil if the notice is no longer wanted.
+func receiverOf(r *Rule, it *notice) *Receiver {
+	i := slices.IndexFunc(r.Receivers, func(to Receiver) bool { return to.id() == it.Receiver.id() })
+	if i < 0 || !r.Enabled && !it.isTest() {
+		return nil
+	}
+	to := &r.Receivers[i]
+	if strings.HasPrefix(it.key, noticeKey) && to.forPeople() && to.Kind == KindWebhook && to.Format != FormatText {
+		return nil // an older server queues each failure, also for formats that it does not know
+	}
+	return to
+}
+
+func (n *Notifier) spent(it *notice) bool { return n.cfg.Attempts > 0 && it.Attempts >= n.cfg.Attempts }
+
 // lost waits a moment for the watch to tell what another has done with a notice.
 func (n *Notifier) lost(ctx context.Context) bool {
 	return n.view.agree(ctx, always) == nil
 }
 
 // try sends, also to the end of a process.
-func (n *Notifier) try(ctx context.Context, it *notice) error {
+func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) error {
+	if m.Alert == nil && to.forPeople() {
+		m.Alert = n.alertOf(m.Notification, r)
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.cfg.Timeout)
 	defer cancel()
 	began := time.Now()
-	err := n.sinks[it.Receiver.Kind].send(ctx, it.Receiver, it.Notification)
-	n.meter.seconds.WithLabelValues(it.Receiver.Kind).Observe(time.Since(began).Seconds())
+	err := n.sinks[to.Kind].send(ctx, to, m)
+	n.meter.seconds.WithLabelValues(to.Kind).Observe(time.Since(began).Seconds())
 	return err
 }
 
@@ -126,6 +161,9 @@ func LogOf(ruleID string) string { return "notify_" + ruleID }
 
 // keepLog notes what a notification came to at last, for people to look at.
 func (n *Notifier) keepLog(it *notice, err error) {
+	if it.Notification == nil {
+		return // an alert belongs to no single event
+	}
 	a := endpoints.Attempt{
 		EventID: it.Notification.BusinessID, EventType: it.Notification.Source, Number: it.Attempts, StartedAt: n.m.Now().UTC(), Succeeded: err == nil,
 		Answer: strings.TrimSpace(it.Receiver.Kind + " " + it.Receiver.Shown().Target),
@@ -136,10 +174,14 @@ func (n *Notifier) keepLog(it *notice, err error) {
 	endpoints.Attempts{Mesh: n.m}.Note(LogOf(it.RuleID), a)
 }
 
-func (n *Notifier) failed(it *notice, err error) {
+func (n *Notifier) failed(r *Rule, it *notice, err error) {
 	n.keepLog(it, err)
-	n.log.Error().Err(err).Str("rule", it.RuleID).Str("sink", it.Receiver.Kind).Str("receiver", it.Receiver.Shown().Target).
-		Str("key", it.Notification.Key).Int("attempts", it.Attempts).Msg("a notification was not sent, and is given up")
+	key := it.id()
+	if it.Notification != nil {
+		key = it.Notification.Key
+	}
+	n.log.Error().Err(err).Str("rule", r.Name).Str("sink", it.Receiver.Kind).Str("receiver", it.Receiver.Shown().Target).
+		Str("key", key).Int("attempts", it.Attempts).Msg("a notification was not sent, and is given up")
 }
 
 // finish notes that it is over. That it was sent must not be forgotten lightly: it would be sent again.
@@ -147,6 +189,9 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 	kind, attempts := it.Receiver.Kind, it.Attempts
 	n.meter.count(kind, outcome)
 	over := notice{State: state, CreatedAt: it.CreatedAt, DedupeUntil: it.DedupeUntil, Attempts: attempts, key: it.key}
+	if state == stateFailed {
+		over.DedupeUntil = n.m.Now().UTC() // a message that never arrived must not suppress the next
+	}
 	until, began := it.LeaseUntil, time.Now()
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		err := n.store(context.WithoutCancel(ctx), &over, it.revision)

@@ -40,7 +40,9 @@ func TestDeadReceiverDelaysNoOther(t *testing.T) {
 	create(t, n, notify.Rule{Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{webhook(dead), mail("ops@example.com"), webhook(alive), {Kind: notify.KindSubject}}})
 	ids := []string{"e1", "e2", "e3", "e4", "e5"}
 	for _, id := range ids {
-		record(t, m, failed(id))
+		again(t, func(ctx context.Context) error {
+			return n.Notify(ctx, notify.Notification{Source: notify.SourceDispatchFailed, Consumer: "billing", BusinessID: id})
+		})
 	}
 	for _, id := range ids {
 		meshtest.Await(t, "event "+id, func() bool { return len(alive.of(id)) == 1 })

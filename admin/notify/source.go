@@ -11,17 +11,20 @@ import (
 
 // Sources of notifications that the product has itself. They are stored in rules.
 const (
-	SourceDispatchFailed   = "outbox.dispatch-failed"             // a handler failed, or none matched
-	SourceCommandFailed    = "outbox.compensation-command.failed" // the same of a compensation command
-	SourceSagaDead         = "saga.dead"
-	SourceEndpointDisabled = "webhook.endpoint-disabled"
-	sourceTest             = "test"
+	SourceDispatchFailed       = "outbox.dispatch-failed"             // a handler failed, or none matched
+	SourceCommandFailed        = "outbox.compensation-command.failed" // the same of a compensation command
+	SourceSagaDead             = "saga.dead"
+	SourceEndpointDisabled     = "webhook.endpoint-disabled" // alerts also cover an endpoint that only fails
+	SourceSubscriptionUnserved = "subscription.unserved"     // alerts only: events wait and no process takes them
+	SourceRelayStalled         = "relay.stalled"             // alerts only: events wait and are not published
+	SourceAll                  = "all"                       // in a rule: every source
+	sourceTest                 = "test"
 )
 
 var sources = struct {
 	sync.Mutex
 	names []string
-}{names: []string{SourceDispatchFailed, SourceCommandFailed, SourceSagaDead, SourceEndpointDisabled}}
+}{names: []string{SourceDispatchFailed, SourceCommandFailed, SourceSagaDead, SourceEndpointDisabled, SourceSubscriptionUnserved, SourceRelayStalled, SourceAll}}
 
 var sourceName = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
 

@@ -3,6 +3,7 @@ package notify
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -19,20 +20,28 @@ const agreeTimeout = 3 * time.Second
 type view struct {
 	bucket mesh.Documents
 
-	mu      sync.Mutex
-	rules   map[string]Rule
-	waiting map[string]map[string]*notice // by lane and key
-	told    map[string]told               // all notices by key
-	asOf    read.Moment                   // everything that was stored by then is known; zero: not all was read yet
-	agreed  chan struct{}                 // closed when asOf changes
-	look    chan struct{}                 // holds one when the bucket's leader is to be asked at once
-	changed chan struct{}                 // holds one when there may be something to do
+	mu        sync.Mutex
+	rules     map[string]Rule
+	waiting   map[string]map[string]*notice // by lane and key
+	told      map[string]told               // all notices by key
+	documents map[string]document           // incidents and findings by key
+	asOf      read.Moment                   // everything that was stored by then is known; zero: not all was read yet
+	agreed    chan struct{}                 // closed when asOf changes
+	look      chan struct{}                 // holds one when the bucket's leader is to be asked at once
+	changed   chan struct{}                 // holds one when there may be something to do
 }
 
 type told struct {
 	revision uint64
 	until    time.Time
 	lane     string // of one that waits
+	sent     bool
+}
+
+type document struct {
+	data     []byte // nil if there is none
+	revision uint64
+	seen     time.Time
 }
 
 func newView(b mesh.Documents) *view {
@@ -43,7 +52,7 @@ func newView(b mesh.Documents) *view {
 
 func (v *view) resetLocked() {
 	v.rules, v.waiting, v.told = map[string]Rule{}, map[string]map[string]*notice{}, map[string]told{}
-	v.asOf = read.Moment{}
+	v.documents, v.asOf = map[string]document{}, read.Moment{}
 }
 
 func (v *view) wake() { tell(v.changed) }
@@ -95,7 +104,13 @@ func (v *view) take(msg *read.Message) {
 		} else {
 			delete(v.rules, strings.TrimPrefix(key, ruleKey))
 		}
-	case strings.HasPrefix(key, noticeKey):
+	case strings.HasPrefix(key, incidentsKey), strings.HasPrefix(key, findingsKey):
+		d := document{revision: revision, seen: time.Now()}
+		if !msg.Deleted() {
+			d.data = slices.Clone(msg.Data)
+		}
+		v.documents[key] = d
+	case strings.HasPrefix(key, noticeKey), strings.HasPrefix(key, alertKey):
 		if n, ok := decodeNotice(key, msg.Data, revision); !msg.Deleted() && ok {
 			v.setLocked(n)
 		} else {
@@ -117,7 +132,7 @@ func (v *view) setLocked(n *notice) {
 		return
 	}
 	v.dropLocked(n.key)
-	t := told{revision: n.revision, until: n.DedupeUntil}
+	t := told{revision: n.revision, until: n.DedupeUntil, sent: n.State == stateSent}
 	if !n.over() {
 		t.lane = n.lane()
 		if v.waiting[t.lane] == nil {
@@ -145,6 +160,7 @@ func (v *view) dropLocked(key string) {
 func (v *view) expire(now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	maps.DeleteFunc(v.documents, func(_ string, d document) bool { return time.Since(d.seen) > incidentsTTL })
 	for key, t := range v.told {
 		if t.lane == "" && t.until.Add(2*time.Second).Before(now) {
 			v.dropLocked(key)
@@ -178,12 +194,12 @@ func (v *view) agree(ctx context.Context, moment time.Time) error {
 // always is a moment of which no view is known to hold what was stored up to it: agree asks the server.
 var always = time.Unix(1<<40, 0)
 
-// matching are the rules that speak of a notification, the oldest first.
-func (v *view) matching(n *Notification) (list []Rule) {
+// matching are the rules that pass a test, the oldest first.
+func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, r := range v.rules {
-		if r.matches(n) {
+		if keep(&r) {
 			list = append(list, r)
 		}
 	}
@@ -191,19 +207,49 @@ func (v *view) matching(n *Notification) (list []Rule) {
 	return list
 }
 
-// known reports whether a notice was made that still counts, how many there are, and how many wait in its lane.
-func (v *view) known(key, lane string, now time.Time) (known bool, all, waiting int) {
+// known reports whether a notice is on its way, or was sent within its window. Otherwise revision is the one to replace.
+func (v *view) known(key string, now time.Time) (known bool, revision uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t, ok := v.told[key]
-	return ok && (t.lane != "" || t.until.After(now)), len(v.told), len(v.waiting[lane])
+	t := v.told[key]
+	return t.lane != "" || t.sent && t.until.After(now), t.revision
 }
 
-// speaks reports whether the rule of a notice is still there, and enabled; read is false where that is not known just now.
-func (v *view) speaks(n *notice) (enabled, read bool) {
+func (v *view) sent(key string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.rules[n.RuleID].Enabled, !v.asOf.At.IsZero()
+	return v.told[key].sent
+}
+
+// full reports whether there is no room for another notification in a lane.
+func (v *view) full(lane string) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.told) >= mostTold || len(v.waiting[lane]) >= mostOnWay
+}
+
+// rule is zero if it was removed; read is false while that is not known.
+func (v *view) rule(id string) (r Rule, read bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.rules[id], !v.asOf.At.IsZero()
+}
+
+func (v *view) document(key string) document {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.documents[key]
+}
+
+func (v *view) documentsUnder(prefix string) (list [][]byte) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for key, d := range v.documents {
+		if strings.HasPrefix(key, prefix) {
+			list = append(list, d.data)
+		}
+	}
+	return list
 }
 
 // lanes are those in which something is due.
@@ -221,12 +267,25 @@ func (v *view) lanes(now time.Time) (due []string) {
 	return due
 }
 
-// next is what is due in a lane, the oldest first.
+// next is the oldest notice that is due in a lane. Alerts of one incident keep their order: a pager that got "over" before
+// "began" would never resolve it.
 func (v *view) next(lane string, now time.Time) (first *notice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	heads := map[string]*Alert{}
 	for _, n := range v.waiting[lane] {
-		if !n.due().After(now) && (first == nil || n.CreatedAt.Before(first.CreatedAt)) {
+		if n.HoldUntil.After(now) {
+			return nil
+		}
+		if a := n.Alert; a != nil && (heads[a.Incident] == nil || a.At.Before(heads[a.Incident].At)) {
+			heads[a.Incident] = a
+		}
+	}
+	for _, n := range v.waiting[lane] {
+		if n.due().After(now) || n.Alert != nil && n.Alert != heads[n.Alert.Incident] {
+			continue
+		}
+		if first == nil || n.CreatedAt.Before(first.CreatedAt) {
 			first = n
 		}
 	}

@@ -9,8 +9,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strconv"
+	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/webhook"
 )
 
 // An HTTPClient sends requests, as *[http.Client] does. It follows no redirect, and reaches only what it should.
@@ -18,30 +21,36 @@ type HTTPClient interface {
 	Do(*http.Request) (*http.Response, error)
 }
 
-// webhookSink posts the notification, or its text as chats take it.
+// webhookSink posts a message in the receiver's format.
 type webhookSink struct{ client HTTPClient }
 
-const mostOfAnswer = 64 << 10 // that is read, so that the connection can be used again
+const (
+	mostOfAnswer   = 64 << 10 // that is read, so that the connection can be used again
+	mostRetryAfter = 6 * time.Hour
+)
 
-func (s webhookSink) send(ctx context.Context, to *Receiver, n *Notification) error {
+// A statusError is an answer other than 2xx.
+type statusError struct {
+	status     int
+	retryAfter time.Duration
+}
+
+func (e *statusError) Error() string {
+	return fmt.Sprintf("it answered %d %s", e.status, http.StatusText(e.status))
+}
+
+func (s webhookSink) missing() error {
 	if s.client == nil {
-		return mesh.Permanent(errors.New("this server sends no webhooks"))
+		return errors.New("this server sends no webhooks")
 	}
-	var body any = n
-	if to.Format == FormatText {
-		body = map[string]string{"text": n.Text()}
-	}
-	data, err := json.Marshal(body)
+	return nil
+}
+
+func (s webhookSink) send(ctx context.Context, to *Receiver, m message) error {
+	req, err := request(ctx, to, m)
 	if err != nil {
-		return mesh.Permanent(fmt.Errorf("encode: %w", err))
+		return mesh.Permanent(err)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.Target, bytes.NewReader(data))
-	if err != nil {
-		return mesh.Permanent(errors.New("the URL cannot be used"))
-	}
-	req.Header.Set("Content-Type", "application/json")
-	req.Header.Set("User-Agent", "jetmesh")
-	req.Header.Set("Idempotency-Key", n.ID)
 	answer, err := s.client.Do(req)
 	if err != nil {
 		// The client's own error holds the URL.
@@ -51,13 +60,60 @@ func (s webhookSink) send(ctx context.Context, to *Receiver, n *Notification) er
 		return fmt.Errorf("post: %w", err)
 	}
 	defer answer.Body.Close()
-	_, _ = io.CopyN(io.Discard, answer.Body, mostOfAnswer)
+	body, _ := io.ReadAll(io.LimitReader(answer.Body, mostOfAnswer))
 	switch status := answer.StatusCode; {
+	case to.Format == FormatTeams && bytes.Contains(body, []byte("endpoint returned HTTP error")):
+		return errors.New("the Teams connector could not post the message") // it reports throttling with status 200
 	case status >= 200 && status <= 299:
 		return nil
 	case status == 408, status == 425, status == 429, status >= 500:
-		return fmt.Errorf("it answered %d", status)
+		return &statusError{status, retryAfter(answer.Header.Get("Retry-After"))}
 	default:
-		return mesh.Permanent(fmt.Errorf("it answered %d", status))
+		return mesh.Permanent(&statusError{status: status})
 	}
+}
+
+func request(ctx context.Context, to *Receiver, m message) (*http.Request, error) {
+	var body any = m.Notification
+	switch to.Format {
+	case FormatAlert:
+		body = m.Alert
+	case FormatText:
+		body = chatMessage(m.text())
+	case FormatSlack:
+		body = slackMessage(m.Alert)
+	case FormatTeams:
+		body = teamsMessage(m.Alert)
+	case FormatPagerDuty:
+		body = pagerDutyEvent(m.Alert, to.Secret)
+	}
+	data, err := json.Marshal(body)
+	if err != nil {
+		return nil, fmt.Errorf("encode: %w", err)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.Target, bytes.NewReader(data))
+	if err != nil {
+		return nil, errors.New("the URL cannot be used")
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("User-Agent", "jetmesh")
+	req.Header.Set("Idempotency-Key", m.id())
+	if to.Secret == "" || to.Format == FormatPagerDuty {
+		return req, nil
+	}
+	now := time.Now().Unix()
+	signature, err := webhook.Sign(to.Secret, webhook.Message{Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.RawQuery, Timestamp: now, EventID: m.id(), Body: data})
+	req.Header.Set(webhook.HeaderEventID, m.id())
+	req.Header.Set(webhook.HeaderTimestamp, strconv.FormatInt(now, 10))
+	req.Header.Set(webhook.HeaderSignature, signature)
+	return req, err
+}
+
+// retryAfter reads seconds or a date; anything else is 0.
+func retryAfter(header string) time.Duration {
+	if at, err := http.ParseTime(header); err == nil {
+		return min(max(time.Until(at), 0), mostRetryAfter)
+	}
+	seconds, _ := strconv.ParseUint(header, 10, 32) // the largest value if it is out of range
+	return min(time.Duration(seconds)*time.Second, mostRetryAfter)
 }

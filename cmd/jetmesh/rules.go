@@ -3,26 +3,58 @@ package main
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-var ofRules = kind{noun: "rule", command: "rules", id: "ID"}
+var ofRules = kind{noun: "rule", command: "rules", id: "NAME"}
+
+// ruleID finds a rule by its name. An id is returned as it is, and so is an unknown name, for the server to refuse.
+func ruleID(ctx context.Context, c *client.Client, name string) (string, error) {
+	if uuid.Validate(name) == nil {
+		return name, nil
+	}
+	all, err := c.ListNotificationRules(ctx)
+	var ids []string
+	for _, r := range all.Items {
+		if r.Name == name {
+			ids = append(ids, r.Id)
+		}
+	}
+	if len(ids) > 1 {
+		return "", &client.Error{Problem: client.Problem{Status: http.StatusUnprocessableEntity, Code: client.CodeInvalid,
+			Detail: "several rules have this name; give one of their ids: " + strings.Join(ids, ", ")}}
+	}
+	return append(ids, name)[0], err
+}
+
+func getRule(c *client.Client, ctx context.Context, name string) (client.NotificationRule, error) {
+	id, err := ruleID(ctx, c, name)
+	if err != nil {
+		return client.NotificationRule{}, err
+	}
+	return c.GetNotificationRule(ctx, id)
+}
 
 func newRules(s *settings) *cobra.Command {
-	get := (*client.Client).GetNotificationRule
-	rm := action{name: "rm", short: "Remove rules; what of them waits is not sent", flags: actFlags{hasIfMatch: true},
-		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+	rm := action{name: "rm", short: "Remove rules, and drop their unsent messages", flags: actFlags{hasIfMatch: true},
+		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
+			id, err := ruleID(ctx, c, name)
+			if err != nil {
+				return nil, err
+			}
 			return c.DeleteNotificationRule(ctx, id, client.DeleteNotificationRuleParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 		},
 		told: func(any) string { return "is removed" }}
 	return s.group("rules", "See and change by which rules people are told of failures",
-		newRulesList(s), newShow(s, ofRules, "Show rules", get, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ofRules, rm), newRulesTest(s))
+		newRulesList(s), newShow(s, ofRules, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ofRules, rm), newRulesTest(s))
 }
 
 func newRulesList(s *settings) *cobra.Command {
@@ -52,7 +84,11 @@ func showRule(t *operate.Table, a operate.Answer[client.NotificationRule]) {
 	t.Field("consumer", cmp.Or(r.Consumer, "all"))
 	t.Field("type", cmp.Or(r.Type, "all"))
 	for _, to := range r.Receivers {
-		t.Field("receiver", receiverText(to))
+		text := receiverText(to)
+		if to.Secret != "" && to.Format != "pagerduty" {
+			text += " (signed)"
+		}
+		t.Field("receiver", text)
 	}
 	t.Field("dedupe window", window(r))
 	t.Field("created", r.CreatedAt)
@@ -71,12 +107,19 @@ func window(r client.NotificationRule) string {
 	return (time.Duration(r.DedupeWindowSeconds) * time.Second).String()
 }
 
+func receiverWord(r client.NotificationReceiver) string {
+	switch r.Format {
+	case "", "json":
+		return string(r.Kind)
+	case "text":
+		return "chat"
+	}
+	return string(r.Format)
+}
+
 // receiverText is how --to gives a receiver.
 func receiverText(r client.NotificationReceiver) string {
-	kind := string(r.Kind)
-	if r.Format == "text" {
-		kind = "chat"
-	}
+	kind := receiverWord(r)
 	if r.Target == "" {
 		return kind
 	}
@@ -85,7 +128,7 @@ func receiverText(r client.NotificationReceiver) string {
 
 func newRulesTest(s *settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "test ID", Short: "Send a test to each receiver of a rule, also if it is disabled", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, also if it is disabled", Args: usage(cobra.ExactArgs(1))}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {
@@ -95,10 +138,17 @@ func newRulesTest(s *settings) *cobra.Command {
 			return err
 		}
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.NotificationTest, error) {
-			return c.TestNotificationRule(ctx, ids[0], client.Action{Reason: flags.reason}, client.TestNotificationRuleParams{IdempotencyKey: flags.key})
+			id, err := ruleID(ctx, c.Client, ids[0])
+			if err != nil {
+				return client.NotificationTest{}, err
+			}
+			return c.TestNotificationRule(ctx, id, client.Action{Reason: flags.reason}, client.TestNotificationRuleParams{IdempotencyKey: flags.key})
 		})
 		if err != nil {
 			return operate.About("rule "+ids[0], err)
+		}
+		if len(answer.Value.Items) == 0 {
+			c.note("warning: the rule has no receiver; add one with jetmesh rules update --to")
 		}
 		failed := 0
 		table := operate.NewTable(c.out, "KIND", "TARGET", "SENT", "ERROR")

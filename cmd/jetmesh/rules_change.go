@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,9 +15,28 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
+const ruleHelp = `
+
+Receivers (--to) that get a few grouped alerts when something needs a person:
+  email:ADDRESS      through the admin server's --smtp-address
+  slack:URL          an incoming webhook
+  teams:URL          a workflow's webhook
+  chat:URL           any chat that takes {"text": …}
+  pagerduty:KEY      or pagerduty[:URL] with --pagerduty-key-file
+  alert:URL          the alert as JSON, signed with --secret-file
+
+Receivers that get JSON for each failure:
+  webhook:URL        signed with --secret-file
+  subject[:NAME]     in NATS, under mesh.notifications.
+
+Sources (--source):
+  all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead,
+  webhook.endpoint-disabled, subscription.unserved, relay.stalled`
+
 // ruleFlags are what a rule is made of.
 type ruleFlags struct {
 	name, source, consumer, kind string
+	secretFile, keyFile          string
 	to                           []string
 	window                       time.Duration
 	disabled, enabled            bool
@@ -26,13 +46,15 @@ type ruleFlags struct {
 func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.name, "name", "", "what to call it")
-	flags.StringVar(&f.source, "source", "", "of what it tells: outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled")
+	flags.StringVar(&f.source, "source", "", "what it reports, see above (default for a new rule: all)")
 	flags.StringVar(&f.consumer, "consumer", "", "only of this consumer")
 	flags.StringVar(&f.kind, "type", "", "only of this type of event or command")
-	flags.StringArrayVar(&f.to, "to", nil, "who is told: email:ADDRESS, webhook:URL, chat:URL (as text), subject or subject:NAME; may be given several times")
-	flags.DurationVar(&f.window, "dedupe-window", 0, "in which one failure is told of once, 1m to 168h (default 1h)")
+	flags.StringArrayVar(&f.to, "to", nil, "a receiver, see above; may be repeated")
+	flags.StringVar(&f.secretFile, "secret-file", "", "file with the secret that signs webhook: and alert: requests")
+	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
+	flags.DurationVar(&f.window, "dedupe-window", 0, "least time between repeats, 1m to 168h (default 1h)")
 	flags.BoolVar(&f.disabled, "disabled", false, "it is kept and tells nobody")
-	argument(cmd, "name", "source", "consumer", "type", "to", "dedupe-window", "disabled")
+	argument(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
 	if update {
 		flags.BoolVar(&f.enabled, "enabled", false, "it tells from now on")
 		argument(cmd, "enabled")
@@ -74,10 +96,29 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 			r.Receivers = append(r.Receivers, receiver)
 		}
 	}
+	errs = append(errs, setSecret(r, "--secret-file", f.secretFile, "webhook", "alert"), setSecret(r, "--pagerduty-key-file", f.keyFile, "pagerduty"))
 	if err := errors.Join(errs...); err != nil {
 		return usageError{err}
 	}
 	return nil
+}
+
+// setSecret gives the content of a file to the receivers of some kinds.
+func setSecret(r *client.NotificationRuleInput, flag, file string, kinds ...string) error {
+	if file == "" {
+		return nil
+	}
+	secret, err := readSecret(file)
+	if err != nil {
+		return fmt.Errorf("%s: %w", flag, err)
+	}
+	err = fmt.Errorf("%s needs a receiver of the kind %s: add one with --to", flag, strings.Join(kinds, " or "))
+	for i, to := range r.Receivers {
+		if slices.Contains(kinds, receiverWord(to)) {
+			r.Receivers[i].Secret, err = secret, nil
+		}
+	}
+	return err
 }
 
 func parseReceiver(text string) (r client.NotificationReceiver, err error) {
@@ -88,20 +129,25 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 		r.Kind = client.NotificationReceiverKind(kind)
 	case "chat":
 		r.Kind, r.Format = "webhook", "text"
+	case "slack", "teams", "alert", "pagerduty":
+		r.Kind, r.Format = "webhook", client.NotificationReceiverFormat(kind)
+		if kind == "pagerduty" && !strings.Contains(target, "://") {
+			r.Target, r.Secret = "", target
+		}
 	default: // what was given may hold a secret
-		return r, errors.New("--to must be email:ADDRESS, webhook:URL, chat:URL, subject or subject:NAME")
+		return r, errors.New("--to must be email:ADDRESS, slack:URL, teams:URL, chat:URL, pagerduty:KEY, alert:URL, webhook:URL or subject[:NAME]")
 	}
 	return r, nil
 }
 
 func newRulesCreate(s *settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "create --name N --source S --to R...", Short: "Make a rule", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Make a rule", Long: "Make a rule." + ruleHelp, Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
-		if f.name == "" || f.source == "" {
-			return usageError{errors.New("give --name and --source")}
+		if f.name == "" {
+			return usageError{errors.New("give --name and --to")}
 		}
-		r := client.NotificationRuleInput{Enabled: true, Receivers: []client.NotificationReceiver{}}
+		r := client.NotificationRuleInput{Enabled: true, Source: "all", Receivers: []client.NotificationReceiver{}}
 		if err := errors.Join(f.apply(cmd, &r), f.act.prepare(1)); err != nil {
 			return err
 		}
@@ -117,8 +163,9 @@ func newRulesCreate(s *settings) *cobra.Command {
 
 func newRulesUpdate(s *settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "update ID", Short: "Change what is given of a rule, and nothing else", Args: usage(cobra.ExactArgs(1)),
-		Long: `Change what is given of a rule, and nothing else. It is refused if somebody else changes the rule meanwhile.`}
+	cmd := &cobra.Command{Use: "update NAME", Short: "Change what is given of a rule, and nothing else", Args: usage(cobra.ExactArgs(1)),
+		Long: `Change what is given of a rule, and nothing else. --to replaces all receivers.
+It is refused if somebody else changes the rule meanwhile.` + ruleHelp}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {
@@ -129,7 +176,7 @@ func newRulesUpdate(s *settings) *cobra.Command {
 		}
 		return c.each(ofRules.noun, ids, f.act.key, func(id string) error {
 			before, err := operate.Ask(c.ctx, func(ctx context.Context) (client.NotificationRule, error) {
-				return c.GetNotificationRule(ctx, id)
+				return getRule(c.Client, ctx, id)
 			})
 			if err != nil {
 				return err
@@ -141,7 +188,7 @@ func newRulesUpdate(s *settings) *cobra.Command {
 				return err
 			}
 			return c.toldRule("is changed", func(ctx context.Context) (client.NotificationRule, error) {
-				return c.UpdateNotificationRule(ctx, id, r, client.UpdateNotificationRuleParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
+				return c.UpdateNotificationRule(ctx, is.Id, r, client.UpdateNotificationRuleParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
 			})
 		})
 	})
@@ -156,6 +203,9 @@ func (c *adminCall) toldRule(what string, change func(context.Context) (client.N
 	}
 	if c.json {
 		return operate.PrintJSON(c.out, answer.Body)
+	}
+	for _, warning := range answer.Value.Warnings {
+		c.note("warning: %s", operate.Printable(warning))
 	}
 	_, err = fmt.Fprintf(c.out, "rule %s %s\n", operate.Printable(answer.Value.Id), what)
 	return err

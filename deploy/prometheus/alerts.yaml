@@ -158,11 +158,11 @@ groups:
           runbook_url: docs/operations.md#an-old-transaction
 
       - alert: JetmeshNotificationsNotSent
-        expr: sum by (cluster, namespace, sink) (increase(jetmesh_notifications_total{outcome=~"failed|dropped"}[1h])) > 0
+        expr: sum by (cluster, namespace, sink) (increase(jetmesh_notifications_total{outcome=~"overdue|failed|dropped"}[1h])) > 0
         labels:
           severity: warning
         annotations:
-          summary: 'Notifications to receivers of the kind {{ $labels.sink }} were given up: people were not told of failures. Find the receiver with `jetmesh rules test`.'
+          summary: 'Notifications to receivers of the kind {{ $labels.sink }} are overdue or were given up: people were not told of failures. Find the receiver with `jetmesh rules test`.'
           runbook_url: docs/operations.md#nobody-was-told
 
       - alert: JetmeshAuditIncomplete

@@ -37,8 +37,8 @@ export function Notifications({ id }: { id: string | undefined }): JSX.Element {
             ? <Table label="Rules" rows={items} columns={columns} id={(r) => r.id} name={(r) => r.name} href={(r) => link('notifications', r.id)} open={id} />
             : (
               <State icon="bell" title="Nobody is told of anything yet">
-                <p>Let jetmesh write to you when an event fails, by mail, in a chat, or to a program of yours. The same failure is told of once an hour.</p>
-                <ActButton icon="plus" main permission={right} onClick={() => create(live.again)}>Mail me when an event fails</ActButton>
+                <p>Get one message when something needs a person, and one when it is over: by mail, Slack, Teams or PagerDuty.</p>
+                <ActButton icon="plus" main permission={right} onClick={() => create(live.again)}>Notify me</ActButton>
               </State>
             ))}</Part>
         </section>

@@ -13,20 +13,39 @@ import { type Input, type Receiver, type Rule, sources } from './rules';
 
 const base = '/api/v1/admin/outbox/notification-rules';
 
-const ways = [['email', 'E-mail'], ['chat', 'Chat'], ['webhook', 'Webhook'], ['subject', 'NATS subject']] as const;
-const places: Record<string, string> = { email: 'ops@example.com', chat: 'https://chat.example.com/hooks/…', webhook: 'https://alerts.example.com/jetmesh', subject: 'the source' };
+interface WayInfo { word: string; place: string; hint?: string; format?: Receiver['format']; secret?: string }
 
-/** A chat is a webhook that takes text. */
-interface Way { way: string; target: string }
+const signing = 'Signing secret (optional)';
+const ways: Record<string, WayInfo> = {
+  email: { word: 'E-mail', place: 'ops@example.com' },
+  slack: { word: 'Slack', format: 'slack', place: 'URL of an incoming webhook' },
+  teams: { word: 'Teams', format: 'teams', place: 'URL of a workflow’s webhook' },
+  pagerduty: { word: 'PagerDuty', format: 'pagerduty', place: 'US region', hint: 'For another region, give its Events API URL.', secret: 'Integration key' },
+  text: { word: 'Other chat', format: 'text', place: 'https://chat.example.com/hooks/…' },
+  alert: { word: 'Alert as JSON', format: 'alert', place: 'https://alerts.example.com/jetmesh', secret: signing },
+  json: { word: 'Webhook', format: 'json', place: 'https://example.com/failures', hint: 'For programs: one request for each failure.', secret: signing },
+  subject: { word: 'NATS subject', place: 'the source', hint: 'For programs: each failure, under mesh.notifications.' },
+};
+const wayChoices = Object.entries(ways).map(([way, { word }]) => [way, word] as const);
+
+interface Way { way: string; target: string; secret: string }
+
+const newWay: Way = { way: 'email', target: '', secret: '' };
 
 function wayOf(to: Receiver): Way {
-  return { way: to.kind === 'webhook' && to.format === 'text' ? 'chat' : to.kind, target: to.target ?? '' };
+  return { way: to.kind === 'webhook' ? (to.format ?? 'json') : to.kind, target: to.target ?? '', secret: to.secret ?? '' };
 }
 
-function receiverOf({ way, target }: Way): Receiver {
-  const to = target.trim() ? { target: target.trim() } : {};
-  if (way === 'chat') return { kind: 'webhook', format: 'text', ...to };
-  return { kind: way as Receiver['kind'], ...to };
+function receiverOf({ way, target, secret }: Way): Receiver {
+  const to = { ...(target.trim() ? { target: target.trim() } : {}), ...(secret.trim() ? { secret: secret.trim() } : {}) };
+  const format = ways[way]?.format;
+  return format ? { kind: 'webhook', format, ...to } : { kind: way as Receiver['kind'], ...to };
+}
+
+/** The server matches hidden URLs by their order, so a later receiver that looks the same must be entered again. */
+function without(tell: readonly Way[], at: number): Way[] {
+  const twin = (w: Way) => w.target.endsWith('…') && w.target === tell[at]?.target && w.way === tell[at].way;
+  return tell.map((w, i) => (i > at && twin(w) ? { ...newWay, way: w.way } : w)).filter((_w, i) => i !== at);
 }
 
 export function create(again: () => void): void {
@@ -39,10 +58,10 @@ export function edit(rule: Rule, etag: string | undefined, again: () => void): v
 
 function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefined; again: () => void }): JSX.Element {
   const [v, setValues] = useState({
-    name: rule?.name ?? 'On call', source: rule?.source ?? 'outbox.dispatch-failed', consumer: rule?.consumer ?? '', type: rule?.type ?? '',
+    name: rule?.name ?? 'On call', source: rule?.source ?? 'all', consumer: rule?.consumer ?? '', type: rule?.type ?? '',
     enabled: rule?.enabled ?? true, dedupe: String(rule?.dedupeWindowSeconds ?? 3600),
   });
-  const [tell, setTell] = useState<readonly Way[]>(rule ? rule.receivers.map(wayOf) : [{ way: 'email', target: '' }]);
+  const [tell, setTell] = useState<readonly Way[]>(rule ? rule.receivers.map(wayOf) : [newWay]);
   const put = (name: keyof typeof v) => (value: string | boolean) => setValues((old) => ({ ...old, [name]: value }));
   const change = (at: number, to: Partial<Way>) => setTell(tell.map((w, i) => (i === at ? { ...w, ...to } : w)));
   const send = async (key: string) => {
@@ -53,7 +72,8 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
     const kept = rule
       ? await ask(api.PUT(`${base}/{id}`, { params: { path: { id: rule.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }))
       : await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
-    say({ text: rule ? `Changed ${kept.name}` : `Made ${kept.name}. Test it, so that you know it reaches you` });
+    if (kept.warnings?.length) say({ text: `Saved ${kept.name}. ${kept.warnings.join(' ')}`, bad: true });
+    else say({ text: rule ? `Changed ${kept.name}` : `Made ${kept.name}. Test it, so that you know it reaches you` });
     if (!rule) go(link('notifications', kept.id));
     again();
   };
@@ -71,17 +91,25 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
         <legend>Tell</legend>
         {tell.map((to, i) => (
           <div class="told-one" key={i}>
-            <Pick name={`receivers.${i}`} label="By" value={to.way} change={(way) => change(i, { way })} choices={ways} />
-            <Text
-              name={`receivers.${i}.target`} label="To" first={!rule && i === 0} value={to.target} change={(target) => change(i, { target })} placeholder={places[to.way]}
-              hint={to.way === 'subject' ? 'What stands behind mesh.notifications.' : to.target.endsWith('…') && 'Only its host is shown. Left as it is, it stays the same.'}
-            />
-            <button class="btn btn-quiet btn-icon" type="button" aria-label={`Remove receiver ${i + 1}`} onClick={() => setTell(tell.filter((_w, n) => n !== i))}><Icon name="x" /></button>
+            <Pick name={`receivers.${i}`} label="By" value={to.way} change={(way) => change(i, { way, secret: '' })} choices={wayChoices} />
+            <div class="stack-s">
+              <Text
+                name={`receivers.${i}.target`} label="To" first={!rule && i === 0} value={to.target} change={(target) => change(i, { target })} placeholder={ways[to.way]?.place}
+                hint={to.target.endsWith('…') ? 'Only its host is shown. Left as it is, it stays the same.' : ways[to.way]?.hint}
+              />
+              {ways[to.way]?.secret && (
+                <Text
+                  name={`receivers.${i}.secret`} label={ways[to.way]?.secret ?? ''} value={to.secret} change={(secret) => change(i, { secret })}
+                  hint={to.secret === '…' && 'It is hidden. Left as it is, it stays the same.'}
+                />
+              )}
+            </div>
+            <button class="btn btn-quiet btn-icon" type="button" aria-label={`Remove receiver ${i + 1}`} onClick={() => setTell(without(tell, i))}><Icon name="x" /></button>
           </div>
         ))}
-        {tell.length < 10 && <button class="btn btn-quiet" type="button" onClick={() => setTell([...tell, { way: 'email', target: '' }])}><Icon name="plus" />Another receiver</button>}
+        {tell.length < 10 && <button class="btn btn-quiet" type="button" onClick={() => setTell([...tell, newWay])}><Icon name="plus" />Another receiver</button>}
       </fieldset>
-      <Pick name="dedupeWindowSeconds" label="Silent about the same failure for" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), span(s * second)])} />
+      <Pick name="dedupeWindowSeconds" label="Least time between repeats" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), span(s * second)])} />
       <Check label="It is on" value={v.enabled} change={put('enabled')} />
     </FormDialog>
   );

@@ -90,7 +90,7 @@ function Test({ rule, children }: { rule: Rule; children: JSX.Element[] }): JSX.
         <ul class="stack-s">{(results ?? rule.receivers).map((to, i) => (
           <li class="need-s" key={i}>
             {'sent' in to ? <Sign shape={to.sent ? 'done' : 'dead'} label={to.sent ? 'sent' : 'not sent'} /> : <Sign shape="pending" />}
-            <div>{receiverName(to)}{'sent' in to && (to.sent ? <span class="dim"> was sent a test. Did it arrive?</span> : <p class="is-dead">{to.error ?? 'It could not be sent.'}</p>)}</div>
+            <div>{receiverName(rule.receivers[i] ?? to)}{'sent' in to && (to.sent ? <span class="dim"> was sent a test. Did it arrive?</span> : <p class="is-dead">{to.error ?? 'It could not be sent.'}</p>)}</div>
           </li>
         ))}</ul>
         {rule.receivers.length === 0 && <p class="dim">It has none: nobody is told.</p>}

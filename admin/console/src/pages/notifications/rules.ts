@@ -8,7 +8,8 @@ export type Receiver = Schemas['NotificationReceiver'];
 
 /** What rules can tell of. */
 export const sources: Record<string, string> = {
-  'outbox.dispatch-failed': 'an event fails', 'outbox.compensation-command.failed': 'a command fails', 'saga.dead': 'a saga could not be undone', 'webhook.endpoint-disabled': 'a webhook endpoint is disabled',
+  all: 'anything needs a person', 'outbox.dispatch-failed': 'an event fails', 'outbox.compensation-command.failed': 'a command fails', 'saga.dead': 'a saga could not be undone',
+  'webhook.endpoint-disabled': 'a webhook endpoint only fails or is disabled', 'subscription.unserved': 'no process serves a subscription', 'relay.stalled': 'events are not published',
 };
 
 /** "an event fails at mail", "a command of type refund fails". */
@@ -16,15 +17,24 @@ export function occasion(r: Pick<Rule, 'source' | 'consumer' | 'type'>): string 
   return `${sources[r.source] ?? r.source}${r.consumer ? ` at ${r.consumer}` : ''}${r.type ? `, of type ${r.type}` : ''}`;
 }
 
-export function receiverName(to: Pick<Receiver, 'target'> & { kind: string }): string {
-  return to.kind === 'subject' ? `the NATS subject ${to.target || 'of its source'}` : (to.target ?? to.kind);
+const services: Record<string, string> = { slack: 'Slack', teams: 'Teams', pagerduty: 'PagerDuty' };
+
+export function receiverName(to: Pick<Receiver, 'target' | 'format'> & { kind: string }): string {
+  return to.kind === 'subject' ? `the NATS subject ${to.target || 'of its source'}` : (services[to.format ?? ''] ?? to.target ?? to.kind);
 }
 
-/** "When an event fails at mail, ops@example.com is told, at most once in 1 h of the same failure." */
+const forPeople = (to: Receiver) => to.kind === 'email' || (to.kind === 'webhook' && (to.format ?? 'json') !== 'json');
+
+/** Who gets what, and how often. */
 export function sentence(r: Rule): string {
-  const told = r.receivers.map(receiverName);
-  const who = told.length === 0 ? 'nobody is told: it has no receiver' : `${list(told)} ${told.length === 1 ? 'is' : 'are'} told, at most once in ${span(r.dedupeWindowSeconds * 1000)} of the same failure`;
-  return `When ${occasion(r)}, ${who}.`;
+  if (r.receivers.length === 0) return `When ${occasion(r)}, nobody is told: the rule has no receiver.`;
+  const every = span(r.dedupeWindowSeconds * 1000);
+  const get = (to: Receiver[], what: string) => (to.length > 0 ? [`${list(to.map(receiverName))} ${to.length === 1 ? 'gets' : 'get'} ${what}`] : []);
+  const parts = [
+    ...get(r.receivers.filter(forPeople), `one alert for each incident, with updates at least ${every} apart`),
+    ...get(r.receivers.filter((to) => !forPeople(to)), `each failure, at most once in ${every}`),
+  ];
+  return `When ${occasion(r)}, ${parts.join('; ')}.`;
 }
 
 /** What the API takes in the place of a rule. */

@@ -1,0 +1,109 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// States of an [Alert].
+const (
+	AlertBegan   = "began"
+	AlertWorse   = "worse"   // the count has doubled, or there is a new cause
+	AlertWaiting = "waiting" // it got worse, has stopped growing, and still needs a person
+	AlertOver    = "over"
+	AlertTest    = "test"
+)
+
+// An Alert is a message for people about an incident. Its JSON is the body of webhooks in the format alert.
+type Alert struct {
+	ID         string    `json:"id"`       // the same at each attempt to send it
+	Incident   string    `json:"incident"` // the same in all alerts of a rule about one consumer, saga, endpoint or relay
+	State      string    `json:"state"`
+	Source     string    `json:"source"`
+	Rule       string    `json:"rule"` // its name
+	Mesh       string    `json:"mesh"` // its prefix
+	Title      string    `json:"title"`
+	Count      int       `json:"count"`
+	Since      time.Time `json:"since"`
+	At         time.Time `json:"at"`
+	Causes     []Cause   `json:"causes,omitempty"`     // at most 5: new ones first, then the largest
+	MoreCauses int       `json:"moreCauses,omitempty"` // that are not listed
+	Advice     string    `json:"advice"`
+}
+
+// A Cause is a group of failures with the same reason.
+type Cause struct {
+	Text   string    `json:"text"`
+	Count  int       `json:"count"`
+	Since  time.Time `json:"since"`
+	Sample string    `json:"sample,omitempty"`
+	Link   string    `json:"link,omitempty"` // to the group's page in the console; a path without Config.ConsoleURL
+}
+
+// Text is the alert as plain text.
+func (a *Alert) Text() string {
+	parts := []string{a.Title}
+	for _, c := range a.Causes {
+		text := c.describe()
+		if c.Link != "" {
+			text += "\nConsole: " + c.Link
+		}
+		parts = append(parts, text)
+	}
+	return strings.Join(append(parts, a.closing(), a.signature()), "\n\n") + "\n"
+}
+
+func (c Cause) describe() string {
+	text := c.Text + "\nSince: " + moment(c.Since)
+	if c.Sample != "" {
+		text += "\nSample: " + c.Sample
+	}
+	return text
+}
+
+// hasURL reports whether the link is absolute: chats and pagers refuse a path.
+func (c Cause) hasURL() bool { return strings.HasPrefix(c.Link, "http") }
+
+func (a *Alert) closing() string {
+	if a.MoreCauses > 0 {
+		return "And " + counted(a.MoreCauses, "more cause") + ": see jetmesh overview.\n\n" + a.Advice
+	}
+	return a.Advice
+}
+
+func (a *Alert) signature() string {
+	return fmt.Sprintf("Rule %q in mesh %q, as of %s.", a.Rule, a.Mesh, moment(a.At))
+}
+
+// alertOf words a single notification for people: one from [Notifier.Notify], or one that an older server queued.
+func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
+	cause := Cause{
+		Text: brief(cmp.Or(about.ErrorMessage, about.ErrorCode, about.Source)), Count: 1, Since: about.At,
+		Sample: brief(strings.TrimSpace(about.AggregateType + " " + about.AggregateID)), Link: about.Link,
+	}
+	return &Alert{
+		ID: about.ID, Incident: digest(r.ID, about.Key), State: AlertBegan, Source: about.Source, Rule: r.Name, Mesh: n.m.Names.Prefix(),
+		Title: about.Title(), Count: 1, Since: about.At, At: about.At, Causes: []Cause{cause},
+		Advice: "What to do: look it up in the console. No further message follows about this failure.",
+	}
+}
+
+// brief makes foreign text, such as a handler's error, fit one line of a message.
+func brief(s string) string { return clip(oneLine(s), 300) }
+
+func moment(t time.Time) string { return t.UTC().Format("2 Jan 2006 15:04 UTC") }
+
+// counted is "1 event" or "5,000 events".
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	digits := strconv.Itoa(n)
+	for at := len(digits) - 3; at > 0; at -= 3 {
+		digits = digits[:at] + "," + digits[at:]
+	}
+	return digits + " " + noun + "s"
+}

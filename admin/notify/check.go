@@ -1,0 +1,115 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/saga/command"
+)
+
+const testTimeout = 5 * time.Second
+
+// A TestResult says what became of a test at one receiver.
+type TestResult struct {
+	Receiver Receiver // as it may be shown
+	Err      error    // nil: it was sent
+}
+
+// Test sends a test message to every receiver of a rule, enabled or not, at once and with one attempt each. A notifier without
+// a mail server leaves the mail to one that has one.
+func (n *Notifier) Test(ctx context.Context, r Rule) []TestResult {
+	ctx, cancel := context.WithTimeout(ctx, min(n.cfg.Timeout, testTimeout))
+	defer cancel()
+	results := make([]TestResult, len(r.Receivers))
+	var wg sync.WaitGroup
+	for i, to := range r.Receivers {
+		wg.Go(func() { results[i] = TestResult{to.Shown(), n.test(ctx, &r, i)} })
+	}
+	wg.Wait()
+	return results
+}
+
+func (n *Notifier) test(ctx context.Context, r *Rule, i int) error {
+	to, now := r.Receivers[i], n.m.Now().UTC()
+	id := fmt.Sprintf("test-%s-%d-%x", r.ID, i, now.UnixNano())
+	it := newNotice(r, to, id, now, leastWindow)
+	if to.forPeople() {
+		it.Alert = &Alert{
+			ID: id, Incident: id, State: AlertTest, Source: r.Source, Rule: r.Name, Mesh: n.m.Names.Prefix(), Since: now, At: now,
+			Title: "Test of the rule " + r.Name, Advice: "Nothing is broken. If this test opened an incident in your pager, resolve it there.",
+			Causes: []Cause{{Text: "Alerts of this rule reach you.", Since: now, Link: n.cfg.ConsoleURL + "/notifications"}},
+		}
+	} else {
+		it.Notification = &Notification{ID: id, Source: r.Source, Key: sourceTest + ":" + r.ID, Status: "test", ErrorMessage: "This is a test of the rule " + r.Name + "."}
+		it.Notification.complete(now)
+	}
+	switch missing := n.missing(to.Kind); {
+	case missing != nil && to.Kind != KindEmail:
+		return missing
+	case missing != nil && !n.sentByAnother(ctx, it):
+		return fmt.Errorf("%w, and no other admin server sent it", missing)
+	case missing != nil:
+		return nil
+	}
+	err := n.sinks[to.Kind].send(ctx, &to, it.message)
+	if err != nil && ctx.Err() != nil {
+		return errors.New("it did not answer in time")
+	}
+	return err
+}
+
+func (n *Notifier) sentByAnother(ctx context.Context, it *notice) bool {
+	if _, err := n.queue(ctx, it); err != nil {
+		return false
+	}
+	for !n.view.sent(it.key) {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+	return true
+}
+
+// Warnings says why a valid rule may not do what its author expects. These are no errors: a rule may be made before its
+// consumer is deployed, and another admin server may send the mail.
+func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
+	warn := func(when bool, text string) {
+		if when {
+			warnings = append(warnings, text)
+		}
+	}
+	has := func(is func(Receiver) bool) bool { return slices.ContainsFunc(r.Receivers, is) }
+	alertsOnly := r.Source == SourceSubscriptionUnserved || r.Source == SourceRelayStalled
+	warn(len(r.Receivers) == 0, "The rule has no receiver, so nobody is notified. Add one.")
+	if r.Source == SourceSagaDead || r.Source == SourceRelayStalled {
+		warn(r.Consumer != "", r.Source+" has no consumer, so the rule matches nothing. Remove the consumer.")
+	} else {
+		warn(r.Consumer != "" && n.unknownConsumer(ctx, r.Consumer), fmt.Sprintf("No subscription or command has the consumer %q. Check the spelling.", r.Consumer))
+	}
+	warn(r.Type != "" && (alertsOnly || r.Source == SourceEndpointDisabled), r.Source+" has no type, so the rule matches nothing. Remove the type.")
+	warn(alertsOnly && has(func(to Receiver) bool { return !to.forPeople() }),
+		"Subjects and JSON webhooks get nothing from this source. Use the format alert.")
+	warn(n.missing(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
+		"This admin server has no --smtp-address. Mail waits for one that has.")
+	warn(n.cfg.ConsoleURL == "" && has(Receiver.forPeople), "This admin server has no --console-url, so alerts cannot link to the console.")
+	all, _ := n.Rules.List(ctx) // a failed check only costs its warning
+	warn(slices.ContainsFunc(all, func(o Rule) bool { return o.Name == r.Name && o.ID != r.ID }), "Another rule has this name. Rename one to tell them apart.")
+	return warnings
+}
+
+func (n *Notifier) unknownConsumer(ctx context.Context, consumer string) bool {
+	if groups, _ := n.cfg.Commands.Summarize(command.Filter{Consumer: consumer}); len(groups) > 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, agreeTimeout)
+	defer cancel()
+	durables, err := n.m.Durables(ctx)
+	return err == nil && !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return slices.Contains(d.Consumers, consumer) })
+}

@@ -1,0 +1,263 @@
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+)
+
+const (
+	findingsKey     = "findings." // followed by findings.Key
+	findingsStale   = 3 * time.Minute
+	findingsTTL     = 7 * 24 * time.Hour // then a database that was shut down for good is forgotten
+	findingsTimeout = 20 * time.Second
+	mostGroups      = 300 // of failed events: the document must fit a NATS message
+
+	relayAfter      = time.Minute     // without a relay
+	relayStuckAfter = 5 * time.Minute // with one that publishes too little
+)
+
+// findings are the problems in one outbox's tables. Notifiers share them through the bucket, so that a consumer that fails for
+// the events of ten databases is one incident.
+type findings struct {
+	Key      string    `json:"key"`  // of Home and source: servers cloned from one image may have the same Home
+	Home     string    `json:"home"` // digest of server, database and schema
+	Name     string    `json:"name"`
+	Sources  []string  `json:"sources"`
+	Original []string  `json:"original,omitempty"` // sources of the outbox that it is a copy of
+	At       time.Time `json:"at"`
+	Problems []problem `json:"problems,omitempty"`
+	Partial  bool      `json:"partial,omitempty"` // there were more than mostGroups
+}
+
+func (f *findings) stale(now time.Time) bool { return now.Sub(f.At) > findingsStale }
+
+// replacedBy reports whether other is the same outbox under a new key: restored elsewhere, made anew, or given its source id.
+func (f *findings) replacedBy(other *findings, now time.Time) bool {
+	switch {
+	case !other.At.After(f.At):
+		return false
+	case len(f.Sources) == 0:
+		return other.Home == f.Home
+	}
+	return f.stale(now) && (other.Home == f.Home || slices.Contains(other.Sources, f.Sources[0]) || slices.Contains(other.Original, f.Sources[0]))
+}
+
+// readFindings loads the findings of all outboxes.
+func (s *survey) readFindings(ctx context.Context) error {
+	if err := s.view.agree(ctx, always); err != nil {
+		return err
+	}
+	var all []*findings
+	for _, data := range s.view.documentsUnder(findingsKey) {
+		if f := new(findings); json.Unmarshal(data, f) == nil && s.now.Sub(f.At) < findingsTTL {
+			all = append(all, f)
+		}
+	}
+	for _, f := range all {
+		if !slices.ContainsFunc(all, func(other *findings) bool { return f.replacedBy(other, s.now) }) {
+			s.outboxes = append(s.outboxes, *f)
+		}
+	}
+	return nil
+}
+
+func (s *survey) inOutboxes(source string) (found result) {
+	for _, o := range s.outboxes {
+		for _, p := range o.Problems {
+			if p.Source != source {
+				continue
+			}
+			if p.stale = o.stale(s.now); len(s.outboxes) > 1 && source != SourceRelayStalled {
+				p.Text += " (" + o.Name + ")"
+			}
+			found.problems = append(found.problems, p)
+		}
+	}
+	return found
+}
+
+func (s *survey) db() readcommitted.DB { return readcommitted.DB{Pool: s.cfg.DB} }
+
+// shareFindings reads this notifier's outbox, if it has one, and stores what it finds.
+func (s *survey) shareFindings(ctx context.Context) error {
+	if s.cfg.DB == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, findingsTimeout)
+	defer cancel()
+	schema := s.cfg.Schema
+	var home, database string
+	if err := s.db().QueryRow(ctx, schema.SQL(`select {{schema}}.home(), current_database()`)).Scan(&home, &database); err != nil {
+		return fmt.Errorf("notify: identify the outbox: %w", err)
+	}
+	sources, err := schema.Sources(ctx, s.db())
+	if err != nil {
+		return err
+	}
+	f := &findings{Key: digest(home, string(schema), sources.Source), Home: digest(home, string(schema)), Name: "outbox " + database + "." + string(schema), Original: sources.Original, At: s.now}
+	if sources.Source != "" {
+		f.Sources = append([]string{sources.Source}, sources.Former...)
+	}
+	revision := s.view.document(findingsKey + f.Key).revision // before the reads, so that they cannot replace newer ones
+	for _, find := range []func(context.Context, *findings) error{s.findEvents, s.findSagas, s.findWaiting, s.findRelay} {
+		if err := find(ctx, f); err != nil {
+			return err
+		}
+	}
+	_, err = s.putDocument(ctx, findingsKey+f.Key, f, revision, findingsTTL)
+	return err
+}
+
+func (s *survey) findEvents(ctx context.Context, f *findings) error {
+	groups, err := s.failureGroups(ctx)
+	if err != nil || len(groups) == 0 {
+		return err
+	}
+	if len(groups) > mostGroups {
+		groups, f.Partial = groups[:mostGroups], groups[mostGroups].Exhausted > 0
+	}
+	samples, err := s.samples(ctx, groups)
+	if err != nil {
+		return fmt.Errorf("notify: read samples of failed events: %w", err)
+	}
+	for _, g := range groups {
+		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Exhausted, g.FirstSeenAt)
+		filter := url.Values{"fingerprint": {g.Fingerprint}}
+		if g.Fingerprint == "" {
+			filter = url.Values{"consumer": {g.Consumer}, "eventType": {g.EventType}}
+		}
+		p.Sample, p.Link = samples[g.Sample], s.link(filter, "failures")
+		p.Advice = "mend the cause, then replay or skip the events.\njetmesh events replay --exhausted --consumer " + g.Consumer
+		f.Problems = append(f.Problems, p)
+	}
+	return nil
+}
+
+// failureGroups are those with failed events, the most exhausted first. If there are too many, as when each error names
+// a customer, it groups by type alone.
+func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, error) {
+	skipped := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed }
+	byError, _, err := s.cfg.Schema.FailureGroups(ctx, s.cfg.DB, outbox.GroupFilter{})
+	if byError = slices.DeleteFunc(byError, skipped); err != nil || len(byError) <= mostGroups || byError[mostGroups].Exhausted == 0 {
+		return byError, err
+	}
+	samples := map[[2]string]string{}
+	for _, g := range slices.Backward(byError) {
+		samples[[2]string{g.Consumer, g.EventType}] = g.Sample
+	}
+	byType, err := s.cfg.Schema.FailureSummary(ctx, s.cfg.DB, outbox.GroupFilter{})
+	for i, g := range byType {
+		byType[i].Sample = samples[[2]string{g.Consumer, g.EventType}]
+	}
+	slices.SortStableFunc(byType, func(a, b outbox.FailureGroup) int { return b.Exhausted - a.Exhausted })
+	return slices.DeleteFunc(byType, skipped), err
+}
+
+const sampleEvents = `
+select id::text, aggregate_type, aggregate_id, coalesce(nullif(error_message, ''), error_code, '')
+from {{schema}}.outbox where id = any($1::text[]::uuid[])`
+
+// samples describes the sample events of groups, by id.
+func (s *survey) samples(ctx context.Context, groups []outbox.FailureGroup) (map[string]string, error) {
+	var ids []string
+	for _, g := range groups {
+		if g.Sample != "" && g.Exhausted > 0 {
+			ids = append(ids, g.Sample)
+		}
+	}
+	rows, err := s.db().Query(ctx, s.cfg.Schema.SQL(sampleEvents), ids)
+	if err != nil {
+		return nil, err
+	}
+	samples := map[string]string{}
+	var id, kind, aggregate, failure string
+	_, err = pgx.ForEachRow(rows, []any{&id, &kind, &aggregate, &failure}, func() error {
+		samples[id] = sampleOf(kind, aggregate, failure)
+		return nil
+	})
+	return samples, err
+}
+
+// The first condition selects the partial index saga_outcome.
+const deadSagas = `
+select g.name, g.total, g.since, coalesce((
+	select 'step ' || s.code || ': ' || s.error from {{schema}}.saga_step s
+	where s.saga_id = g.latest and s.state in ('DEAD', 'FAILED') and s.error is not null order by s.seq desc limit 1
+), (select h.cause from {{schema}}.saga h where h.id = g.latest), '')
+from (
+	select name, count(*) as total, min(coalesce(settled_at, updated_at)) as since, max(id::text)::uuid as latest
+	from {{schema}}.saga where outcome <> 'committed' and outcome = 'dead' group by name order by since limit 100
+) g`
+
+func (s *survey) findSagas(ctx context.Context, f *findings) error {
+	rows, err := s.db().Query(ctx, s.cfg.Schema.SQL(deadSagas))
+	if err == nil {
+		var name string
+		var c Cause
+		_, err = pgx.ForEachRow(rows, []any{&name, &c.Count, &c.Since, &c.Sample}, func() error {
+			c.Text, c.Sample, c.Since = counted(c.Count, "dead saga"), brief(c.Sample), c.Since.UTC()
+			c.Link = s.link(url.Values{"outcome": {saga.OutcomeDead}, "name": {name}}, "sagas")
+			f.Problems = append(f.Problems, problem{
+				Cause: c, Source: SourceSagaDead, Key: "saga " + name, Name: brief(name), Type: name,
+				Advice: "mend the step and replay the sagas, or undo the step by hand and skip it.\njetmesh sagas ls --outcome dead",
+			})
+			return nil
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("notify: count dead sagas: %w", err)
+	}
+	return nil
+}
+
+// findWaiting lists consumers whose events wait in the table. survey.subscriptions keeps those without an owner.
+func (s *survey) findWaiting(ctx context.Context, f *findings) error {
+	waiting, err := s.cfg.Schema.WaitingConsumers(ctx, s.db())
+	for _, w := range waiting {
+		if w.Consumer == saga.DefaultDeadConsumer {
+			continue // handling these is optional, and dead sagas have their own alert
+		}
+		f.Problems = append(f.Problems, problem{
+			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < unservedAfter,
+			Advice: "start a service that handles this consumer. If its name is a mistake, skip the events.\njetmesh events ls --status pending --consumer " + w.Consumer,
+			Cause: Cause{
+				Text: counted(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
+				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),
+			},
+		})
+	}
+	return err
+}
+
+func (s *survey) findRelay(ctx context.Context, f *findings) error {
+	b, err := s.cfg.Schema.Backlog(ctx, s.cfg.DB)
+	if err != nil {
+		return err
+	}
+	p := problem{Source: SourceRelayStalled, Key: f.Key, Name: f.Name, Cause: Cause{
+		Count: int(b.Pending), Since: s.now.Add(-b.OldestUnpublished()), Link: s.link(url.Values{"status": {outbox.StatusPending}}, "events"),
+	}}
+	switch {
+	case !b.Lease.Held() && b.Pending > 0:
+		p.Text, p.Advice = "No relay is running", "start jetmesh serve, or read in its log why the relay stopped."
+	case b.OldestUnpublished() > relayStuckAfter:
+		p.Text, p.Advice = "The relay is stuck or far behind", "read the relay's log. The stream may be full."
+	default:
+		return nil
+	}
+	p.Text += ": " + counted(p.Count, "event") + " waiting in Postgres."
+	p.Advice += "\njetmesh doctor"
+	p.Early = s.now.Sub(s.seen.since("relay", s.now)) < relayAfter
+	f.Problems = append(f.Problems, p)
+	return nil
+}

@@ -1,0 +1,138 @@
+package notify
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	// mostIncidents are open for one rule and source. Further problems share the incident othersKey, so that a network fault
+	// that hits 10,000 endpoints makes 11 messages.
+	mostIncidents = 10
+	othersKey     = "*"
+	mostReported  = 20_000 // causes that an incident remembers
+
+	overAfter      = time.Minute      // without any problem
+	overAfterEarly = 15 * time.Minute // with early problems only, such as replayed events that fail again
+)
+
+// An incident is what people were last told about one thing that is broken.
+type incident struct {
+	Name      string   `json:"name"`
+	Alert     *Alert   `json:"alert"`               // the latest
+	Delivered []string `json:"delivered,omitempty"` // ids of the receivers that accepted Alert
+
+	Baseline int             `json:"baseline"` // the lowest count since Alert; twice this is worse
+	Reported map[string]bool `json:"reported"` // ids of the causes that Alert covered and that still exist
+	Count    int             `json:"count"`    // at the last survey
+	GrewAt   time.Time       `json:"grewAt"`
+	GoneAt   time.Time       `json:"goneAt,omitzero"` // since when nothing has needed a person
+}
+
+// incidents are those of one rule and source, stored as one document.
+type incidents struct {
+	At     time.Time            `json:"at"`     // of the survey that wrote it
+	Filter string               `json:"filter"` // consumer and type of the rule then
+	Open   map[string]*incident `json:"open"`
+}
+
+// advance applies a survey. blank has the fields that all its alerts share. The latest alerts must have been queued before.
+func (d *incidents) advance(r *Rule, blank Alert, found result) {
+	maps.DeleteFunc(d.Open, func(_ string, in *incident) bool { return in.Alert.State == AlertOver })
+	groups := map[string][]*problem{}
+	for i := range found.problems {
+		if p := &found.problems[i]; r.selects(p) {
+			groups[p.Key] = append(groups[p.Key], p)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		switch {
+		case d.Open[key] != nil:
+		case d.Open[othersKey] != nil || len(d.Open) >= mostIncidents:
+			groups[othersKey] = append(groups[othersKey], groups[key]...)
+		case slices.ContainsFunc(groups[key], (*problem).needsPerson):
+			d.Open[key] = &incident{Name: groups[key][0].Name}
+		}
+	}
+	if d.Open[othersKey] == nil && slices.ContainsFunc(groups[othersKey], (*problem).needsPerson) {
+		d.Open[othersKey] = &incident{Name: wordings[blank.Source].others}
+	}
+	filter := r.Consumer + " " + r.Type
+	for key, in := range d.Open {
+		if d.Filter != filter && len(groups[key]) == 0 {
+			delete(d.Open, key) // the rule no longer selects it, which does not mean that it is over
+			continue
+		}
+		blank.Incident = digest(r.ID, blank.Source, key)
+		in.advance(blank, groups[key], r.DedupeWindow, found.partial)
+	}
+	d.Filter = filter
+}
+
+func (in *incident) advance(next Alert, problems []*problem, window time.Duration, partial bool) {
+	now := next.At
+	var urgent []*problem
+	present, all, newCause := map[string]bool{}, 0, false
+	for _, p := range problems {
+		id := p.causeID()
+		present[id], all, partial = true, all+p.Count, partial || p.stale
+		if p.needsPerson() {
+			urgent, next.Count = append(urgent, p), next.Count+p.Count
+			newCause = newCause || !in.Reported[id] && len(in.Reported) < mostReported
+		}
+	}
+	if next.Count > in.Count {
+		in.GrewAt = now
+	}
+	in.Count = next.Count
+	if len(urgent) > 0 || partial {
+		in.GoneAt = time.Time{}
+	} else {
+		in.GoneAt = cmp.Or(in.GoneAt, now)
+	}
+	if len(urgent) > 0 && !partial {
+		// A few events left over from a large incident must not hide the next one.
+		in.Baseline = min(in.Baseline, all)
+		maps.DeleteFunc(in.Reported, func(id string, _ bool) bool { return !present[id] })
+	}
+
+	worse := newCause || next.Count >= 2*max(in.Baseline, 1)
+	switch {
+	case in.Alert == nil:
+		next.State = AlertBegan
+	case len(urgent) == 0:
+		if gone := now.Sub(in.GoneAt); partial || gone < overAfter || len(problems) > 0 && gone < overAfterEarly {
+			return
+		}
+		next.State = AlertOver
+	case now.Sub(in.Alert.At) < window:
+		return
+	case !newCause && now.Sub(in.GrewAt) >= window/4 && (worse || in.Alert.State == AlertWorse):
+		next.State = AlertWaiting
+	case worse:
+		next.State = AlertWorse
+	default:
+		return
+	}
+	in.raise(&next, urgent)
+}
+
+// raise completes an alert and makes it the incident's latest.
+func (in *incident) raise(a *Alert, problems []*problem) {
+	a.ID, a.Since = a.Incident+"-"+strconv.FormatInt(a.At.UnixMicro(), 36), a.At
+	if in.Alert != nil {
+		a.Since = in.Alert.Since
+	}
+	reported := map[string]bool{}
+	for _, p := range problems[:min(len(problems), mostReported)] {
+		reported[p.causeID()] = true
+		if p.Since.Before(a.Since) {
+			a.Since = p.Since
+		}
+	}
+	a.describe(in.Name, problems, in.Reported)
+	in.Alert, in.Delivered, in.Baseline, in.Reported = a, nil, a.Count, reported
+}

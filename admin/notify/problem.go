@@ -1,0 +1,101 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A problem is one cause that a survey found. Problems with the same source and key make one incident: an outage of a mail server
+// fails several event types with several errors, and is still one thing to mend.
+type problem struct {
+	Cause
+	Source    string   `json:"source"`
+	Key       string   `json:"key"`  // of the consumer, saga, endpoint, subscription or outbox
+	Name      string   `json:"name"` // the same, for people
+	ID        string   `json:"id"`   // of the cause within the incident
+	Consumers []string `json:"consumers,omitempty"`
+	Type      string   `json:"type,omitempty"`
+	Advice    string   `json:"advice"`
+	// Early means that it may still pass by itself. It opens no incident, but delays the end of an open one.
+	Early bool `json:"early,omitempty"`
+
+	stale  bool          // nobody could check it lately: it opens no incident, and an open one stays open
+	sample func() string // looks up Sample where that is too costly for every survey
+}
+
+func (p *problem) needsPerson() bool { return !p.Early && !p.stale }
+
+func (p *problem) causeID() string { return digest(p.Key, p.ID)[:10] }
+
+func (r *Rule) selects(p *problem) bool {
+	return (r.Consumer == "" || slices.Contains(p.Consumers, r.Consumer)) && (r.Type == "" || r.Type == p.Type)
+}
+
+// A wording has the phrases of one source. In broken, %[1]s is a name and %[2]s a count of units.
+type wording struct{ unit, broken, over, others string }
+
+var wordings = map[string]wording{
+	SourceDispatchFailed:       {"event", "%[1]s gave up %[2]s", "no event of %s waits for a person", "other consumers"},
+	SourceCommandFailed:        {"command", "%[1]s gave up %[2]s", "no command of %s waits for a person", "other consumers"},
+	SourceSagaDead:             {"saga", "%[2]s of %[1]s could not be undone", "no saga of %s waits for a person", "other kinds"},
+	SourceEndpointDisabled:     {"", "No webhook reaches %[1]s", "webhooks to %s no longer need a person", "other endpoints"},
+	SourceSubscriptionUnserved: {"event", "No process serves %[1]s: %[2]s waiting", "no event of %s waits for a process", "other subscriptions"},
+	SourceRelayStalled:         {"", "Events in %[1]s are not being published", "events in %s no longer wait for a relay", "other outboxes"},
+}
+
+const mostCauses = 5 // listed in one alert
+
+// describe words an alert about problems. Causes that are not among the reported ones come first.
+func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
+	w := wordings[a.Source]
+	if a.State == AlertOver {
+		a.Title = "Resolved: " + fmt.Sprintf(w.over, name)
+		a.Advice = "It began on " + moment(a.Since) + ". There is nothing more to do."
+		return
+	}
+	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Waiting for you: "}[a.State]
+	a.Title = prefix + fmt.Sprintf(w.broken, name, counted(a.Count, w.unit))
+
+	slices.SortFunc(problems, func(p, q *problem) int { return cmp.Or(q.Count-p.Count, strings.Compare(p.Name, q.Name)) })
+	var fresh, known []*problem
+	for _, p := range problems {
+		if reported[p.causeID()] {
+			known = append(known, p)
+		} else {
+			fresh = append(fresh, p)
+		}
+	}
+	listed := append(fresh, known...)[:min(len(problems), mostCauses)]
+	for _, p := range listed {
+		c := p.Cause
+		if p.Name != name {
+			c.Text = p.Name + ": " + c.Text
+		}
+		if p.sample != nil {
+			c.Sample = cmp.Or(p.sample(), c.Sample)
+		}
+		a.Causes = append(a.Causes, c)
+	}
+	a.MoreCauses, a.Advice = len(problems)-len(listed), "What to do: "+listed[0].Advice
+	if a.State == AlertWaiting {
+		a.Advice = "It has stopped growing, but will not go away by itself.\n" + a.Advice
+	}
+}
+
+func sampleOf(aggregateType, aggregateID, failure string) string {
+	return brief(clip(aggregateType+" "+aggregateID, 100) + ": " + failure)
+}
+
+// sightings remembers since when conditions have held in every survey of this process.
+type sightings struct{ before, now map[string]time.Time }
+
+// begin starts a survey, and forgets the conditions that the last one did not see.
+func (s *sightings) begin() { s.before, s.now = s.now, map[string]time.Time{} }
+
+func (s *sightings) since(condition string, now time.Time) time.Time {
+	s.now[condition] = cmp.Or(s.before[condition], now)
+	return s.now[condition]
+}

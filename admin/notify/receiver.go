@@ -1,0 +1,152 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"net/mail"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"jetmesh/webhook"
+)
+
+// Kinds of a [Receiver].
+const (
+	KindSubject = "subject" // mesh.notifications.<target> in the stream MESH_NOTIFICATIONS; target empty: the source
+	KindWebhook = "webhook" // a POST to the URL target
+	KindEmail   = "email"   // a mail to the address target
+)
+
+// Formats of a webhook. Chats and pagers are formats, not kinds, because older servers on the same mesh crash on an unknown kind.
+const (
+	FormatJSON      = "json"      // a [Notification] for each failure
+	FormatAlert     = "alert"     // an [Alert] as JSON
+	FormatText      = "text"      // {"text": …}, as most chats take it
+	FormatSlack     = "slack"     // for an incoming webhook
+	FormatTeams     = "teams"     // for a workflow's webhook
+	FormatPagerDuty = "pagerduty" // Events API v2; the target defaults to PagerDuty's US region
+)
+
+// A Receiver is where messages go. [Receiver.Shown] hides its secrets.
+type Receiver struct {
+	Kind   string `json:"kind"`
+	Target string `json:"target,omitempty"`
+	Format string `json:"format,omitempty"` // of a webhook; default json
+	// Secret signs webhooks in the formats json and alert, see [webhook.Verify]. For PagerDuty it is the integration key.
+	Secret string `json:"secret,omitempty"`
+}
+
+const (
+	mostTarget   = 1024
+	pagerDutyURL = "https://events.pagerduty.com/v2/enqueue"
+	hidden       = "…"
+)
+
+var integrationKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
+
+// forPeople reports whether it gets alerts, and not a notification for each failure.
+func (to Receiver) forPeople() bool {
+	return to.Kind == KindEmail || to.Kind == KindWebhook && cmp.Or(to.Format, FormatJSON) != FormatJSON
+}
+
+// id stays the same when a signing secret is replaced. PagerDuty's services share one URL and differ by key.
+func (to Receiver) id() string {
+	if to.Format != FormatPagerDuty {
+		to.Secret = ""
+	}
+	return digest(to.Kind, to.Target, to.Format, to.Secret)
+}
+
+func (to *Receiver) complete() (field, reason string) {
+	switch {
+	case len(to.Target) > mostTarget:
+		return "target", fmt.Sprintf("must be at most %d bytes", mostTarget)
+	case to.Kind == KindWebhook:
+		return to.completeWebhook()
+	case to.Format != "":
+		return "format", "is for webhooks alone"
+	case to.Secret != "":
+		return "secret", "is for webhooks alone"
+	case to.Kind == KindSubject:
+		if to.Target != "" && !typeName.MatchString(to.Target) {
+			return "target", "must be empty, or words of A-Z a-z 0-9 _ - joined by dots: the subject behind notifications."
+		}
+	case to.Kind == KindEmail:
+		a, err := mail.ParseAddress(to.Target)
+		if err != nil || a.Address != to.Target || strings.ContainsAny(to.Target, " \"\r\n") {
+			return "target", "must be one e-mail address, like ops@example.com"
+		}
+	default:
+		return "kind", "must be subject, webhook or email"
+	}
+	return "", ""
+}
+
+// completeWebhook never quotes what was given: it may be a secret.
+func (to *Receiver) completeWebhook() (field, reason string) {
+	if to.Format = cmp.Or(to.Format, FormatJSON); to.Format == FormatPagerDuty {
+		to.Target = cmp.Or(to.Target, pagerDutyURL)
+	}
+	if strings.Contains(to.Target, hidden) {
+		return "target", "is hidden in part, and no receiver was shown like this: give the whole URL"
+	}
+	u, err := url.Parse(to.Target)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.Fragment != "" {
+		return "target", "must be a URL of http or https, without a user or a fragment"
+	}
+	if to.Secret == hidden {
+		return "secret", "must be given again when the URL or the format changes"
+	}
+	switch to.Format {
+	case FormatJSON, FormatAlert:
+		if _, err := webhook.Sign(to.Secret, webhook.Message{}); to.Secret != "" && (err != nil || len(to.Secret) < 8 || len(to.Secret) > 256) {
+			return "secret", "must be 8 to 256 bytes; after whsec_ it must be base64"
+		}
+	case FormatPagerDuty:
+		if !integrationKey.MatchString(to.Secret) {
+			return "secret", "must be the integration key of an Events API v2 integration: 32 letters and digits"
+		}
+	case FormatText, FormatSlack, FormatTeams:
+		if to.Secret != "" {
+			return "secret", "is not used by chats: leave it out"
+		}
+	default:
+		return "format", "must be json, alert, text, slack, teams or pagerduty"
+	}
+	return "", ""
+}
+
+// Shown is the receiver as people may see it: without its secret, and of a webhook only scheme and host, since chats put their
+// secret into the path.
+func (to Receiver) Shown() Receiver {
+	if u, err := url.Parse(to.Target); to.Kind == KindWebhook {
+		to.Target = hidden
+		if err == nil {
+			to.Target = u.Scheme + "://" + u.Host + "/" + hidden
+		}
+	}
+	if to.Secret != "" {
+		to.Secret = hidden
+	}
+	return to
+}
+
+// keepHidden restores target and secret of receivers that are given as they were shown. Older clients send no secret back.
+func (r *Rule) keepHidden(old []Receiver) {
+	taken := make([]bool, len(old))
+	for _, sameFormat := range []bool{true, false} {
+		for i := range r.Receivers {
+			to := &r.Receivers[i]
+			for j, o := range old {
+				if taken[j] || to.Kind != KindWebhook || o.Kind != KindWebhook || o.Shown().Target != to.Target || sameFormat && o.Format != cmp.Or(to.Format, FormatJSON) {
+					continue
+				}
+				if to.Target, taken[j] = o.Target, true; sameFormat && (to.Secret == "" || to.Secret == hidden) {
+					to.Secret = o.Secret
+				}
+				break
+			}
+		}
+	}
+}

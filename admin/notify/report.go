@@ -1,0 +1,86 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/mesh"
+)
+
+const (
+	incidentsKey     = "incidents."        // followed by the rule's id and the source
+	incidentsTTL     = 30 * 24 * time.Hour // removes those of deleted rules
+	incidentsRefresh = 24 * time.Hour
+	alertRemembered  = 7 * 24 * time.Hour // a sent alert is not queued again, also if no survey recorded its delivery
+)
+
+// report advances the incidents of a rule and source. An alert is stored in its incident before it is queued, and every survey
+// queues it again until its receivers have it: neither a crash nor a receiver that fails for days loses it.
+func (n *Notifier) report(ctx context.Context, r *Rule, source string, found result, now time.Time) error {
+	key := incidentsKey + r.ID + "." + source
+	stored := n.view.document(key)
+	d := incidents{Open: map[string]*incident{}}
+	if stored.data != nil {
+		if err := json.Unmarshal(stored.data, &d); err != nil {
+			return fmt.Errorf("notify: decode %s: %w", key, err)
+		}
+	}
+	if !now.After(d.At) {
+		return nil // another notifier has surveyed later
+	}
+	if err := n.queueAlerts(ctx, r, &d); err != nil {
+		return err
+	}
+	before := len(d.Open)
+	d.advance(r, Alert{Source: source, Rule: r.Name, Mesh: n.m.Names.Prefix(), At: now}, found)
+	if before == 0 && len(d.Open) == 0 {
+		return nil
+	}
+	if data, _ := json.Marshal(d); bytes.Equal(data, stored.data) && now.Sub(d.At) < incidentsRefresh {
+		return nil
+	}
+	d.At = now
+	if won, err := n.putDocument(ctx, key, d, stored.revision, incidentsTTL); !won {
+		return err
+	}
+	return n.queueAlerts(ctx, r, &d)
+}
+
+func (n *Notifier) queueAlerts(ctx context.Context, r *Rule, d *incidents) error {
+	for _, in := range d.Open {
+		for _, to := range r.Receivers {
+			if !to.forPeople() || slices.Contains(in.Delivered, to.id()) {
+				continue
+			}
+			it := newNotice(r, to, in.Alert.ID, n.m.Now(), alertRemembered)
+			it.Alert = in.Alert
+			if n.view.sent(it.key) {
+				in.Delivered = append(in.Delivered, to.id())
+			} else if _, err := n.queue(ctx, it); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// putDocument writes by compare-and-set. Losing to another notifier is no error.
+func (n *Notifier) putDocument(ctx context.Context, key string, value any, revision uint64, ttl time.Duration) (won bool, err error) {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return false, fmt.Errorf("notify: encode %s: %w", key, err)
+	}
+	_, err = n.view.bucket.Put(ctx, key, data, revision, ttl)
+	if errors.Is(err, mesh.ErrConflict) && revision != 0 {
+		_, err = n.view.bucket.Put(ctx, key, data, 0, ttl) // the view is not told when a document expires
+	}
+	if errors.Is(err, mesh.ErrConflict) {
+		return false, nil
+	}
+	return err == nil, err
+}

@@ -1,0 +1,309 @@
+package notify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/internal/consoleurl"
+	"jetmesh/internal/logging"
+	"jetmesh/mesh"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+const (
+	surveyEvery   = 15 * time.Second
+	surveyTimeout = time.Minute
+
+	unservedAfter = 2 * time.Minute // longer than a restart or a deploy
+	failingAfter  = 5 * time.Minute // of an endpoint without a success
+)
+
+// A result is what a survey found for one source.
+type result struct {
+	problems []problem
+	partial  bool // some may be missing, so no incident ends
+}
+
+// A survey is one look at the mesh for problems that need a person.
+type survey struct {
+	*Notifier
+	now       time.Time
+	outboxes  []findings
+	endpoints func() (map[string]endpoints.Endpoint, error) // by subscription; read at most once
+	states    func() ([]webhook.Known, error)
+}
+
+// watch surveys until ctx ends.
+func (n *Notifier) watch(ctx context.Context) {
+	for failures := 0; ; {
+		if err := n.survey(ctx); err == nil {
+			failures = 0
+		} else if failures++; failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
+			logging.Retry(n.log, err).Msg("cannot check what needs a person; alerts may be late")
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(n.surveyEvery):
+		}
+	}
+}
+
+// survey reads only the sources that some rule reports to people. A source that cannot be read leaves its incidents as they are.
+func (n *Notifier) survey(ctx context.Context) error {
+	n.surveying.Lock()
+	defer n.surveying.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	n.seen.begin()
+	if err := n.view.agree(ctx, always); err != nil {
+		return err
+	}
+	rules := n.view.matching(func(r *Rule) bool { return r.Enabled && slices.ContainsFunc(r.Receivers, Receiver.forPeople) })
+	if len(rules) == 0 {
+		return nil
+	}
+	s := &survey{Notifier: n, now: n.surveyClock().UTC()}
+	s.states = sync.OnceValues(func() ([]webhook.Known, error) { return webhook.NewStates(n.m).All(ctx) })
+	s.endpoints = sync.OnceValues(func() (map[string]endpoints.Endpoint, error) {
+		list, err := endpoints.NewRegistry(n.m).List(ctx)
+		by := make(map[string]endpoints.Endpoint, len(list))
+		for _, e := range list {
+			by[endpoints.SubscriptionOf(e.ID)] = e
+		}
+		return by, err
+	})
+	errs := []error{s.shareFindings(ctx)}
+	if err := s.readFindings(ctx); err != nil {
+		return err
+	}
+	for source, find := range map[string]func(context.Context) (result, error){
+		SourceDispatchFailed: s.events, SourceCommandFailed: s.commands, SourceSagaDead: s.sagas,
+		SourceEndpointDisabled: s.webhooks, SourceSubscriptionUnserved: s.subscriptions, SourceRelayStalled: s.relays,
+	} {
+		wanted := slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool { return !r.covers(source) })
+		if len(wanted) == 0 {
+			continue
+		}
+		found, err := find(ctx)
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", source, err))
+			continue
+		}
+		for i := range wanted {
+			errs = append(errs, n.report(ctx, &wanted[i], source, found, s.now))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (s *survey) link(filter url.Values, path ...string) string {
+	return consoleurl.Page(s.cfg.ConsoleURL, filter, path...)
+}
+
+// events come from the outboxes' tables, and from failure records for taps and for outboxes that no notifier reads.
+func (s *survey) events(context.Context) (result, error) {
+	found := s.inOutboxes(SourceDispatchFailed)
+	var covered []string
+	for _, o := range s.outboxes {
+		if found.partial = found.partial || o.Partial; !o.stale(s.now) {
+			covered = append(covered, o.Sources...)
+		}
+	}
+	groups, fresh := s.cfg.Failures.GroupsBeside(mesh.RecordFilter{Status: mesh.RecordFailed}, covered)
+	if fresh.Stale {
+		found.partial = true
+		return found, nil
+	}
+	for _, g := range groups {
+		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
+		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
+		p.Advice = "mend the cause, then replay or discard the events.\njetmesh dead replay --subscription " + g.Subscription
+		p.Sample, p.sample = brief(g.Error), func() string { return s.recordSample(g) }
+		if _, isHook := endpoints.IDOf(g.Subscription); isHook {
+			made, err := s.endpoints()
+			if err != nil {
+				return found, err
+			}
+			e, exists := made[g.Subscription]
+			if !exists {
+				continue
+			}
+			p.Key, p.Name = g.Subscription, "endpoint "+e.Name
+		} else if s.cfg.Failures.IsTap(g.Subscription) {
+			p.Key, p.Name = g.Subscription, g.Subscription
+		}
+		found.problems = append(found.problems, p)
+	}
+	return found, nil
+}
+
+func failedEvents(consumer, eventType, fingerprint string, exhausted int, since time.Time) problem {
+	return problem{
+		Source: SourceDispatchFailed, Key: consumer, Name: consumer, ID: cmp.Or(fingerprint, eventType), Consumers: []string{consumer}, Type: eventType,
+		Early: exhausted == 0, Cause: Cause{Text: counted(exhausted, "event") + " of type " + eventType, Count: exhausted, Since: since.UTC()},
+	}
+}
+
+func (s *survey) recordSample(g *mesh.FailureGroup) string {
+	records, _ := s.cfg.Failures.Of(g.Sample)
+	for _, r := range records {
+		if r.Subscription == g.Subscription {
+			return sampleOf(r.AggregateType, r.AggregateID, cmp.Or(r.ErrorMessage, r.ErrorCode))
+		}
+	}
+	return ""
+}
+
+func (s *survey) commands(context.Context) (found result, err error) {
+	if s.cfg.Commands.Freshness().Stale {
+		return found, errors.New("the commands have not been read from NATS")
+	}
+	for _, g := range s.cfg.Commands.Exhausted() {
+		c := &g.Latest
+		found.problems = append(found.problems, problem{
+			Key: c.Consumer, Name: c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
+			Advice: "mend the cause, then replay or skip the commands.\njetmesh commands replay --status failed --consumer " + c.Consumer,
+			Cause: Cause{
+				Text: counted(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
+				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(c.ErrorMessage, c.ErrorCode)),
+				Link:   s.link(url.Values{"status": {"failed"}, "consumer": {c.Consumer}, "commandType": {c.Type}}, "commands"),
+			},
+		})
+	}
+	return found, nil
+}
+
+func (s *survey) sagas(context.Context) (result, error) { return s.inOutboxes(SourceSagaDead), nil }
+
+// relays also reports outboxes that nobody can read: then Postgres is down, or the servers that run the relay are.
+func (s *survey) relays(context.Context) (result, error) {
+	found := s.inOutboxes(SourceRelayStalled)
+	for _, o := range s.outboxes {
+		if o.stale(s.now) {
+			found.problems = append(found.problems, problem{
+				Key: o.Key, Name: o.Name, ID: "unread", Early: s.now.Sub(s.seen.since("unread "+o.Key, s.now)) < relayAfter,
+				Advice: "check this Postgres and its jetmesh serve.\njetmesh doctor",
+				Cause:  Cause{Text: "No admin server can read this outbox, so its relay is probably down as well.", Since: o.At, Link: s.link(nil, "")},
+			})
+		}
+	}
+	return found, nil
+}
+
+// webhooks leaves out endpoints that a person disabled.
+func (s *survey) webhooks(context.Context) (found result, err error) {
+	states, err := s.states()
+	if err != nil {
+		return found, err
+	}
+	for _, st := range states {
+		id := st.Subscription + "." + st.Endpoint
+		p := problem{Key: id, Name: "endpoint " + id, Cause: Cause{Count: 1}}
+		switch {
+		case st.Disabled && st.ChangedBy == "jetmesh":
+			p.ID, p.Since, p.Text = "disabled", st.ChangedAt, brief("It was disabled, and its events wait: "+st.Reason)
+			p.Advice = "ask its owner to mend it. Then test and enable it on its page in the console."
+		case !st.Disabled && !st.FailingSince.IsZero():
+			p.ID, p.Since, p.Text = "failing", st.FailingSince, "Every request fails."
+			p.Early = s.now.Sub(p.Since) < failingAfter
+			p.Advice = "read its answers on its page in the console, and ask its owner to mend it."
+		default:
+			continue
+		}
+		if _, isHook := endpoints.IDOf(st.Subscription); isHook {
+			made, err := s.endpoints()
+			if err != nil {
+				return found, err
+			}
+			e, exists := made[st.Subscription]
+			if !exists {
+				continue
+			}
+			id, p.Name, p.Consumers = e.ID, "endpoint "+e.Name, e.Consumers
+		}
+		p.Link = s.link(nil, "webhooks", id)
+		p.sample = func() string {
+			records, _, _, _ := s.cfg.Failures.List(mesh.RecordFilter{Subscription: st.Subscription, Status: mesh.RecordFailed}, 1, "")
+			if len(records) == 0 {
+				return ""
+			}
+			return sampleOf(records[0].AggregateType, records[0].AggregateID, records[0].ErrorMessage)
+		}
+		found.problems = append(found.problems, p)
+	}
+	return found, nil
+}
+
+// subscriptions finds durables with a backlog that no process reads, and consumers with events and no owner.
+func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
+	durables, err := s.m.Durables(ctx)
+	if err != nil {
+		return found, err
+	}
+	attended, err := s.attended(ctx)
+	if err != nil {
+		return found, err
+	}
+	owned := map[string]bool{}
+	for _, d := range durables {
+		for _, consumer := range d.Consumers {
+			owned[consumer] = owned[consumer] || d.Kind == mesh.KindOwner
+		}
+		if d.Paused || d.Lag() == 0 || d.Waiting > 0 {
+			continue
+		}
+		// Older programs do not register, and a busy one has no pull waiting: any progress restarts the clock.
+		since := s.seen.since(fmt.Sprintln("unserved", d.Name, d.Delivered, d.Answered), s.now)
+		if attended[d.Subscription] {
+			continue
+		}
+		p := problem{
+			Key: d.Subscription, Name: d.Subscription, Consumers: d.Consumers, Early: s.now.Sub(since) < unservedAfter,
+			Advice: "start the service that runs the subscription. If it is gone for good:\njetmesh subs rm " + d.Subscription,
+			Cause:  Cause{Text: counted(int(d.Lag()), "event") + " in the stream", Count: int(d.Lag()), Since: since, Link: s.link(nil, "subscriptions", d.Subscription)},
+		}
+		if _, isHook := endpoints.IDOf(d.Subscription); isHook {
+			if d.Pending == 0 {
+				continue // only retries are left, which may be hours away
+			}
+			p.Key, p.Name, p.Link = "webhook endpoints", "the webhook endpoints", s.link(nil, "webhooks")
+			p.Advice = "start jetmesh serve with the role webhook."
+		}
+		found.problems = append(found.problems, p)
+	}
+	for _, p := range s.inOutboxes(SourceSubscriptionUnserved).problems {
+		if !owned[p.Key] {
+			found.problems = append(found.problems, p)
+		}
+	}
+	return found, nil
+}
+
+// attended are the subscriptions that a process runs, or that wait for their webhook endpoint.
+func (s *survey) attended(ctx context.Context) (map[string]bool, error) {
+	processes, err := s.m.Processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	attended := map[string]bool{}
+	for _, p := range processes {
+		for _, sub := range p.Subscriptions {
+			attended[sub.Name] = true
+		}
+	}
+	states, err := s.states()
+	for _, st := range states {
+		if _, isHook := endpoints.IDOf(st.Subscription); isHook && (st.Disabled || !st.FailingSince.IsZero()) {
+			attended[st.Subscription] = true
+		}
+	}
+	return attended, err
+}

@@ -1,0 +1,158 @@
+package notify_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin/notify"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+	hooks "jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+func formatted(r *receiver, format string) notify.Receiver {
+	return notify.Receiver{Kind: notify.KindWebhook, Target: r.URL + "/hook", Format: format}
+}
+
+func (r *receiver) alerts() (list []notify.Alert) {
+	for i := 0; r.body(i) != ""; i++ {
+		var a notify.Alert
+		must(0, json.Unmarshal([]byte(r.body(i)), &a))
+		list = append(list, a)
+	}
+	return list
+}
+
+// awaitAlert surveys, a minute later each time, until an alert with that in its title has arrived.
+func awaitAlert(t *testing.T, n *notify.Notifier, c *clock, r *receiver, title string) (text string) {
+	t.Helper()
+	meshtest.Await(t, "the alert "+title, func() bool {
+		for _, a := range r.alerts() {
+			if strings.Contains(a.Title, title) {
+				text = a.Text()
+				return true
+			}
+		}
+		c.skip(time.Minute)
+		_ = n.Survey(t.Context())
+		return false
+	})
+	t.Log(text)
+	return text
+}
+
+func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
+	t.Parallel()
+	env, ctx := meshtest.New(t), t.Context()
+	m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
+	n, _ := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), ConsoleURL: console, Logger: env.Log}, c.drive)
+	create(t, n, notify.Rule{Name: "on-call", Source: notify.SourceAll, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
+	expect := func(title string, parts ...string) {
+		t.Helper()
+		contains(t, awaitAlert(t, n, c, hook, title), parts...)
+	}
+
+	id := env.Write(meshtest.Event("billing"))[0].Row.ID
+	expect("are not being published", "No relay is running: 1 event")
+	must(env.Pool.Exec(ctx, `update mesh.outbox set created_at = now() - interval '3 minutes'`))
+	env.Relay(outbox.RelayConfig{})
+	expect("no longer wait for a relay")
+
+	expect("No process serves billing: 1 event", "no subscription owns")
+	billing := mesh.OnRaw("billing", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	_, stop := env.Handle(billing)
+	env.AwaitStatus(id, outbox.StatusDispatched)
+	expect("Resolved: no event of billing waits for a process")
+	stop()
+	env.Write(meshtest.Event("billing"), meshtest.Event("billing"))
+	expect("No process serves billing: 2 events", console+"/subscriptions/billing")
+
+	shop := env.Shop()
+	shop.Sell(ctx, "checkout")
+	meshtest.Await(t, "a dead saga", func() bool { return shop.Pass(ctx).Dead > 0 })
+	expect("1 saga of checkout could not be undone", "step charge-card: the register is closed", "/sagas?name=checkout&outcome=dead")
+
+	x := command.NewExecutor(m, command.ExecutorConfig{})
+	x.Handle(command.OnRaw("bank", "refund", func(context.Context, command.Delivery[[]byte]) error { return mesh.Permanent(bankClosed{}) }))
+	env.Run("executor", x.Run)
+	must(command.Commands{Mesh: m}.Enqueue(ctx, command.Command{Consumer: "bank", Type: "refund", AggregateType: "order", AggregateID: "7", IdempotencyKey: "k", Payload: []byte(`{}`)}))
+	expect("bank gave up 1 command", "order 7: closed", "/commands?commandType=refund")
+
+	e := must(endpoints.NewRegistry(m).Create(ctx, endpoints.Endpoint{Name: "warehouse", Settings: hooks.Endpoint{URL: hook.URL, Secrets: []hooks.Secret{{Value: "a secret of the tests"}}}}, "test"))
+	tap := endpoints.SubscriptionOf(e.ID)
+	must(mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Put(ctx, "endpoint."+tap+".default", must(json.Marshal(hooks.State{FailingSince: c.now()})), 0, 0))
+	expect("No webhook reaches endpoint warehouse", console+"/webhooks/"+e.ID)
+	must(hooks.NewStates(m).Disable(ctx, tap, "default", "operator", "they are moving"))
+	expect("Resolved: webhooks to endpoint warehouse")
+
+	// The first failure of an event must not hide that it is given up later. This one is of an outbox without an admin server.
+	r := failed("e1")
+	r.NextRetryAt = time.Now().Add(time.Hour)
+	record(t, m, r)
+	calm(t, m, n)
+	again(t, n.Survey)
+	record(t, m, exhausted("e1"))
+	expect("billing gave up 1 event", "Order O-1: no stock")
+}
+
+func exhausted(id string) mesh.Record {
+	r := failed(id)
+	r.RetryCount, r.Exhausted, r.CreatedAt = r.MaxRetries, true, time.Now()
+	return r
+}
+
+func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
+	t.Parallel()
+	first := meshtest.New(t)
+	second := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), first.NC)
+	m, hook, c := meshOn(t, first.NC), newReceiver(t, nil), new(clock)
+	first.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("no mailbox for " + d.AggregateID))
+	}))
+	var notifiers []*notify.Notifier
+	var stopSecond func()
+	for i, env := range []*meshtest.Env{first, second} {
+		env.Relay(outbox.RelayConfig{})
+		events := make([]mesh.Event, []int{310, 1}[i]) // more different errors than a survey lists
+		for j := range events {
+			events[j] = meshtest.Event("mail")
+			events[j].AggregateID = fmt.Sprintf("%c%c", 'a'+j/26, 'a'+j%26)
+		}
+		env.Write(events...)
+		env.AwaitCount(outbox.StatusFailed, len(events))
+		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
+		notifiers, stopSecond = append(notifiers, n), stop
+	}
+	shop := second.Shop()
+	shop.Sell(t.Context(), "checkout")
+	meshtest.Await(t, "a dead saga", func() bool { return shop.Pass(t.Context()).Dead > 0 })
+	n := notifiers[0]
+	rule := notify.Rule{Source: notify.SourceAll, Consumer: "nobody", Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}}
+	create(t, n, rule) // makes both share their findings
+	again(t, notifiers[1].Survey)
+	again(t, n.Survey)
+	rule.Consumer = ""
+	create(t, n, rule)
+	again(t, notifiers[1].Survey)
+	contains(t, awaitAlert(t, n, c, hook, "mail gave up 311 events"), "310 events of type order.created (outbox ", "no mailbox for")
+	calm(t, m, notifiers...)
+
+	stopSecond()
+	contains(t, awaitAlert(t, n, c, hook, "are not being published"), "No admin server can read")
+	c.skip(3 * time.Hour)
+	again(t, n.Survey)
+	calm(t, m, n)
+	if got := hook.alerts(); len(got) != 3 || slices.ContainsFunc(got, func(a notify.Alert) bool { return a.State != notify.AlertBegan }) {
+		t.Errorf("want the beginnings of events, saga and outbox, got %+v", got)
+	}
+}
