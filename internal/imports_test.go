@@ -28,6 +28,9 @@ var foreign = map[string][]string{
 	"outbox": {"github.com/gofiber/", "github.com/nats-io/nats-server/"},
 }
 
+// testKits are for users' tests. They may import anything in internal, and with it the NATS server; only tests may import them.
+var testKits = []string{"outbox/outboxtest", "saga/sagatest"}
+
 func TestImportsPointDownwardsOnly(t *testing.T) {
 	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}}{{range .Imports}} {{.}}{{end}}`, version.Module+"/...").Output()
 	if err != nil {
@@ -47,6 +50,9 @@ func TestImportsPointDownwardsOnly(t *testing.T) {
 			own, isOwn := strings.CutPrefix(imported, version.Module+"/")
 			ownTop, _, _ := strings.Cut(own, "/")
 			switch {
+			case slices.Contains(testKits, pkg) && isOwn && ownTop == "internal":
+			case slices.Contains(testKits, own) && !slices.Contains(testKits, pkg):
+				t.Errorf("%s imports %s, which is for tests", pkg, own)
 			case product && isOwn && ownTop != top && !slices.Contains(below, ownTop) && !slices.Contains(below, own):
 				t.Errorf("%s imports %s", pkg, own)
 			case top == "examples" && isOwn && ownTop == "internal":

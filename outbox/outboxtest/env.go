@@ -1,0 +1,162 @@
+package outboxtest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/logtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Config of an [Env]. Zero values mean the documented defaults.
+type Config struct {
+	Schema outbox.Schema // default "mesh"; another one is migrated for each test
+	// RealDelays keeps the subscriptions' Backoff and AwaitHandler. By default a failed event is retried at once, and an event
+	// without a handler fails at once.
+	RealDelays bool
+}
+
+// An Env is one test's database, NATS server, relay and handlers. All of it ends with the test.
+type Env struct {
+	Pool        *pgxpool.Pool
+	Schema      outbox.Schema
+	Mesh        *mesh.Mesh // for code that needs one, such as an outbox.Operator; give subscriptions to [Env.Handle]
+	DatabaseURL string
+	NATSURL     string
+	Logger      zerolog.Logger // its last lines are shown if the test fails
+	Timeout     time.Duration  // of [Env.Settle]; 1 min unless the test changes it
+
+	tb        testing.TB
+	cfg       Config
+	unstarted []mesh.Subscription
+	relaying  bool
+	failed    chan error // the first error of a function given to Go
+}
+
+const (
+	poolSize  = 16 // the driver's default depends on the machine
+	drainTime = time.Second
+)
+
+// topology is small, because JetStream reserves it on the disk.
+var topology = mesh.Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
+
+// New makes an empty outbox and mesh for a test. The package's TestMain must call [Main] or [Run].
+func New(tb testing.TB, cfg Config) *Env {
+	tb.Helper()
+	e := &Env{Schema: cmp.Or(cfg.Schema, outbox.DefaultSchema), Timeout: time.Minute, tb: tb, cfg: cfg, failed: make(chan error, 1)}
+	e.Logger = zerolog.New(logtest.Tail(tb)).Level(zerolog.WarnLevel)
+	e.openDatabase()
+	server, nc := natstest.Start(tb)
+	e.NATSURL, e.Mesh = server.URL(), e.newMesh(nc)
+	ctx, cancel := context.WithTimeout(tb.Context(), e.Timeout)
+	defer cancel()
+	e.check("create the streams", e.Mesh.ApplyTopology(ctx, topology))
+	tb.Cleanup(e.checkRunning)
+	return e
+}
+
+func (e *Env) openDatabase() {
+	e.tb.Helper()
+	url, drop, err := newDatabase()
+	e.check("create a database", err)
+	e.tb.Cleanup(func() { e.check("drop the database", drop()) })
+	if e.DatabaseURL = url; e.Schema != outbox.DefaultSchema {
+		e.check("migrate", connected(e.tb.Context(), url, e.Schema.Migrate))
+	}
+	cfg, err := pgxpool.ParseConfig(url)
+	e.check("open a pool", err)
+	cfg.MaxConns = poolSize
+	e.Pool, err = pgxpool.NewWithConfig(context.Background(), cfg)
+	e.check("open a pool", err)
+	e.tb.Cleanup(func() {
+		closed := make(chan struct{})
+		go func() { e.Pool.Close(); close(closed) }()
+		select {
+		case <-closed:
+		case <-time.After(20 * time.Second):
+			e.tb.Errorf("outboxtest: %d connections are still in use: end each transaction and close all rows", e.Pool.Stat().AcquiredConns())
+		}
+	})
+}
+
+func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
+	e.tb.Helper()
+	m, err := mesh.New(nc, mesh.Config{Logger: e.Logger, DrainTimeout: drainTime})
+	e.check("make a mesh", err)
+	return m
+}
+
+// Handle adds subscriptions. They start at the next [Env.Settle] and run until the test ends.
+func (e *Env) Handle(subs ...mesh.Subscription) {
+	for _, s := range subs {
+		if !e.cfg.RealDelays {
+			s.Backoff, s.AwaitHandler = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}, time.Millisecond
+		}
+		e.unstarted = append(e.unstarted, s)
+	}
+}
+
+// Go runs a part of the service, such as a command executor, until the test ends. An error fails the test.
+func (e *Env) Go(run func(context.Context) error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := run(ctx); err != nil && !errors.Is(err, context.Canceled) {
+			select {
+			case e.failed <- err:
+			default:
+			}
+		}
+	}()
+	e.tb.Cleanup(func() { cancel(); <-done })
+}
+
+// Write commits an event and returns its id. AggregateType and AggregateID default to "test" and "1", the payload to {}.
+func (e *Env) Write(event mesh.Event) (id string) {
+	e.tb.Helper()
+	event.AggregateType, event.AggregateID = cmp.Or(event.AggregateType, "test"), cmp.Or(event.AggregateID, "1")
+	if event.Payload == nil {
+		event.Payload = []byte("{}")
+	}
+	e.check("write an event", e.Schema.InTx(e.tb.Context(), e.Pool, func(tx pgx.Tx) error {
+		written, err := e.Schema.Write(e.tb.Context(), tx, event)
+		id = written.Row.ID
+		return err
+	}))
+	return id
+}
+
+// Replay gives a failed or skipped event another attempt, as an operator would.
+func (e *Env) Replay(id string) {
+	e.tb.Helper()
+	_, err := outbox.Operator{DB: e.Pool, Mesh: e.Mesh, Schema: e.Schema}.Replay(e.tb.Context(), id, outbox.Action{By: "test"})
+	e.check("replay", err)
+}
+
+func (e *Env) checkRunning() {
+	e.tb.Helper()
+	select {
+	case err := <-e.failed:
+		e.check("run", err)
+	default:
+	}
+}
+
+func (e *Env) check(what string, err error) {
+	e.tb.Helper()
+	if err != nil {
+		e.tb.Fatalf("outboxtest: %s: %v", what, err)
+	}
+}

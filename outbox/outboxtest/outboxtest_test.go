@@ -1,0 +1,116 @@
+package outboxtest_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/fataltest"
+	"jetmesh/internal/leaktest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/outboxtest"
+)
+
+var migrated atomic.Int32
+
+func TestMain(m *testing.M) {
+	count := func(context.Context, string) error { migrated.Add(1); return nil }
+	os.Exit(leaktest.Run(func() int { return outboxtest.Run(m, outboxtest.SQL(`create table note (id int primary key)`), count) }))
+}
+
+type delivery = mesh.Delivery[[]byte]
+
+func succeed(context.Context, delivery) error { return nil }
+
+func TestEachEnvIsEmptyAndMigrationsRunOnce(t *testing.T) {
+	t.Parallel()
+	for _, schema := range []outbox.Schema{"", "", "other"} {
+		env := outboxtest.New(t, outboxtest.Config{Schema: schema})
+		if _, err := env.Pool.Exec(t.Context(), `insert into note values (1)`); err != nil {
+			t.Fatal(err)
+		}
+		env.Handle(mesh.OnRaw("mail", "sent", succeed))
+		env.Write(mesh.Event{Consumer: "mail", Type: "sent"})
+		env.Settle()
+		env.RequireDispatched(env.RequireEvent(outbox.Filter{}).ID)
+	}
+	if migrated.Load() != 1 {
+		t.Errorf("migrated %d times", migrated.Load())
+	}
+}
+
+func TestSettleWaitsForRetriesTapsAndTheirEvents(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	var mended atomic.Bool
+	env.Handle(mesh.OnRaw("mail", "asked", func(context.Context, delivery) error {
+		if mended.Load() {
+			return nil
+		}
+		return errors.New("no mail server")
+	}))
+	env.Handle(mesh.Tap("audit", mesh.OnRaw("orders", "placed", func(ctx context.Context, d delivery) error {
+		if d.Attempt < 5 {
+			return errors.New("not yet")
+		}
+		return outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+			_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "asked", AggregateType: "order", AggregateID: "7", Payload: []byte(`[7]`)})
+			return err
+		})
+	})))
+	env.Write(mesh.Event{Consumer: "orders", Type: "placed"})
+	unknown := env.Write(mesh.Event{Consumer: "mail", Type: "unknown"})
+	foreign := env.Write(mesh.Event{Consumer: "stock", Type: "reserved"})
+	env.Settle()
+
+	asked := env.RequireEvent(outbox.Filter{Type: "asked"})
+	if row := env.RequireGivenUp(asked.ID, "no mail server"); row.RetryCount != 10 || outboxtest.Payload[[]int](env, asked)[0] != 7 {
+		t.Errorf("given up: %+v", row)
+	}
+	env.RequireGivenUp(unknown, mesh.CodeNoHandler)
+	env.RequireEvent(outbox.Filter{Consumer: "stock", Status: outbox.StatusPending})
+
+	mended.Store(true)
+	env.Replay(asked.ID)
+	env.Handle(mesh.OnRaw("stock", "reserved", succeed))
+	env.Settle()
+	env.RequireDispatched(asked.ID)
+	env.RequireDispatched(foreign)
+}
+
+func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
+	t.Parallel()
+	spy := &fataltest.T{TB: t}
+	env := outboxtest.New(spy, outboxtest.Config{RealDelays: true})
+	slow := mesh.OnRaw("mail", "sent", func(context.Context, delivery) error { return errors.New("busy") })
+	slow.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	env.Handle(slow)
+	id := env.Write(mesh.Event{Consumer: "mail", Type: "sent", MaxRetries: mesh.NoRetries})
+	spy.Fails("sent for mail (test 1): pending", func() { env.RequireGivenUp(id, "") })
+	env.Settle()
+	spy.Fails("failed at attempt 1 with handler_error: busy", func() { env.RequireDispatched(id) })
+	spy.Fails(`given up with "gone"`, func() { env.RequireGivenUp(id, "gone") })
+	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
+	spy.Fails("consumer", func() { env.Write(mesh.Event{Type: "sent"}) })
+
+	env.Handle(mesh.OnRaw("stock", "reserved", nil))
+	spy.Fails("is nil", env.Settle)
+
+	env.Write(mesh.Event{Consumer: "mail", Type: "sent"})
+	env.Timeout = 100 * time.Millisecond
+	spy.Fails("1 of 2 events are not settled", env.Settle)
+}
+
+// BenchmarkNew is the time until a test after the first can begin.
+func BenchmarkNew(b *testing.B) {
+	outboxtest.New(b, outboxtest.Config{})
+	for b.Loop() {
+		outboxtest.New(b, outboxtest.Config{})
+	}
+}

@@ -1,0 +1,119 @@
+package outboxtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"jetmesh/outbox"
+)
+
+// Event reads an event and its failed attempts.
+func (e *Env) Event(id string) (outbox.Row, []outbox.Attempt) {
+	e.tb.Helper()
+	row, attempts, err := e.Schema.Get(e.tb.Context(), e.Pool, id)
+	e.check("read an event", err)
+	return row, attempts
+}
+
+// Events reads the events that match, oldest first, with their payloads.
+func (e *Env) Events(f outbox.Filter) []outbox.Row {
+	e.tb.Helper()
+	rows := e.list(f)
+	for i := range rows {
+		rows[i], _ = e.Event(rows[i].ID)
+	}
+	return rows
+}
+
+// RequireEvent fails the test unless exactly one event matches, and returns it.
+func (e *Env) RequireEvent(f outbox.Filter) outbox.Row {
+	e.tb.Helper()
+	return e.RequireEvents(1, f)[0]
+}
+
+// RequireEvents fails the test unless exactly n events match, and returns them oldest first.
+func (e *Env) RequireEvents(n int, f outbox.Filter) []outbox.Row {
+	e.tb.Helper()
+	rows := e.Events(f)
+	if len(rows) != n {
+		e.tb.Fatalf("outboxtest: %d events match {%s}, want %d\n%s", len(rows), setFields(f), n, e.listing())
+	}
+	return rows
+}
+
+// RequireDispatched fails the test unless the event's handler has succeeded.
+func (e *Env) RequireDispatched(id string) outbox.Row {
+	e.tb.Helper()
+	row, _ := e.Event(id)
+	if row.Status != outbox.StatusDispatched {
+		e.tb.Fatalf("outboxtest: want a dispatched event, got %s", describe(row))
+	}
+	return row
+}
+
+// RequireGivenUp fails the test unless the event has failed for good, with text in its last error's code or message.
+func (e *Env) RequireGivenUp(id, text string) outbox.Row {
+	e.tb.Helper()
+	row, _ := e.Event(id)
+	if row.Status != outbox.StatusFailed || row.NextRetryAt != nil || !strings.Contains(row.ErrorCode+": "+row.ErrorMessage, text) {
+		e.tb.Fatalf("outboxtest: want an event given up with %q, got %s", text, describe(row))
+	}
+	return row
+}
+
+// Payload decodes an event's JSON.
+func Payload[T any](e *Env, row outbox.Row) (data T) {
+	e.tb.Helper()
+	e.check("decode the payload of "+row.Type, json.Unmarshal(row.Payload, &data))
+	return data
+}
+
+func (e *Env) list(f outbox.Filter) (rows []outbox.Row) {
+	e.tb.Helper()
+	for cursor := ""; ; {
+		page, err := e.Schema.List(e.tb.Context(), e.Pool, f, outbox.MaxLimit, cursor)
+		e.check("list events", err)
+		if rows, cursor = append(rows, page.Items...), page.NextCursor; cursor == "" {
+			slices.Reverse(rows)
+			return rows
+		}
+	}
+}
+
+// listing shows the outbox to the reader of a failed test. Of many events it leaves out the dispatched ones first.
+func (e *Env) listing() string {
+	const most = 20
+	rows := e.list(outbox.Filter{})
+	lines := []string{fmt.Sprintf("events in the outbox: %d", len(rows))}
+	if len(rows) > most {
+		rows = slices.DeleteFunc(rows, func(r outbox.Row) bool { return r.Status == outbox.StatusDispatched })
+	}
+	for _, row := range rows[:min(len(rows), most)] {
+		lines = append(lines, describe(row))
+	}
+	return strings.Join(lines, "\n  ")
+}
+
+func describe(r outbox.Row) string {
+	text := fmt.Sprintf("%s for %s (%s %s): %s", r.Type, r.Consumer, r.AggregateType, r.AggregateID, r.Status)
+	if r.Status == outbox.StatusFailed {
+		text += fmt.Sprintf(" at attempt %d with %s: %s", r.Attempt, r.ErrorCode, r.ErrorMessage)
+	}
+	if r.NextRetryAt != nil {
+		text += "; a retry is planned"
+	}
+	return text
+}
+
+func setFields(f outbox.Filter) string {
+	var set []string
+	for field, value := range reflect.ValueOf(f).Fields() {
+		if !value.IsZero() {
+			set = append(set, fmt.Sprintf("%s: %v", field.Name, value))
+		}
+	}
+	return strings.Join(set, ", ")
+}

@@ -1,0 +1,102 @@
+package outboxtest
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Settle runs the relay and the handlers until every event is dispatched, skipped or given up, also at taps, and also the events
+// that handlers write. Events for a consumer without a subscription stay pending: they are another service's.
+//
+// After Env.Timeout it fails the test and lists the events.
+func (e *Env) Settle() {
+	e.tb.Helper()
+	e.startHandlers()
+	if !e.relaying { // after the handlers, or a tap would miss the first events
+		relay, err := outbox.NewRelay(e.Pool, e.newMesh(e.Mesh.Conn()), outbox.RelayConfig{Schema: e.Schema, PollInterval: 20 * time.Millisecond, Logger: e.Logger})
+		e.check("make a relay", err)
+		e.Go(relay.Run)
+		e.relaying = true
+	}
+	e.await(e.unsettled)
+}
+
+func (e *Env) startHandlers() {
+	e.tb.Helper()
+	subs := e.unstarted
+	if e.unstarted = nil; len(subs) == 0 {
+		return
+	}
+	m := e.newMesh(e.Mesh.Conn())
+	m.Handle(subs...)
+	e.Go(m.Run)
+	e.await(func() string {
+		durables := e.durables()
+		for _, s := range subs {
+			if !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Subscription == s.Name }) {
+				return "subscription " + s.Name + " has not started"
+			}
+		}
+		return ""
+	})
+}
+
+const countEvents = `
+select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null))
+from {{schema}}.outbox`
+
+// unsettled says what is still under way, "" if nothing is. It reads the table before and after the stream, because a tap may
+// write an event and ack its own between the two looks.
+func (e *Env) unsettled() string {
+	var consumers []string
+	for _, d := range e.durables() {
+		consumers = append(consumers, d.Consumers...)
+	}
+	count := func() (all, open int) {
+		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers).Scan(&all, &open))
+		return all, open
+	}
+	before, open := count()
+	if open > 0 {
+		return fmt.Sprintf("%d of %d events are not settled", open, before)
+	}
+	for _, d := range e.durables() {
+		if d.Lag() > 0 {
+			return fmt.Sprintf("subscription %s has not finished %d of its messages", d.Subscription, d.Lag())
+		}
+	}
+	if after, open := count(); after != before || open > 0 {
+		return "events are still being written"
+	}
+	return ""
+}
+
+func (e *Env) durables() []mesh.Durable {
+	list, err := e.Mesh.Durables(e.tb.Context())
+	e.check("list subscriptions", err)
+	return list
+}
+
+// await polls until obstacle has returned "" twice in a row: NATS counts a new message for its consumers a moment after it
+// has stored it.
+func (e *Env) await(obstacle func() string) {
+	e.tb.Helper()
+	deadline := time.Now().Add(e.Timeout)
+	for clear := 0; ; time.Sleep(10 * time.Millisecond) {
+		e.checkRunning()
+		switch why := obstacle(); {
+		case why == "":
+			if clear++; clear == 2 {
+				return
+			}
+		case time.Now().After(deadline):
+			e.tb.Fatalf("outboxtest: after %s, %s\n%s", e.Timeout, why, e.listing())
+		default:
+			clear = 0
+		}
+	}
+}
