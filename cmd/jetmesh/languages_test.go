@@ -1,0 +1,102 @@
+package main
+
+import (
+	"bufio"
+	"net/http"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/internal/freeport"
+	"jetmesh/internal/logtest"
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+)
+
+// The steps of docs/languages.md. `make setup` installs the drivers.
+func TestExamplesInOtherLanguagesWriteAndHandleEvents(t *testing.T) {
+	inProcesses(t)
+	python := "/usr/bin/python3" // Debian's packages are for this one
+	if exec.Command(python, "-c", "import psycopg").Run() != nil {
+		python = "python3"
+	}
+	t.Run("python", func(t *testing.T) { testExampleShop(t, python, "../../examples/python/shop.py") })
+	t.Run("node", func(t *testing.T) { testExampleShop(t, "node", "../../examples/node/shop.mjs") })
+}
+
+func testExampleShop(t *testing.T, interpreter, script string) {
+	inProcesses(t)
+	roles, pool := prepare(t)
+	env, database := meshtest.WithPool(t, pool), pool.Config().ConnString()
+	adminAddress, port := "127.0.0.1:"+strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
+	o := operator{t, program(t), []string{"JETMESH_ADMIN_URL=http://" + adminAddress, "JETMESH_NATS_URL=" + roles.URL(mesh.RoleAdmin)}}
+	o.env = append(o.env, "JETMESH_TOKEN="+strings.TrimSpace(o.expect(exitOK, "", "", "token", "create", "--name", "test", "--permission", "*")))
+	startServe(t, database, roles.URL(mesh.RoleRelay), "--roles", "relay,webhook,admin", "--admin-listen", adminAddress,
+		"--admin-nats-url", roles.URL(mesh.RoleAdmin), "--webhook-nats-url", roles.URL(mesh.RoleWebhook), "--webhook-ssrf-allowed-hosts", "127.0.0.1")
+	meshtest.Await(t, "the admin API", func() bool { code, _, _ := o.run("", "webhooks", "ls"); return code == exitOK })
+	url := "http://127.0.0.1:" + port
+	secret := secretIn(t, o.expect(exitOK, "", "", "webhooks", "create", "--owner", "billing", "--url", url))
+
+	shop := operator{t, interpreter, []string{"JETMESH_DATABASE_URL=" + database, "WEBHOOK_SECRET=" + secret}}
+	server := exec.CommandContext(t.Context(), interpreter, script, "serve", port)
+	server.Env, server.Stderr = append(os.Environ(), shop.env...), logtest.Tail(t)
+	out, err := server.StdoutPipe()
+	if err == nil {
+		err = server.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = server.Wait() })
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatalf("the example did not start; has scripts/examples.sh run? %v", err)
+	}
+	order := func(id, cents string) string {
+		return strings.TrimSpace(shop.expect(0, "", "", script, "order", id, cents))
+	}
+	alter := func(change string) {
+		if _, err := pool.Exec(t.Context(), `alter table shop_invoice `+change); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	alter(`add constraint closed check (false)`)
+	id := order("A-1", "1200")
+	meshtest.Await(t, "a failed attempt", func() bool { row, _ := env.Row(id); return row.RetryCount > 0 })
+	alter(`drop constraint closed`)
+	env.AwaitStatus(id, outbox.StatusDispatched)
+	if again := order("A-1", "1200"); again != id {
+		t.Errorf("the same order wrote the events %s and %s", id, again)
+	}
+	if row := env.AwaitStatus(order("A-2", "0"), outbox.StatusFailed); row.NextRetryAt != nil || !strings.Contains(row.ErrorMessage, "cents must be positive") {
+		t.Errorf("want a dead letter: %+v", row)
+	}
+	shop.expect(1, "", "holds U+0020", script, "order", "A 3", "5")
+
+	request, err := http.NewRequestWithContext(t.Context(), "POST", url, strings.NewReader(`{"order":"A-4","cents":1}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Close = true
+	request.Header = http.Header{"Webhook-Id": {id}, "Webhook-Event-Type": {"order.placed"},
+		webhook.HeaderTimestamp: {strconv.FormatInt(time.Now().Unix(), 10)}, webhook.HeaderSignature: {"v1," + strings.Repeat("A", 43) + "="}}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer.Body.Close()
+	if answer.StatusCode != http.StatusUnauthorized {
+		t.Errorf("a wrong signature is answered %s", answer.Status)
+	}
+
+	var orders, invoices string
+	err = pool.QueryRow(t.Context(), `select (select string_agg(id, ' ' order by id) from shop_order), (select string_agg(i::text, ' ') from shop_invoice i)`).Scan(&orders, &invoices)
+	if err != nil || orders != "A-1 A-2" || invoices != "(A-1,1200)" {
+		t.Errorf("orders %s, invoices %s: %v", orders, invoices, err)
+	}
+}
