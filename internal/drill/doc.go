@@ -19,6 +19,8 @@
 //
 // In a failover of Postgres a standby takes over that has all events, since writers wait for that as well, and not all that became of them.
 //
+// Both servers run with other settings for a while, such as a read-only database or max_request_batch: see settings.go.
+//
 // Of a cluster one server at a time is broken, and the next one only when it has caught up. While a server that lost its store
 // does so, lists that the product reads from the cluster must stay complete.
 //

@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 // and wipes the store. A truncate would wait until everything is settled.
 func TestMeshWithstandsFaults(t *testing.T) {
 	t.Parallel()
-	kinds := slices.DeleteFunc(Kinds(1), func(k Kind) bool { return k == Clock || k == Truncate })
+	kinds := slices.DeleteFunc(Kinds(1), func(k Kind) bool { return k == Clock || k == Truncate || k == Settings })
 	report, err := Run(t.Context(), Config{Seed: 12, Duration: 25 * time.Second, Kinds: kinds, Progress: &lines{t: t}})
 	if err != nil {
 		t.Fatal(err)

@@ -95,6 +95,8 @@ func (d *drill) strikeNATS(ctx context.Context, f Fault) error {
 		err := node.Pause()
 		sleep(ctx, f.For)
 		return errors.Join(err, node.Resume(), s.awaitCurrent(ctx))
+	case Settings:
+		return s.withNATSSettings(ctx, node, f.Settings, func() { sleep(ctx, f.For) })
 	case Replace:
 		return d.replace(ctx, node, f)
 	case Wipe:
@@ -120,6 +122,8 @@ func (d *drill) strikePostgres(ctx context.Context, f Fault) error {
 		return errors.Join(err, pg.Restart(context.WithoutCancel(ctx)))
 	case Restart:
 		return pg.Restart(context.WithoutCancel(ctx))
+	case Settings:
+		return d.servers.withPostgresSettings(ctx, f.Settings, func() { sleep(ctx, f.For) })
 	case Truncate:
 		return d.truncate(ctx, f)
 	case Failover:

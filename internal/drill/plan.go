@@ -31,17 +31,20 @@ const (
 	Failover Kind = "failover"
 	// Replace ends one server of a cluster and removes its store. It comes back empty after For, and catches up.
 	Replace Kind = "replace"
+	// Settings runs Postgres or a NATS server with other settings for For.
+	Settings Kind = "settings"
 )
 
 // A Fault of a plan.
 type Fault struct {
-	At     time.Duration // since the plan began
-	Kind   Kind
-	Target string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres"
-	For    time.Duration // how long it lasts
-	Size   time.Duration // of a clock's step, of a delay
-	Hard   bool          // a wiped or replaced server is killed first; a held transaction rolls back; a truncate meets relays that are killed, and down for For
-	Past   bool          // after a truncate the numbers pass at once those of before, as by a large import that rolls back
+	At       time.Duration // since the plan began
+	Kind     Kind
+	Target   string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres"
+	For      time.Duration // how long it lasts
+	Size     time.Duration // of a clock's step, of a delay
+	Hard     bool          // a wiped or replaced server is killed first; a held transaction rolls back; a truncate meets relays that are killed, and down for For
+	Past     bool          // after a truncate the numbers pass at once those of before, as by a large import that rolls back
+	Settings string        // that the server runs with
 }
 
 func (f Fault) String() string {
@@ -59,6 +62,9 @@ func (f Fault) String() string {
 	case f.Hard:
 		s += ", after a kill"
 	}
+	if f.Settings != "" {
+		s += ": " + f.Settings
+	}
 	if f.Past {
 		s += ", numbers pass the old ones"
 	}
@@ -69,6 +75,7 @@ func (f Fault) String() string {
 var deck = []Kind{
 	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
+	Settings, Settings, Settings, Settings,
 }
 
 // deckOf is the deck for a number of NATS servers. A cluster loses one store at a time.
@@ -125,6 +132,8 @@ func (k Kind) targets(cluster int) []string {
 		return append(append(processes, natsServers(cluster)...), postgresServer)
 	case Stop:
 		return append(processes, natsServers(cluster)...)
+	case Settings:
+		return append(natsServers(cluster), slices.Repeat([]string{postgresServer}, cluster)...)
 	case Replace:
 		return natsServers(cluster)
 	case Truncate, Failover:
@@ -154,6 +163,7 @@ func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fau
 	r := rand.New(rand.NewPCG(seed, 0x64_72_69_6c_6c))
 	var plan []Fault
 	busy := map[string]time.Duration{} // until when a slot has its fault
+	changes := map[string]uint64{}     // of settings, by server
 	at := 2 * time.Second
 	for {
 		cards := deckOf(cluster)
@@ -174,6 +184,11 @@ func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fau
 				continue
 			}
 			f.Target = targets[pick%uint64(len(targets))]
+			if server := slot(f.Target); kind == Settings { // in turn, so that a short drill sees them all
+				list := changedSettings[server]
+				f.Settings = list[(seed+changes[server])%uint64(len(list))]
+				changes[server]++
+			}
 			busy[slot(f.Target)] = f.At + f.For + time.Second
 			f.For = min(f.For, duration-f.At)
 			plan = append(plan, f)
@@ -209,6 +224,8 @@ func draw(r *rand.Rand, kind Kind) Fault {
 	case Slow:
 		f.For = length(4*time.Second, 12*time.Second, 20*time.Second)
 		f.Size = length(200*time.Millisecond, time.Second, 3*time.Second)
+	case Settings:
+		f.For = 4*time.Second + length(3*time.Second, 8*time.Second, 20*time.Second)
 	case Full:
 		f.For = length(3*time.Second, 8*time.Second, 15*time.Second)
 	case Hold:

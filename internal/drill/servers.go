@@ -37,17 +37,18 @@ var postgresSettings = map[string]string{"max_connections": "200"}
 type servers struct {
 	natsFaults, postgresFaults sync.Mutex // one fault at a time
 
-	nodes    []*natscluster.Node
-	cluster  *natscluster.Cluster // of the nodes; nil where there is one
-	topology mesh.Topology
-	postgres *postgres.Server
-	db       *pgxpool.Pool
-	nc       *nats.Conn
-	mesh     *mesh.Mesh
+	nodes      []*natscluster.Node
+	cluster    *natscluster.Cluster // of the nodes; nil where there is one
+	natsConfig string               // the file that all nodes read
+	topology   mesh.Topology
+	postgres   *postgres.Server
+	db         *pgxpool.Pool
+	nc         *nats.Conn
+	mesh       *mesh.Mesh
 }
 
 func startServers(ctx context.Context, dir string, cluster int) (s *servers, err error) {
-	s = &servers{topology: topology}
+	s = &servers{topology: topology, natsConfig: filepath.Join(dir, "nats.conf")}
 	s.topology.Replicas = cluster
 	defer func() {
 		if err != nil {
@@ -93,8 +94,11 @@ func (s *servers) startNATS(ctx context.Context, dir string) (err error) {
 		s.nodes = s.cluster.All
 		return s.awaitCurrent(ctx)
 	}
+	if err := os.WriteFile(s.natsConfig, []byte("jetstream {}\n"), 0o600); err != nil {
+		return err
+	}
 	node := &natscluster.Node{Name: natsServer, Store: filepath.Join(dir, natsServer)}
-	node.Child, err = natsd.StartSelf(ctx, "-store", node.Store, "-port", strconv.Itoa(freeport.Take()))
+	node.Child, err = natsd.StartSelf(ctx, "-store", node.Store, "-config", s.natsConfig, "-port", strconv.Itoa(freeport.Take()))
 	if err == nil {
 		s.nodes = append(s.nodes, node)
 	}
@@ -162,7 +166,7 @@ func (s *servers) prepare(ctx context.Context) error {
 	return errors.Join(err, demo.Prepare(ctx, platform))
 }
 
-func (s *servers) databaseURL() string { return s.postgres.URL(eventsDB) }
+func (s *servers) databaseURL() string { return s.conductorURL(eventsDB) }
 
 func (s *servers) natsURL() string {
 	var urls []string
@@ -174,7 +178,7 @@ func (s *servers) natsURL() string {
 
 // urls are where a server is found, or each one of a cluster.
 func (s *servers) urls(server string) (urls []*url.URL, err error) {
-	at := []string{s.databaseURL()}
+	at := []string{s.postgres.URL(eventsDB)}
 	if server == natsServer {
 		at = strings.Split(s.natsURL(), ",")
 	}
