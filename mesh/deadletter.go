@@ -76,6 +76,9 @@ func (m *Mesh) publish(ctx context.Context, msg *nats.Msg) error {
 		if err == nil {
 			return nil
 		}
+		if try == publishTries && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && m.nc.IsConnected() {
+			err = fmt.Errorf("%w (if NATS' /healthz names a write error: free the disk, then restart NATS)", err)
+		}
 		if try == publishTries || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return fmt.Errorf("mesh: publish to %s: %w", msg.Subject, err)
 		}

@@ -243,6 +243,7 @@ func (p *publisher) drop(it *item) {
 func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.s.unstored.acked()
 	if batch := p.takeBatch(msg); batch != nil {
 		p.storedBatch(batch, ack.Sequence)
 		return batch
@@ -284,6 +285,7 @@ func (p *publisher) fails(msg *nats.Msg, err error) {
 func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.s.unstored.failed(err, p.s.cfg.Grace)
 	if batch := p.takeBatch(msg); batch != nil {
 		p.failedBatch(batch, err)
 		return batch
@@ -311,7 +313,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	p.s.stats.retried.Add(1)
 	if now := time.Now(); now.Sub(p.warnedAt) > 10*time.Second {
 		p.warnedAt = now
-		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).Msg("events cannot be published, trying again")
+		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be published, trying again")
 	}
 	p.again(it, min(50*time.Millisecond<<min(it.tries-1, 6), 2*time.Second))
 	return nil

@@ -75,6 +75,8 @@ type Relay struct {
 	pace          pace                    // the publisher's; what was measured outlives the session
 	clock         dbClock
 	searched      int64 // up to here the search for stranded rows has come; strandedLoop's own
+
+	unstored unstored
 }
 
 type relayStats struct {

@@ -225,6 +225,7 @@ func (d *dev) observe(context.Context) (err error) {
 	d.monitor.handle(func() []*mesh.Mesh {
 		return append([]*mesh.Mesh{d.adminMesh, d.handlers, d.services}, d.webhooks.meshes()...)
 	})
+	d.monitor.relay.Store(d.relay)
 	_, err = d.monitor.watch(d.relayMesh, d.relay.Collector(), d.sagas.Collector(), d.webhookSettings.cfg.Metrics, d.admin.Collector())
 	return err
 }

@@ -26,8 +26,9 @@ import (
 type monitor struct {
 	log      zerolog.Logger
 	registry *prometheus.Registry
-	mesh     atomic.Pointer[mesh.Mesh] // nil while there is no connection
-	listener net.Listener              // nil: it does not listen
+	mesh     atomic.Pointer[mesh.Mesh]    // nil while there is no connection
+	relay    atomic.Pointer[outbox.Relay] // nil if the process has none
+	listener net.Listener                 // nil: it does not listen
 	health   *admin.Health
 
 	mu       sync.Mutex
@@ -36,9 +37,18 @@ type monitor struct {
 
 func newMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *monitor {
 	m := &monitor{log: log, registry: prometheus.NewRegistry()}
-	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, Gatherer: m.registry, Logger: log}
+	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, Gatherer: m.registry, More: m.relayProblems, Logger: log}
 	m.registry.MustRegister(mesh.CollectorOf(m.meshes), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
+}
+
+func (m *monitor) relayProblems() []string {
+	if relay := m.relay.Load(); relay != nil {
+		if err := relay.Ready(); err != nil {
+			return []string{err.Error()}
+		}
+	}
+	return nil
 }
 
 // conn is nil while there is none.

@@ -23,9 +23,9 @@ type monitored struct {
 	base string
 }
 
-func serveMonitored(t *testing.T, databaseURL, natsURL string) *monitored {
+func serveMonitored(t *testing.T, databaseURL, natsURL string, args ...string) *monitored {
 	t.Helper()
-	cmd, out := startServe(t, databaseURL, natsURL, "--log-level", "error", "--listen", "127.0.0.1:0")
+	cmd, out := startServe(t, databaseURL, natsURL, append(args, "--log-level", "error", "--listen", "127.0.0.1:0")...)
 	line, err := out.ReadString('\n')
 	base, ok := strings.CutPrefix(strings.TrimSpace(line), "jetmesh serve: metrics at ")
 	if err != nil || !ok {

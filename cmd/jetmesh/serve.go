@@ -131,6 +131,7 @@ func (s *settings) relayEvents(ctx context.Context, pool *pgxpool.Pool, topology
 		if err != nil {
 			return err
 		}
+		monitor.relay.Store(relay)
 		done, err := monitor.watch(m, relay.Collector())
 		if err != nil {
 			return err

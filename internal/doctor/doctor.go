@@ -73,6 +73,9 @@ type examination struct {
 	m       *mesh.Mesh
 	sources outbox.Sources // once both sides are done
 
+	obstacle   string // the check that found why no relay can work
+	unreadable bool   // a lock keeps readers from a table of the outbox
+
 	resting map[string]bool // taps that do not run, since their webhook endpoints are disabled
 }
 
@@ -105,8 +108,11 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.db == nil {
 		return findings
 	}
-	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPrepared, checkSlots} {
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPrepared, checkSlots, checkConnections, checkDisk, checkLocks} {
 		findings = append(findings, e.run(ctx, c)...)
+	}
+	if e.unreadable {
+		return findings
 	}
 	schema := e.run(ctx, checkSchema)
 	findings = append(findings, schema...)
@@ -129,7 +135,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkDeadLetters} {
+	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkDeadLetters} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings

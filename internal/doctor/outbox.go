@@ -38,7 +38,10 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	default:
 		f.Found = fmt.Sprintf("no relay works: the lease of %s, epoch %d, ran out %s ago: it was killed, or does not reach Postgres", l.Holder, l.Epoch, age(-l.Left))
 	}
-	if !held {
+	if !held && e.obstacle != "" {
+		f.Found = "no relay holds the lease, and Postgres holds up writes"
+		f = f.level(Error, "see %s first: a running relay then resumes by itself", e.obstacle)
+	} else if !held {
 		f = f.level(Error, "run `jetmesh serve`: until a relay works, nothing that is committed is published")
 	}
 	findings := []Finding{f}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *ex
 	if err := db.Ping(ctx); err != nil {
 		db.Close()
 		f := failed("", fmt.Errorf("connect to Postgres: %w", err))
-		f.Advice = "is the server running, and reachable from here? Check host, port, user and password in JETMESH_DATABASE_URL"
+		f.Advice = cmp.Or(overloadAdvice(err), "is the server running, and reachable from here? Check host, port, user and password in JETMESH_DATABASE_URL")
 		return []Finding{f}, nil
 	}
 	e.db = db

@@ -118,6 +118,8 @@ func failed(name string, err error) Finding {
 	f := Finding{Check: name, Level: Error, Found: inShort(err), Advice: "see what the lines before say of its server, and the server's log"}
 	var pg *pgconn.PgError
 	switch {
+	case overloadAdvice(err) != "":
+		f.Advice = overloadAdvice(err)
 	case errors.As(err, &pg) && pg.Code == "42501": // insufficient_privilege
 		f.Found = "could not be examined: " + pg.Message
 		f.Advice = "grant the user of --database-url usage on the outbox's schema, select on its tables, and pg_monitor"

@@ -20,7 +20,7 @@ import (
 // JetStream.
 type Config struct {
 	// ConfigText is the contents of a NATS configuration file; $NAMES in it are read
-	// from the environment. Its store folder, log and signal settings do not count.
+	// from the environment. Its store folder, log, signal and monitoring settings do not count.
 	// Default: no users, the server's own limits.
 	ConfigText []byte
 	// ConfigFile is read in place of ConfigText; what it includes lies beside it.
@@ -132,6 +132,7 @@ func options(cfg Config) (*server.Options, error) {
 	}
 	opts.JetStream = true
 	opts.NoSigs, opts.NoLog = true, true
+	opts.HTTPPort = 0 // several servers of one configuration run on a machine
 	opts.DontListen = cfg.DontListen
 	if cfg.Host != "" {
 		opts.Host = cfg.Host

@@ -41,6 +41,10 @@ tls {
   key_file: %q
 }
 
+# Monitoring, without a password and therefore on loopback only. http://127.0.0.1:8222/healthz names a stream that
+# refuses writes since the disk was full: free the disk, then restart NATS.
+http: "127.0.0.1:8222"
+
 # Payload and headers of an event together; outbox.Write refuses what is larger.
 max_payload: 1MB
 

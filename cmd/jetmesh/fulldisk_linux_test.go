@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A limit on the size of the server's files makes a write fail as a full disk does.
+func TestNATSThatRefusesWritesSinceItsDiskWasFullIsNamed(t *testing.T) {
+	inProcesses(t)
+	server := natstest.Child(t)
+	nc, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	database := env.Pool.Config().ConnString()
+	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	relay := serveMonitored(t, database, server.URL(), "--outbox-grace", "1s")
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	limitFiles := func(bytes uint64) {
+		if err := unix.Prlimit(server.Pid(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: bytes, Max: unix.RLIM_INFINITY}, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	limitFiles(100_000)
+	large := meshtest.Event("orders")
+	large.Payload = []byte(`"` + strings.Repeat("x", 200_000) + `"`)
+	id := env.Write(large)[0].Row.ID
+	const remedy = "free the disk, then restart NATS"
+	relay.await("/readyz", 503, remedy)
+
+	limitFiles(unix.RLIM_INFINITY)
+	o := operator{t, program(t), []string{"JETMESH_DATABASE_URL=" + database, "JETMESH_NATS_URL=" + server.URL()}}
+	if out := o.expect(exitFailure, remedy, "", "doctor", "-o", "json", "--timeout", "30s"); !strings.Contains(out, "file too large") {
+		t.Errorf("doctor does not name the cause: %s", out)
+	}
+	if err := server.Restart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(id, outbox.StatusDispatched)
+	relay.await("/readyz", 200, "ready")
+}
