@@ -181,7 +181,7 @@ func New(cfg Config) (*Admin, error) {
 	a.Service.Jobs = newJobs(cfg.Mesh, a.Service.Operator, a.Service.Commands, a.Service.Tokens, log)
 	maxPayload := cmp.Or(cfg.Mesh.Conn().MaxPayload(), 8<<20) // of a server that is away we assume the most that it should have
 	a.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
-	a.health = &Health{DB: cfg.DB, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh }, Gatherer: cfg.Gatherer, More: a.missing, Logger: log}
+	a.health = &Health{DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh }, Gatherer: cfg.Gatherer, More: a.missing, Logger: log}
 	if cfg.Gatherer == nil {
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(a.metrics, mesh.CollectorOf(func() []*mesh.Mesh { return nil })) // the program's version

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/pgrights"
 	"jetmesh/internal/version"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -31,6 +33,7 @@ type Health struct {
 	Gatherer prometheus.Gatherer
 	More     func() []string // what else keeps the process from its work; may be nil
 	Logger   zerolog.Logger
+	Roles    []string // of "relay", "saga" and "admin": whose grants the user of DB must have
 
 	mu      sync.Mutex
 	asked   time.Time
@@ -83,7 +86,7 @@ func (h *Health) notReady() []string {
 // streamsEvery is the time between looks at streams that were all there: each look is a request for every stream.
 const streamsEvery = 5 * time.Second
 
-// checkStreams names the streams that are missing. A server that does not tell in time has lost none, as far as is known.
+// checkStreams names the streams that are missing, or a right that the user lacks. A server that does not tell in time has lost none, as far as is known.
 func (h *Health) checkStreams() error {
 	if h.Mesh == nil || time.Since(h.looked) < streamsEvery {
 		return nil
@@ -101,16 +104,19 @@ func (h *Health) checkStreams() error {
 	if err != nil {
 		h.Logger.Debug().Err(err).Msg("look for missing streams")
 	}
+	if err := m.CheckRights(ctx); err != nil {
+		return err
+	}
 	h.looked = time.Now()
 	return nil
 }
 
 // checkSchema tells strangers no more of a database that is away than that.
 func (h *Health) checkSchema(ctx context.Context) error {
-	away := errors.New("the database does not answer")
+	away := func(err error) error { return errors.New(cmp.Or(pgrights.Denied(err), "the database does not answer")) }
 	conn, err := h.DB.Acquire(ctx)
 	if err != nil {
-		return away
+		return away(err)
 	}
 	defer conn.Release()
 	err = h.Schema.ValidateMigrations(ctx, conn.Conn())
@@ -122,9 +128,16 @@ func (h *Health) checkSchema(ctx context.Context) error {
 		h.DB.Reset() // these sessions stay read-only when the database is writable again
 		return errors.New("the database is read-only: it is a standby, or default_transaction_read_only is on")
 	}
+	var lacking string
+	if err == nil {
+		lacking, err = pgrights.Lacking(ctx, conn.Conn(), string(h.Schema), h.Roles)
+	}
+	if lacking != "" {
+		return errors.New("the database user lacks grants: " + lacking)
+	}
 	if wrong := (*outbox.SchemaError)(nil); err == nil || errors.As(err, &wrong) {
 		return err
 	}
 	h.Logger.Debug().Err(err).Msg("ask Postgres whether the process is ready")
-	return away
+	return away(err)
 }

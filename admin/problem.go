@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -186,6 +187,10 @@ func away(err error) *problem {
 	switch {
 	case errors.As(err, &schema):
 		return problemf(503, codeUnavailable, plain(schema))
+	case pgrights.Denied(err) != "":
+		p := problemf(503, codeUnavailable, pgrights.Denied(err))
+		p.cause = err
+		return p
 	case errors.As(err, &connect):
 		return unavailable("Postgres")
 	case errors.As(err, &pg):
@@ -197,7 +202,7 @@ func away(err error) *problem {
 		}
 		return nil
 	case errors.As(err, &denied):
-		p := problemf(503, codeUnavailable, "NATS denies this server what it needs: give it the permissions of the admin user in nats.conf")
+		p := problemf(503, codeUnavailable, "NATS denies this server what it needs, "+denied.Subject+": give it the permissions of the admin user in nats.conf")
 		p.cause = err
 		return p
 	case errors.As(err, &api):

@@ -74,7 +74,7 @@ func userOf(urls string) string {
 }
 
 func isRoleUser(user string) bool {
-	return only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(Roles(), func(r Role) bool {
+	return only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(Roles(), RoleReceiver), func(r Role) bool {
 		return user == string(r) || strings.HasSuffix(user, "-"+string(r))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"weak"
 
@@ -51,6 +52,8 @@ type denials struct {
 	watching map[*denialWatch]struct{}
 	inbox    *PermissionError // the answers to all requests are denied,
 	inboxAt  uint64           // since this reconnect
+
+	noUserInfo atomic.Bool // the user may not ask for its rights; asking again would fill the server's log
 }
 
 // A denialWatch is told of denials until it ends.

@@ -173,7 +173,7 @@ func (m *Mesh) Handle(subs ...Subscription) {
 // acks, and returns nil. A handler that was cut off counts no attempt; its event is
 // delivered again.
 //
-// It returns an error when a setting, the topology or a durable is wrong, and
+// It returns an error when a setting, the topology or a durable is wrong, a [*PermissionError] when the user may not settle events, and
 // [nats.ErrConnectionClosed] when the connection was closed for good: see [KeepConnected]. Other
 // faults of the network and the server it waits out.
 func (m *Mesh) Run(ctx context.Context) error {
@@ -206,6 +206,9 @@ func (m *Mesh) Run(ctx context.Context) error {
 	m.runners = runners
 	m.mu.Unlock()
 	if err := m.reach(ctx, "start", func() error { return m.verifyOwn(ctx) }); err != nil || ctx.Err() != nil {
+		return err
+	}
+	if err := m.checkSettling(ctx, subs); err != nil {
 		return err
 	}
 

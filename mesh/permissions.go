@@ -13,7 +13,10 @@ const (
 	RoleAdmin   Role = "admin"   // makes the streams, and does what operators do: jetmesh topology, jetmesh subs
 )
 
-// Roles are all there are.
+// RoleReceiver reads and acks the notifications that rules send to a subject. Its user is optional, so it is not among [Roles].
+const RoleReceiver Role = "notification-receiver"
+
+// Roles are those whose users every mesh has.
 func Roles() []Role { return []Role{RoleRelay, RoleHandler, RoleWebhook, RoleAdmin} }
 
 // Permissions are the subjects that a user of the server may publish to and subscribe to. Everything
@@ -153,6 +156,12 @@ func (n Names) Permissions(r Role) Permissions {
 			"$JS.ACK."+floors+"."+NotifyDurable+".>")
 		// Webhook endpoints; the tests of them are noted, too.
 		add("$KV."+n.WebhooksBucket()+".>", n.AttemptSubject("*"))
+	case RoleReceiver:
+		stream := n.NotificationsStream()
+		read(stream)
+		list(stream)
+		add("$JS.API.STREAM.INFO."+stream, "$JS.ACK."+stream+".>")
+		return Permissions{Publish: publish, Subscribe: []string{n.InboxPrefix(r) + ".>", n.NotificationSubject(">")}}
 	default:
 		return Permissions{}
 	}

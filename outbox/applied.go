@@ -14,7 +14,12 @@ func (e *SchemaError) Error() string { return "outbox: " + e.Reason }
 
 // createRecords makes the schema and the two tables that record its migrations. The newer table gets the owner and the readers of
 // the older one, whoever makes it: doctor, /readyz and relays go on with the grants that they had.
-const createRecords = `create schema if not exists {{schema}};
+const createRecords = `do $$
+begin
+    if to_regnamespace('{{schema}}') is null then -- even "if not exists" needs CREATE on the database
+        create schema if not exists {{schema}};
+    end if;
+end $$;
 create table if not exists {{schema}}.schema_version (
     version    integer primary key,
     name       text not null,

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/logging"
+	"jetmesh/internal/pgrights"
 	"jetmesh/mesh"
 )
 
@@ -65,4 +67,29 @@ func (r *Relay) fault(level zerolog.Level, err error) *zerolog.Event {
 		return logging.Retry(r.log, err)
 	}
 	return r.log.WithLevel(level).Err(err)
+}
+
+// A denial is a right that Postgres or NATS refused.
+type denial struct {
+	text string
+	at   time.Time
+}
+
+// denialLasts is longer than the pause between two starts, so a right that is still missing is denied again within it.
+const denialLasts = 5 * time.Second
+
+func (r *Relay) noteDenial(err error) {
+	text := pgrights.Denied(err)
+	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
+		text = denied.Error()
+	}
+	r.denial.Store(&denial{text, time.Now()})
+}
+
+// recentDenial names the right whose lack has restarted the relay within the last 5 s; "" if there is none.
+func (r *Relay) recentDenial() string {
+	if d := r.denial.Load(); d != nil && time.Since(d.at) < denialLasts {
+		return d.text
+	}
+	return ""
 }

@@ -37,6 +37,7 @@ written as (
 ),
 woken as (
 	select pg_notify($1, '') from meta where relay_asleep and $2::boolean and exists (select from written)
+		and current_setting('jetmesh.notify', true) is distinct from 'off'
 )
 select i.ord, w.seq, ` + portableTimes("w.created_at") + `, (select max_payload from meta), (select count(*) from woken)
 from input i left join written w on w.id = i.id
@@ -136,7 +137,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 			return err
 		}
 		if limit == nil {
-			return fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate validate`", string(s))
+			return fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
 		}
 		maxPayload = *limit
 		w := Written{Existed: seq == nil}

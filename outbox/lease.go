@@ -62,6 +62,9 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		if !errors.Is(err, pgx.ErrNoRows) {
 			return nil, fmt.Errorf("take the relay's lease: %w", err)
 		}
+		if _, err := r.cfg.Schema.identity(ctx, r.db); errors.Is(err, pgx.ErrNoRows) {
+			return nil, &fatalError{r.cfg.Schema.metaEmpty("run `jetmesh migrate up`")}
+		}
 		if !waiting {
 			r.log.Info().Msg("another relay works on this outbox, waiting to take over")
 		}

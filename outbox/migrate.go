@@ -20,7 +20,7 @@ func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.M
 // Migrate creates the schema and applies every migration it lacks, each in a transaction of
 // its own. It is safe in many processes at once: an advisory lock lets one work while the
 // others wait. It refuses a schema whose applied migrations differ from this program's; those
-// of a newer program it leaves as they are.
+// of a newer program it leaves as they are. It restores an emptied table meta if the outbox has no events, else returns [ErrMetaEmpty].
 //
 // Then it builds the indexes that are missing, while others write. That takes a minute or two for each million events, and
 // waits for transactions that began earlier; where it is interrupted, the next Migrate goes on.
@@ -34,7 +34,7 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 				return err
 			}
 		}
-		return nil
+		return s.repairMeta(ctx, conn)
 	})
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migratio
 	return s.status(ctx, conn)
 }
 
-// ValidateMigrations returns an error unless this program can use the schema: all its migrations are applied, and the oldest
+// ValidateMigrations returns an error unless this program can use the schema: all its migrations are applied, table meta has its row, and the oldest
 // program that the schema asks for is not newer than this one.
 func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 	all, err := s.MigrationStatus(ctx, conn)
@@ -102,7 +102,7 @@ func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 			return &SchemaError{fmt.Sprintf("migration %d (%s) is not applied to schema %s: run `jetmesh migrate up`", m.Version, m.Name, string(s))}
 		}
 	}
-	return nil
+	return s.checkMeta(ctx, conn)
 }
 
 // MigrationSQL is the SQL of all migrations above version, for those who run it with a

@@ -15,7 +15,11 @@ var errNothingStored = errors.New("NATS stores no event: every publish fails. If
 
 // Ready returns an error while all publishes of the relay fail, as they do once the disk of NATS was full. It is meant for
 // readiness probes, and asks no server. A relay that stands by, or waits for room in a full stream, is ready.
+// It also names a right whose lack has restarted the relay within the last 5 s.
 func (r *Relay) Ready() error {
+	if denied := r.recentDenial(); denied != "" {
+		return errors.New("the relay cannot work: " + denied)
+	}
 	if f := r.unstored.current(r.cfg.Grace); f != nil && f.last.Sub(f.first) >= r.cfg.Grace {
 		return errNothingStored
 	}

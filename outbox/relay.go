@@ -69,6 +69,7 @@ type Relay struct {
 	stats relayStats
 
 	working       atomic.Pointer[session] // nil: none
+	denial        atomic.Pointer[denial]  // that ended the latest session
 	worked        bool                    // a session has begun: what is missing now was there before
 	durables      map[string]*owner       // as the last session knew them; how far they were outlives it
 	subscriptions subscriptions           // for metrics
@@ -168,6 +169,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
+		r.noteDenial(err)
 		if fatal := (*fatalError)(nil); errors.As(err, &fatal) {
 			return fatal.error
 		}

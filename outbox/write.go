@@ -41,6 +41,9 @@ type Written struct {
 //
 // The event's trace id is its own, else the context's, else a new one, see [mesh.Event.Trace].
 //
+// Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run
+// `set local jetmesh.notify = off` first: the relay then finds the event within its poll interval.
+//
 // [WriteSQL] is Write for a transaction of database/sql.
 func Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
 	return DefaultSchema.Write(ctx, tx, event)

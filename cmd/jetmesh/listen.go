@@ -37,18 +37,31 @@ type monitor struct {
 
 func newMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *monitor {
 	m := &monitor{log: log, registry: prometheus.NewRegistry()}
-	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, Gatherer: m.registry, More: m.relayProblems, Logger: log}
+	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, More: m.problems, Gatherer: m.registry, Logger: log}
 	m.registry.MustRegister(mesh.CollectorOf(m.meshes), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
-func (m *monitor) relayProblems() []string {
+// problems names why the relay is not ready, and the rights that the users of the other connections lack.
+func (m *monitor) problems() (reasons []string) {
 	if relay := m.relay.Load(); relay != nil {
 		if err := relay.Ready(); err != nil {
-			return []string{err.Error()}
+			reasons = append(reasons, err.Error())
 		}
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	checked := map[*nats.Conn]bool{m.conn(): true} // by Health
+	for _, on := range m.meshes() {
+		if checked[on.Conn()] {
+			continue
+		}
+		checked[on.Conn()] = true
+		if err := on.CheckRights(ctx); err != nil {
+			reasons = append(reasons, err.Error())
+		}
+	}
+	return reasons
 }
 
 // conn is nil while there is none.

@@ -7,9 +7,11 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -26,13 +28,20 @@ func newMigrate(s *settings) *cobra.Command {
 			return do(cmd.Context(), cmd, conn, outbox.Schema(s.schema))
 		}
 	}
+	var source string
 	up := &cobra.Command{Use: "up", Short: "Create the schema and apply what it lacks; safe in many processes at once", Args: usage(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
-			if err := schema.Migrate(ctx, conn); err != nil {
+			err := schema.Migrate(ctx, conn)
+			if errors.Is(err, outbox.ErrMetaEmpty) {
+				err = s.restoreMeta(cmd, conn, source, err)
+			}
+			if err != nil {
 				return err
 			}
 			return printStatus(ctx, cmd, conn, schema)
 		})}
+	up.Flags().StringVar(&source, "source", "", "to repair an emptied table meta: the former source id, or new")
+	argument(up, "source")
 
 	var target int
 	var force bool
@@ -85,6 +94,32 @@ func newMigrate(s *settings) *cobra.Command {
 	argument(sql, "above")
 	cmd.AddCommand(up, down, status, validate, sql)
 	return cmd
+}
+
+// restoreMeta repairs an emptied table meta and finishes the migration. If no source id is known it returns empty.
+func (s *settings) restoreMeta(cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
+	schema := outbox.Schema(s.schema)
+	if source == "" && s.natsURL != "" {
+		err = s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
+			source, err = schema.LostSource(ctx, conn, m)
+			return err
+		})
+	}
+	switch source {
+	case "":
+		return errors.Join(empty, err)
+	case "new":
+		source = uuid.NewString()
+	}
+	err = schema.RestoreMeta(cmd.Context(), conn, source)
+	if errors.As(err, new(*mesh.FieldError)) {
+		return usageError{err}
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "table %s.meta was empty and is restored, with source id %s\n", schema, source)
+	return schema.Migrate(cmd.Context(), conn)
 }
 
 func printStatus(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {

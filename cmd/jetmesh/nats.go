@@ -26,19 +26,9 @@ import (
 type natsSettings struct {
 	keys, ca, cert, key, nkey, creds, inbox string
 
-	user string // whose key of the folder keys is used; "": the admin's
-}
-
-// as is the settings of a role of serve, which may have a URL with a user of its own.
-func (s *settings) as(role mesh.Role, url string) *settings {
-	own := *s
-	if url != "" {
-		own.natsURL, own.nats.nkey, own.nats.creds, own.nats.inbox = url, "", "", ""
-	}
-	if names, err := mesh.NewNames(s.prefix); err == nil {
-		own.nats.user = names.User(role)
-	}
-	return &own
+	user  string                 // whose key of the folder keys is used; "": the admin's
+	roles map[mesh.Role]*roleKey // keys of single roles of serve
+	flags string                 // begins the names of the flags that nkey and creds came from
 }
 
 func (n *natsSettings) register(flags *pflag.FlagSet) {
@@ -60,7 +50,7 @@ func (n *natsSettings) check() error {
 	case n.keys != "" && n.ca+n.nkey+n.creds+n.inbox != "":
 		return errors.New("--nats-keys holds certificate, key and inbox: leave out --nats-ca, --nats-nkey, --nats-creds and --nats-inbox")
 	}
-	return nil
+	return n.checkRoles()
 }
 
 // options read the files, so that one that is missing or unreadable is named at once, as a setting that is wrong. Their
@@ -101,13 +91,13 @@ func (n *natsSettings) read() ([]nats.Option, error) {
 	if n.nkey != "" {
 		opt, err := nats.NkeyOptionFromSeed(n.nkey)
 		if err != nil {
-			return nil, fmt.Errorf("--nats-nkey: %s holds no seed of a user (a line that begins with SU): %w", n.nkey, err)
+			return nil, fmt.Errorf("--%snats-nkey: %s holds no seed of a user (a line that begins with SU): %w", n.flags, n.nkey, err)
 		}
 		opts = append(opts, opt)
 	}
 	if n.creds != "" {
 		if _, err := os.Stat(n.creds); err != nil {
-			return nil, fmt.Errorf("--nats-creds: %w", err)
+			return nil, fmt.Errorf("--%snats-creds: %w", n.flags, err)
 		}
 		opts = append(opts, nats.UserCredentials(n.creds))
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -70,6 +72,7 @@ create them. The relay user of nats.conf may not: there run jetmesh topology app
 			defer pool.Close()
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
 			monitor := newMonitor(pool, s.schema, log)
+			monitor.health.Roles = slices.Collect(maps.Keys(roles.has))
 			if !roles.needNATS() {
 				monitor.health.Conn = nil
 			}
@@ -104,6 +107,7 @@ create them. The relay user of nats.conf may not: there run jetmesh topology app
 	flags := cmd.Flags()
 	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they ask for no password (default: none)")
 	roles.register(flags)
+	s.nats.registerRoles(flags)
 	registerTopology(flags, &topology)
 	flags.DurationVar(&cfg.PollInterval, outboxFlags+"poll-interval", 0, "how often the relay looks for events that no wake-up told of (default 1s)")
 	flags.DurationVar(&cfg.Grace, outboxFlags+"grace", 0, "how long a publish may be without an answer before it is repeated (default 10s)")

@@ -81,7 +81,7 @@ func (s *settings) administer(ctx context.Context, r *serveRoles, pool *pgxpool.
 	}
 	// It answers before NATS does: whoever looks for what is wrong is told.
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Logger: log})
+		m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleAdmin, Logger: log})
 		if err != nil {
 			return s.explain(err)
 		}

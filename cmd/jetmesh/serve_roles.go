@@ -57,7 +57,7 @@ func (r *serveRoles) complete(s *settings) error {
 	}
 	if len(r.names) == 0 {
 		r.has[serveRelay] = true
-		if r.commandsURL != "" || !isRelay(s) {
+		if r.commandsURL != "" || s.nats.roles[mesh.RoleHandler].given() || !isRelay(s) {
 			r.has[serveCommands] = true
 		}
 	}

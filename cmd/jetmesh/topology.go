@@ -100,23 +100,44 @@ func reason(err error) string {
 }
 
 func newTopologyPermissions(s *settings) *cobra.Command {
-	return &cobra.Command{
+	var with []string
+	var receiver bool
+	cmd := &cobra.Command{
 		Use:   "permissions",
 		Short: "Print the users of a mesh and what each may do, for the server's configuration",
 		Long: `Print the users of a mesh and what each may do, for the server's configuration.
 
-nats.conf holds the same for the prefix mesh. With --prefix, users and passwords get names of their own, so that several
-meshes share a server.`,
+nats.conf holds the same for the prefix mesh. With --prefix, users and passwords get their own names.
+A server reads only its last authorization block, so name every other mesh on it:
+
+  jetmesh topology permissions --prefix shop --with mesh >> nats.conf`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			names, err := mesh.NewNames(s.prefix)
-			if err != nil {
-				return usageError{err}
+			var meshes []mesh.Names
+			for _, prefix := range append(with, s.prefix) {
+				names, err := mesh.NewNames(prefix)
+				if err != nil {
+					return usageError{fmt.Errorf("--with: %w", err)}
+				}
+				if !slices.Contains(meshes, names) {
+					meshes = append(meshes, names)
+				}
 			}
-			_, err = fmt.Fprint(cmd.OutOrStdout(), natsroles.Authorization(names))
+			roles := mesh.Roles()
+			if receiver {
+				roles = append(roles, mesh.RoleReceiver)
+			}
+			if len(with) == 0 && s.prefix != "mesh" {
+				fmt.Fprintln(cmd.ErrOrStderr(), "# This block replaces all users of the server. To keep those of another mesh, add --with mesh.")
+			}
+			_, err := fmt.Fprint(cmd.OutOrStdout(), natsroles.Shared(meshes, roles))
 			return err
 		},
 	}
+	cmd.Flags().StringSliceVar(&with, "with", nil, "prefixes of the other meshes on the server, with commas")
+	cmd.Flags().BoolVar(&receiver, "receiver", false, "add a user that receives notifications by subject")
+	argument(cmd, "with", "receiver")
+	return cmd
 }
 
 func newTopologyServer(s *settings) *cobra.Command {

@@ -103,6 +103,9 @@ func TestTopologyPermissionsOfAnotherMesh(t *testing.T) {
 	if code := run(t.Context(), []string{"topology", "permissions", "--prefix", "shop"}, &stdout, &stderr); code != exitOK {
 		t.Fatalf("exit code %d: %s", code, stderr.String())
 	}
+	if !strings.Contains(stderr.String(), "--with mesh") {
+		t.Errorf("no warning that other users are replaced: %q", stderr.String())
+	}
 	for _, want := range []string{`user: "shop-relay"`, "password: $JETMESH_SHOP_RELAY_PASSWORD", `"shop.events.>"`, `"_INBOX_shop-admin.>"`, `"$JS.API.STREAM.PURGE.SHOP_EVENTS"`} {
 		if !strings.Contains(stdout.String(), want) {
 			t.Errorf("it lacks %s", want)

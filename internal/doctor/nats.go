@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/natsrights"
 )
 
 var checkNATS = check{"nats.connection", func(ctx context.Context, e *examination) ([]Finding, error) {
@@ -61,27 +63,10 @@ var checkNATSClock = check{"clock.nats", func(ctx context.Context, e *examinatio
 }}
 
 // userInfo is what a NATS server tells a user of itself.
-type userInfo struct {
-	Server struct {
-		Time time.Time `json:"time"`
-	} `json:"server"`
-	Data struct {
-		User        string `json:"user"`
-		Account     string `json:"account"`
-		Permissions *struct {
-			Publish   rights `json:"publish"`
-			Subscribe rights `json:"subscribe"`
-		} `json:"permissions"` // nil: everything is allowed
-	} `json:"data"`
-}
-
-type rights struct {
-	Allow []string `json:"allow"` // empty: everything
-	Deny  []string `json:"deny"`
-}
+type userInfo natsrights.Info
 
 func askUserInfo(ctx context.Context, nc *nats.Conn) (info userInfo, err error) {
-	msg, err := nc.RequestWithContext(ctx, "$SYS.REQ.USER.INFO", nil)
+	msg, err := nc.RequestWithContext(ctx, natsrights.Subject, nil)
 	if err != nil {
 		return info, fmt.Errorf("ask for this user's rights ($SYS.REQ.USER.INFO): %w", err)
 	}

@@ -51,7 +51,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 func (i userInfo) lacks(p mesh.Permissions) []string {
 	var missing []string
 	for _, subject := range p.Publish {
-		if !i.Data.Permissions.Publish.cover(subject) {
+		if !i.Data.Permissions.Publish.All(subject) {
 			missing = append(missing, subject)
 		}
 	}
@@ -63,50 +63,4 @@ func orDash(s string) string {
 		return "-"
 	}
 	return s
-}
-
-// cover reports whether everything that matches a subject is allowed.
-func (r rights) cover(subject string) bool {
-	for _, deny := range r.Deny {
-		if overlap(deny, subject) {
-			return false
-		}
-	}
-	if len(r.Allow) == 0 {
-		return true
-	}
-	for _, allow := range r.Allow {
-		if covers(allow, subject) {
-			return true
-		}
-	}
-	return false
-}
-
-// covers reports whether a pattern matches everything that another one matches.
-func covers(pattern, subject string) bool {
-	p, s := strings.Split(pattern, "."), strings.Split(subject, ".")
-	for i, token := range p {
-		switch {
-		case token == ">":
-			return i < len(s)
-		case i >= len(s), s[i] == ">", token != "*" && token != s[i]:
-			return false
-		}
-	}
-	return len(p) == len(s)
-}
-
-// overlap reports whether some subject matches both.
-func overlap(a, b string) bool {
-	p, s := strings.Split(a, "."), strings.Split(b, ".")
-	for i := range min(len(p), len(s)) {
-		switch {
-		case p[i] == ">" || s[i] == ">":
-			return true
-		case p[i] != s[i] && p[i] != "*" && s[i] != "*":
-			return false
-		}
-	}
-	return len(p) == len(s)
 }

@@ -169,6 +169,9 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 	}
 	f := ok("schema %s is at version %d of %d", e.Schema, version, wanted).fact("schema", string(e.Schema)).fact("version", version).fact("wanted", wanted)
 	switch {
+	case errors.Is(e.Schema.ValidateMigrations(ctx, conn.Conn()), outbox.ErrMetaEmpty):
+		f.Found = fmt.Sprintf("table %s.meta is empty: no event can be written or relayed", e.Schema)
+		f = f.level(Error, "run `jetmesh migrate up`")
 	case version > wanted:
 		f.Found = fmt.Sprintf("schema %s is at version %d; this program knows %d, and can use it", e.Schema, version, wanted)
 	case version == 0:

@@ -26,18 +26,23 @@ func NewPasswords(names mesh.Names) map[string]string {
 
 // Authorization is the block of a configuration that has a user for each role, with its password from a variable.
 // In a configuration it takes the place of one before it.
-func Authorization(names mesh.Names) string {
-	return authorization(names, func(role mesh.Role) string {
+func Authorization(names mesh.Names) string { return Shared([]mesh.Names{names}, mesh.Roles()) }
+
+// Shared is [Authorization] for several meshes on one server, with a user for each of the given roles.
+func Shared(meshes []mesh.Names, roles []mesh.Role) string {
+	return authorization(meshes, roles, func(names mesh.Names, role mesh.Role) string {
 		return fmt.Sprintf("user: %q\n      password: $%s", names.User(role), PasswordVariable(names, role))
 	})
 }
 
 // KeyAuthorization is [Authorization] for users who prove who they are by NKEYs, of which these are the public ones.
 func KeyAuthorization(names mesh.Names, public map[mesh.Role]string) string {
-	return authorization(names, func(role mesh.Role) string { return fmt.Sprintf("nkey: %s # %s", public[role], names.User(role)) })
+	return authorization([]mesh.Names{names}, mesh.Roles(), func(_ mesh.Names, role mesh.Role) string {
+		return fmt.Sprintf("nkey: %s # %s", public[role], names.User(role))
+	})
 }
 
-func authorization(names mesh.Names, user func(mesh.Role) string) string {
+func authorization(meshes []mesh.Names, roles []mesh.Role, user func(mesh.Names, mesh.Role) string) string {
 	var b strings.Builder
 	list := func(what string, subjects []string) {
 		fmt.Fprintf(&b, "        %s: [\n", what)
@@ -47,12 +52,14 @@ func authorization(names mesh.Names, user func(mesh.Role) string) string {
 		fmt.Fprint(&b, "        ]\n")
 	}
 	fmt.Fprint(&b, "authorization {\n  users: [\n")
-	for _, role := range mesh.Roles() {
-		p := names.Permissions(role)
-		fmt.Fprintf(&b, "    {\n      %s\n      permissions: {\n", user(role))
-		list("publish", p.Publish)
-		list("subscribe", p.Subscribe)
-		fmt.Fprint(&b, "      }\n    }\n")
+	for _, names := range meshes {
+		for _, role := range roles {
+			p := names.Permissions(role)
+			fmt.Fprintf(&b, "    {\n      %s\n      permissions: {\n", user(names, role))
+			list("publish", p.Publish)
+			list("subscribe", p.Subscribe)
+			fmt.Fprint(&b, "      }\n    }\n")
+		}
 	}
 	fmt.Fprint(&b, "  ]\n}\n")
 	return b.String()

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/spf13/pflag"
+
+	"jetmesh/mesh"
+)
+
+// roleKey is the key with which one role of serve connects, in place of --nats-nkey or --nats-creds.
+type roleKey struct{ flags, nkey, creds, inbox string }
+
+func (k *roleKey) given() bool { return k != nil && k.nkey+k.creds != "" }
+
+func (n *natsSettings) registerRoles(flags *pflag.FlagSet) {
+	n.roles = map[mesh.Role]*roleKey{}
+	for name, role := range map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin} {
+		k := &roleKey{flags: name + "-"}
+		n.roles[role] = k
+		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "file of the NKEY seed for the role "+name)
+		flags.StringVar(&k.creds, name+"-nats-creds", "", "file of the credentials for the role "+name)
+		flags.StringVar(&k.inbox, name+"-nats-inbox", "", "inbox prefix of that key (default _INBOX_"+string(role)+")")
+	}
+}
+
+func (n *natsSettings) checkRoles() error {
+	for _, k := range n.roles {
+		switch {
+		case k.nkey != "" && k.creds != "":
+			return fmt.Errorf("give --%snats-nkey or --%[1]snats-creds, not both", k.flags)
+		case k.given() && n.keys != "":
+			return fmt.Errorf("--nats-keys holds a key for each role: leave out --%snats-nkey and --%[1]snats-creds", k.flags)
+		}
+	}
+	return nil
+}
+
+// as is the settings of a role of serve, which may have its own key, or a URL with its own user.
+func (s *settings) as(role mesh.Role, url string) *settings {
+	own := *s
+	n := &own.nats
+	if url != "" {
+		own.natsURL, n.nkey, n.creds, n.inbox = url, "", "", ""
+	}
+	names, err := mesh.NewNames(s.prefix)
+	if err != nil {
+		return &own // complete has reported it
+	}
+	n.user = names.User(role)
+	if k := n.roles[role]; k != nil {
+		if k.given() {
+			n.flags, n.nkey, n.creds, n.inbox = k.flags, k.nkey, k.creds, names.InboxPrefix(role)
+		}
+		n.inbox = cmp.Or(k.inbox, n.inbox)
+	}
+	return &own
+}

@@ -1,0 +1,184 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natsd"
+	"jetmesh/internal/natsroles"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+)
+
+// serveHere runs serve in this process until the test ends, and waits until its roles have started.
+func serveHere(t *testing.T, env *meshtest.Env, args ...string) *monitored {
+	t.Helper()
+	var out output
+	env.Run("serve", func(ctx context.Context) error {
+		if code := run(ctx, append([]string{"serve", "--listen", "127.0.0.1:0"}, args...), &out, &out); code != exitOK {
+			return fmt.Errorf("exit code %d: %s", code, out.String())
+		}
+		return nil
+	})
+	meshtest.Await(t, "serve to start", func() bool { return t.Failed() || strings.Contains(out.String(), "serve: ready") })
+	if t.Failed() {
+		t.FailNow()
+	}
+	return &monitored{t: t, base: regexp.MustCompile(`(http://\S+)/metrics`).FindStringSubmatch(out.String())[1]}
+}
+
+func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
+	t.Parallel()
+	dir, public := t.TempDir(), map[mesh.Role]string{}
+	for _, role := range mesh.Roles() {
+		public[role] = newSeed(t, dir, string(role))
+	}
+	names, _ := mesh.NewNames("")
+	server := natstest.Run(t, natsd.Config{ConfigText: []byte("jetstream { max_file_store: 20GB }\n" + natsroles.KeyAuthorization(names, public))})
+	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+	key := func(user string) string { return filepath.Join(dir, user+".nk") }
+	servers := []string{"--nats-url", server.URL(), "--database-url", env.Pool.Config().ConnString()}
+	serveHere(t, env, append(servers, "--roles", "relay,commands,webhook,admin", "--admin-listen", "127.0.0.1:0", "--nats-nkey", key("relay"), "--nats-inbox", "_INBOX_relay",
+		"--commands-nats-nkey", key("handler"), "--webhook-nats-nkey", key("webhook"), "--admin-nats-nkey", key("admin"))...).await("/readyz", 200, "ready")
+
+	var out output
+	if code := run(t.Context(), append(servers, "serve", "--roles", "commands", "--commands-nats-creds", key("none")), &out, &out); code != exitUsage || !strings.Contains(out.String(), "--commands-nats-creds: ") {
+		t.Errorf("exit code %d: %s", code, out.String())
+	}
+}
+
+func TestPermissionsOfTwoMeshesAndAReceiverOfNotifications(t *testing.T) {
+	t.Parallel()
+	var block, stderr output
+	if code := run(t.Context(), strings.Fields("topology permissions --prefix shop --with mesh --receiver"), &block, &stderr); code != exitOK {
+		t.Fatalf("exit code %d: %s", code, stderr.String())
+	}
+	first, _ := mesh.NewNames("")
+	shop, _ := mesh.NewNames("shop")
+	passwords := map[string]string{}
+	for _, names := range []mesh.Names{first, shop} {
+		maps.Copy(passwords, natsroles.NewPasswords(names))
+		passwords[natsroles.PasswordVariable(names, mesh.RoleReceiver)] = "secret"
+	}
+	server := natstest.Run(t, natsd.Config{ConfigText: natsd.Define([]byte(string(jetmesh.NATSConf)+block.String()), passwords)})
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, names := range []mesh.Names{first, shop} {
+		as := func(role mesh.Role) *mesh.Mesh {
+			url, err := natsroles.URL(server.URL(), names, role, passwords)
+			check(err)
+			nc, err := mesh.Connect(url, nats.RetryOnFailedConnect(false))
+			check(err)
+			t.Cleanup(nc.Close)
+			m, err := mesh.New(nc, mesh.Config{Prefix: names.Prefix(), Logger: meshtest.Logger(t)})
+			check(err)
+			return m
+		}
+		admin, receiver := as(mesh.RoleAdmin), as(mesh.RoleReceiver)
+		check(admin.ApplyTopology(t.Context(), meshtest.Topology))
+		live, err := receiver.Conn().SubscribeSync(names.NotificationSubject(">"))
+		check(err)
+		durable, err := receiver.JetStream().CreateOrUpdateConsumer(t.Context(), names.NotificationsStream(), jetstream.ConsumerConfig{Durable: "pager"})
+		check(err)
+		_, err = admin.JetStream().Publish(t.Context(), names.NotificationSubject("outbox"), []byte("{}"))
+		check(err)
+		_, err = live.NextMsg(meshtest.Patience)
+		check(err)
+		msg, err := durable.Next()
+		check(err)
+		check(msg.DoubleAck(t.Context()))
+		if _, err := receiver.Events(t.Context()); !errors.Is(err, nats.ErrPermissionViolation) {
+			t.Errorf("a receiver looks up the events stream: %v", err)
+		}
+	}
+}
+
+func TestServiceThatConnectsAsAdminDoesNotStart(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	m, err := mesh.New(in.NC, mesh.Config{Logger: in.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
+	defer cancel()
+	if err := m.Run(ctx); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), "permissions of the user handler") {
+		t.Errorf("Run returned %v", err)
+	}
+}
+
+func TestReadyzNamesWhatIsDenied(t *testing.T) {
+	t.Parallel()
+	d, roles := newSecuredDatabase(t), meshtest.StartRoles(t)
+	if err := meshtest.Migrate(t.Context(), d.pool.Config().ConnString()); err != nil {
+		t.Fatal(err)
+	}
+	env := meshtest.On(t, d.pool, roles.Connect(mesh.RoleAdmin))
+	serveHere(t, env, "--roles", "relay", "--nats-url", roles.URL(mesh.RoleHandler), "--database-url", d.url("app")).
+		await("/readyz", 503, "may not publish to mesh.events.>", "lacks a grant: permission denied for schema mesh")
+
+	d.exec(`grant usage on schema mesh to relay; grant select on all tables in schema mesh to relay; revoke all on function mesh.home from public`)
+	relay := serveHere(t, env, "--nats-url", roles.URL(mesh.RoleRelay), "--database-url", d.url("relay"))
+	relay.await("/readyz", 503, "update on mesh.meta", "select on mesh.outbox_seq_seq")
+	d.exec(`grant all on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
+	relay.await("/readyz", 503, "permission denied for function home")
+	d.exec(`grant all on function mesh.home to relay`)
+	relay.await("/readyz", 200, "ready")
+}
+
+func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {
+	t.Parallel()
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	d, ctx := newSecuredDatabase(t), t.Context()
+	name := d.pool.Config().ConnConfig.Database
+	d.exec(fmt.Sprintf(`revoke create on database %s from relay_%[1]s; create schema mesh authorization relay_%[1]s`, name))
+	check(nil, meshtest.Migrate(ctx, d.url("relay")))
+	page, err := os.ReadFile("../../docs/operations.md")
+	check(nil, err)
+	for _, grant := range regexp.MustCompile(`(?m)^grant [^;]+ to (app|operator);`).FindAllString(string(page), -1) {
+		d.exec(strings.Replace(grant, "to operator", "to watcher", 1))
+	}
+	_, nc := natstest.Start(t)
+	as := func(user string) *meshtest.Env {
+		return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) { c.User, c.Password = user+"_"+name, "x" }), nc)
+	}
+	app, operator := as("app"), as("watcher")
+	as("relay").Relay(outbox.RelayConfig{})
+	m, _ := app.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+	op := outbox.Operator{DB: operator.Pool, Mesh: m}
+	for _, do := range []func(context.Context, string, outbox.Action) (outbox.Row, error){op.Replay, op.Skip, op.Dispatch} {
+		id := operator.Write(meshtest.Event("orders"))[0].Row.ID
+		app.AwaitStatus(id, outbox.StatusFailed)
+		check(do(ctx, id, outbox.Action{By: "op", Reason: "checked"}))
+	}
+	check(outbox.List(ctx, app.Pool, outbox.Filter{Status: outbox.StatusFailed}, 0, ""))
+	check(outbox.DefaultSchema.FailureSummary(ctx, op.DB, outbox.GroupFilter{}))
+	check(outbox.DefaultSchema.Backlog(ctx, op.DB))
+	check(saga.Operator{DB: op.DB, Schema: outbox.DefaultSchema}.Summary(ctx))
+}

@@ -1,0 +1,52 @@
+// Package pgrights names the grants that a Postgres user lacks for a role of jetmesh serve.
+package pgrights
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// needed are the privileges without which a role cannot do its main work. Tables that came after the first release are left out,
+// so that an upgrade makes no process unready.
+var needed = map[string][]string{
+	"relay": {"select meta", "update meta", "select outbox", "update outbox", "delete outbox", "select outbox_seq_seq",
+		"select outbox_attempt", "insert outbox_attempt", "delete outbox_attempt", "select inbox", "delete inbox"},
+	"saga":  {"select meta", "select outbox", "insert outbox", "select saga", "update saga", "delete saga", "select saga_step", "update saga_step"},
+	"admin": {"select meta", "select outbox", "update outbox", "select outbox_attempt", "select saga", "select saga_step"},
+}
+
+const lacking = `
+select coalesce(string_agg(distinct privilege || ' on ' || $1 || '.' || relation, ', '), '')
+from unnest($2::text[]) need, split_part(need, ' ', 1) privilege, split_part(need, ' ', 2) relation, to_regclass(format('%I.%I', $1::text, relation)) id
+where not case privilege when 'delete' then has_table_privilege(id, privilege) else has_any_column_privilege(id, privilege) end`
+
+// Lacking lists the missing grants as "update on mesh.meta, …"; "" if there are none.
+func Lacking(ctx context.Context, conn *pgx.Conn, schema string, roles []string) (grants string, err error) {
+	var all []string
+	for _, role := range roles {
+		all = append(all, needed[role]...)
+	}
+	if len(all) == 0 {
+		return "", nil
+	}
+	if err := conn.QueryRow(ctx, lacking, schema, all).Scan(&grants); err != nil {
+		return "", fmt.Errorf("look up the user's grants: %w", err)
+	}
+	return grants, nil
+}
+
+// Denied says what Postgres denied; "" for an error of another kind. It names no user and no host, since probes are answered to anybody.
+func Denied(err error) string {
+	pg, ok := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case ok && pg.Code == "42501": // insufficient_privilege
+		return "the database user lacks a grant: " + pg.Message
+	case ok && (pg.Code == "28000" || pg.Code == "28P01"):
+		return "the database refuses the login: check user, password and pg_hba.conf"
+	}
+	return ""
+}

@@ -1,0 +1,114 @@
+package outbox
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
+	"jetmesh/mesh"
+)
+
+// ErrMetaEmpty comes with a [*SchemaError] when the one row of table meta was deleted. See [Schema.RestoreMeta].
+var ErrMetaEmpty = errors.New("no event can be written or relayed until then")
+
+func (s Schema) metaEmpty(remedy string) error {
+	return fmt.Errorf("%w; %w", &SchemaError{fmt.Sprintf("table %s.meta is empty: %s", string(s), remedy)}, ErrMetaEmpty)
+}
+
+// checkMeta passes for a user who may not read the table: validating never needed that grant.
+func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
+	filled := true
+	look := func(pgx.Tx) error {
+		var may bool
+		if err := conn.QueryRow(ctx, s.sql(`select has_table_privilege('{{schema}}.meta', 'select')`)).Scan(&may); err != nil || !may {
+			return err
+		}
+		return conn.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.meta)`)).Scan(&filled)
+	}
+	var err error
+	if conn.PgConn().TxStatus() == 'I' {
+		err = pgx.BeginTxFunc(ctx, conn, readcommitted.ReadOnly, look)
+	} else { // the caller's transaction must stay open
+		err = look(nil)
+	}
+	if err != nil {
+		return fmt.Errorf("outbox: read table meta: %w", err)
+	}
+	if !filled {
+		return s.metaEmpty("run `jetmesh migrate up`")
+	}
+	return nil
+}
+
+// repairMeta restores the row of an outbox without events. One with events needs the source id under which they were published.
+func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
+	if err := s.checkMeta(ctx, conn); !errors.Is(err, ErrMetaEmpty) {
+		return err
+	}
+	var events bool
+	if err := conn.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.outbox)`)).Scan(&events); err != nil {
+		return fmt.Errorf("outbox: look for events: %w", err)
+	}
+	if events {
+		return s.metaEmpty("run `jetmesh migrate up --source ID` with the source of the log line \"relay works\", or with --source new if that is lost")
+	}
+	return s.RestoreMeta(ctx, conn, "")
+}
+
+// The time in milliseconds exceeds every earlier epoch, which counts leases. A relay that still trusts its lease is waited out.
+const restoreMeta = `
+insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until)
+values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms')
+on conflict do nothing`
+
+// RestoreMeta puts the row of table meta back, and changes nothing if it is there. source is the outbox's former source id, see
+// [Schema.LostSource]. With "" the outbox gets a new one, and outcomes under the former id wait for [Operator.Adopt].
+func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) error {
+	if err := s.check(); err != nil {
+		return err
+	}
+	if err := checkUUID("source", source); err != nil && source != "" {
+		return err
+	}
+	if _, err := conn.Exec(ctx, s.sql(restoreMeta), source, leaseTime.Milliseconds()); err != nil {
+		return fmt.Errorf("outbox: restore table meta: %w", err)
+	}
+	return nil
+}
+
+// LostSource finds the outbox's source id in NATS, where its relay has noted the database. It returns "" unless exactly one id
+// fits and the database holds no other outbox. It needs the admin role.
+func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (string, error) {
+	if err := s.check(); err != nil {
+		return "", err
+	}
+	var home string
+	var outboxes int
+	err := conn.QueryRow(ctx, s.sql(`select {{schema}}.home(), count(*) from pg_class where relname = 'outbox_attempt'`)).Scan(&home, &outboxes)
+	if err != nil {
+		return "", fmt.Errorf("outbox: identify the database: %w", err)
+	}
+	readers, err := m.OutcomeReaders(ctx)
+	if err != nil {
+		return "", err
+	}
+	var found []string
+	for _, r := range readers {
+		durable, err := m.JetStream().Consumer(ctx, m.Names.OutcomesStream(), m.Names.OutcomesDurable(r.Source))
+		if err != nil {
+			return "", fmt.Errorf("outbox: look up the durable of %s: %w", r.Source, err)
+		}
+		var noted memory
+		if json.Unmarshal([]byte(durable.CachedInfo().Config.Metadata[metaMemory]), &noted) == nil && noted.Home == home {
+			found = append(found, r.Source)
+		}
+	}
+	if len(found) != 1 || outboxes != 1 {
+		return "", nil
+	}
+	return found[0], nil
+}
