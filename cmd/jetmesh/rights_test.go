@@ -61,6 +61,10 @@ func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
 	if code := run(t.Context(), append(servers, "serve", "--roles", "commands", "--commands-nats-creds", key("none")), &out, &out); code != exitUsage || !strings.Contains(out.String(), "--commands-nats-creds: ") {
 		t.Errorf("exit code %d: %s", code, out.String())
 	}
+	write(t, filepath.Join(dir, "ca.pem"), nil)
+	if code := run(t.Context(), append(servers, "topology", "apply", "--prefix", "shop", "--nats-keys", dir), &out, &out); code != exitUsage || !strings.Contains(out.String(), "shop-admin.nk") {
+		t.Errorf("the key of another mesh's admin: exit code %d: %s", code, out.String())
+	}
 }
 
 func TestPermissionsOfTwoMeshesAndAReceiverOfNotifications(t *testing.T) {

@@ -58,7 +58,9 @@ func (s *settings) complete(cmd *cobra.Command) error {
 		errs = append(errs, err, s.nats.check())
 	}
 	wrong := (*mesh.FieldError)(nil)
-	if _, err := mesh.NewNames(s.prefix); errors.As(err, &wrong) {
+	if names, err := mesh.NewNames(s.prefix); err == nil {
+		s.nats.user = names.User(mesh.RoleAdmin)
+	} else if errors.As(err, &wrong) {
 		errs = append(errs, fmt.Errorf("%s %s", s.origin("prefix"), wrong.Reason))
 	}
 	if err := outbox.Schema(s.schema).Check(); err != nil {

@@ -39,8 +39,8 @@ With --change, existing streams get the replicas and sizes that are given. No me
   jetmesh topology apply --change --replicas 3
   jetmesh topology apply --change --size KV_mesh-failures=1073741824
 
-It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222. Relay and handlers only look
-whether the streams are there.`,
+It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222.
+Relay and handlers only look whether the streams are there.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(sizes) > 0 && !change {
