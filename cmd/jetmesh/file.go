@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -31,16 +30,14 @@ const maxFile = 1 << 20
 // there. Errors never show a value: it may be a password.
 func readFile(path string) (file, error) {
 	f := file{path: path, entries: map[string]entry{}}
-	data, err := readBounded(path)
+	text, err := readYAML(path)
 	if err != nil {
-		return f, fmt.Errorf("read the file of settings: %w", err)
+		return f, err
 	}
-	dec := yaml.NewDecoder(strings.NewReader(string(data)))
+	dec := yaml.NewDecoder(strings.NewReader(text))
 	var doc yaml.Node
-	if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
-		return f, nil // empty
-	} else if err != nil {
-		return f, f.broken(err)
+	if err := dec.Decode(&doc); err != nil {
+		return f, nil // empty: readYAML has checked the syntax
 	}
 	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return f, fmt.Errorf("%s: holds more than one document, which of them counts?", path)
@@ -70,16 +67,6 @@ func readBounded(path string) ([]byte, error) {
 		err = fmt.Errorf("%s is larger than %d bytes", path, maxFile)
 	}
 	return data, err
-}
-
-var yamlLine = regexp.MustCompile(`line (\d+)`)
-
-// broken tells where the file is no YAML. The parser's own words may cite the text.
-func (f file) broken(err error) error {
-	if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {
-		return fmt.Errorf("%s:%s: is no valid YAML", f.path, at[1])
-	}
-	return fmt.Errorf("%s: is no valid YAML", f.path)
 }
 
 func resolve(n *yaml.Node) *yaml.Node {

@@ -125,12 +125,12 @@ type endpointEntry struct {
 
 // readEndpoints never shows what stands in the file: there are secrets in it.
 func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
-	data, err := readBounded(path)
+	text, err := readYAML(path)
 	if err != nil {
 		return nil, err
 	}
 	var entries map[string]endpointEntry
-	dec := yaml.NewDecoder(strings.NewReader(string(data)))
+	dec := yaml.NewDecoder(strings.NewReader(text))
 	dec.KnownFields(true)
 	if err := dec.Decode(&entries); err != nil && !errors.Is(err, io.EOF) {
 		if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {
