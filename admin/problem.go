@@ -195,6 +195,8 @@ func away(err error) *problem {
 		return unavailable("Postgres")
 	case errors.As(err, &pg):
 		switch {
+		case pg.Code == "42P01": // undefined_table
+			return problemf(503, codeUnavailable, "the schema lacks migrations: run `jetmesh migrate up`")
 		case pg.Code == "57014": // canceled, as by statement_timeout
 			return timedOut(err)
 		case strings.HasPrefix(pg.Code, "08"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "57"), pg.Code == "25006":

@@ -151,7 +151,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 		return nil
 	})
 	if err != nil {
-		return nil, 0, fmt.Errorf("outbox: write events: %w", err)
+		return nil, 0, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}
 	return written, maxPayload, nil
 }
@@ -219,7 +219,7 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 		return d.query(ctx, s.sql(statement), nil, func(scanner) error { return nil })
 	}
 	if err := run(beginTrial); err != nil {
-		return fmt.Errorf("outbox: write events: %w", err)
+		return fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}
 	met := run(trial)
 	if err := run(endTrial); err != nil {

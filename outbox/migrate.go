@@ -99,7 +99,7 @@ func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 	}
 	for _, m := range all {
 		if m.AppliedAt.IsZero() {
-			return &SchemaError{fmt.Sprintf("migration %d (%s) is not applied to schema %s: run `jetmesh migrate up`", m.Version, m.Name, string(s))}
+			return &SchemaError{fmt.Sprintf("migration %d (%s) is not applied to schema %s: run %s", m.Version, m.Name, string(s), s.migrateCommand())}
 		}
 	}
 	return s.checkMeta(ctx, conn)

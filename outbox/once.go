@@ -119,7 +119,7 @@ func (s Schema) once(ctx context.Context, db beginner, subscription string, e *m
 		err := s.InTx(ctx, db, func(tx pgx.Tx) error {
 			tag, err := tx.Exec(ctx, s.sql(note), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
 			if err != nil {
-				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, err)
+				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
 			}
 			if noted = true; tag.RowsAffected() == 0 {
 				done = true

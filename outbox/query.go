@@ -74,7 +74,7 @@ func (s Schema) Find(ctx context.Context, db snapshots, q Query, limit int, curs
 		return err
 	})
 	if err != nil {
-		return Page{}, fmt.Errorf("outbox: list events: %w", err)
+		return Page{}, fmt.Errorf("outbox: list events: %w", s.explainMissing(err))
 	}
 	page := Page{Items: items}
 	if next.seq > 0 {

@@ -180,14 +180,14 @@ func (s Schema) Get(ctx context.Context, db querier, id string) (Row, []Attempt,
 	}
 	rows, err := withOwnSettings(db).Query(ctx, s.sql(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
 	if err != nil {
-		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
+		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, s.explainMissing(err))
 	}
 	r, err := pgx.CollectExactlyOneRow(rows, func(row pgx.CollectableRow) (Row, error) { return scanPortable(row.Scan) })
 	if errors.Is(err, pgx.ErrNoRows) {
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
 	if err != nil {
-		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
+		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, s.explainMissing(err))
 	}
 	if rows, err = withOwnSettings(db).Query(ctx, s.sql(`
 		select generation, attempt, instance, `+portableTimes("started_at")+`, duration_ms, error_code, error_message

@@ -1,0 +1,35 @@
+package outbox
+
+import (
+	"errors"
+	"fmt"
+)
+
+// migrateCommand is the command that brings this schema up to date.
+func (s Schema) migrateCommand() string {
+	if s == DefaultSchema {
+		return "`jetmesh migrate up`"
+	}
+	return "`jetmesh migrate up --schema " + string(s) + "`"
+}
+
+// explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass unchanged.
+func (s Schema) explainMissing(err error) error {
+	var pg interface{ SQLState() string } // of pgx and of lib/pq
+	if !errors.As(err, &pg) {
+		return err
+	}
+	switch pg.SQLState() {
+	case "3F000", "42P01", "42703", "42883": // no such schema, table, column, function
+		return &unmigratedError{err, &SchemaError{fmt.Sprintf("schema %s lacks migrations: run %s", string(s), s.migrateCommand())}}
+	}
+	return err
+}
+
+type unmigratedError struct {
+	cause  error
+	schema *SchemaError
+}
+
+func (e *unmigratedError) Error() string   { return e.schema.Reason + ": " + e.cause.Error() }
+func (e *unmigratedError) Unwrap() []error { return []error{e.cause, e.schema} }

@@ -1,0 +1,35 @@
+package outbox_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/outbox"
+)
+
+func TestMissingMigrationsAreNamedWithTheCommand(t *testing.T) {
+	t.Parallel()
+	ctx, pool, schema := t.Context(), pgtest.Pool(t, meshtest.Migrate), outbox.Schema("shop")
+	write := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		_, err := schema.Write(ctx, tx, meshtest.Event("orders"))
+		return err
+	})
+	validate := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return schema.ValidateMigrations(ctx, tx.Conn()) })
+	_, _, get := schema.Get(ctx, pool, uuid.NewString())
+	_, find := schema.Find(ctx, pool, outbox.Query{}, 0, "")
+	for name, err := range map[string]error{"Write": write, "Get": get, "Find": find, "ValidateMigrations": validate} {
+		if !errors.As(err, new(*outbox.SchemaError)) || !strings.Contains(err.Error(), "run `jetmesh migrate up --schema shop`") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if !errors.As(write, new(*pgconn.PgError)) {
+		t.Errorf("the error of Postgres is lost: %v", write)
+	}
+}
