@@ -9,11 +9,20 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
+// newAudit lists by itself too, as it did before it had ls.
 func newAudit(s *settings) *cobra.Command {
+	cmd := newAuditList(s, "audit")
+	s.admin.register(cmd.PersistentFlags())
+	completeOutput(cmd)
+	cmd.AddCommand(newAuditList(s, "ls"))
+	return cmd
+}
+
+func newAuditList(s *settings, use string) *cobra.Command {
 	var p paging
 	var actor, target, outcome string
 	outcomes := []string{"ok", "refused", "failed"}
-	cmd := &cobra.Command{Use: "audit", Short: "List who did what, when, and with which outcome, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: use, Short: "List who did what, when, and with which outcome, the newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.AuditEntry]{
 			many: "audit records",
@@ -35,5 +44,5 @@ func newAudit(s *settings) *cobra.Command {
 	cmd.Flags().StringVar(&outcome, "outcome", "", "with this outcome: "+oneOf(outcomes))
 	argument(cmd, "actor", "target", "outcome")
 	complete(cmd, "outcome", outcomes...)
-	return s.alone(cmd)
+	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"regexp"
 	"slices"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
 // A setting is what `jetmesh config` tells of one; the JSON names are stable.
@@ -62,12 +65,33 @@ func printSettings(cmd *cobra.Command, o format, list []*setting) error {
 	if o == "json" {
 		return printJSON(cmd.OutOrStdout(), list)
 	}
+	if width := operate.Width(cmd.OutOrStdout()); width > 0 {
+		return showSettings(cmd.OutOrStdout(), list, width)
+	}
 	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tVALUE\tFROM\tCOMMANDS")
 	for _, st := range list {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", st.Name, cmp.Or(st.Value, "-"), st.From, cmp.Or(strings.Join(st.Commands, ", "), "all"))
 	}
 	return w.Flush()
+}
+
+// showSettings is the form for a terminal. It leaves out the commands, and has the value last, where it can be long.
+func showSettings(w io.Writer, list []*setting, width int) error {
+	longest := 0
+	for _, st := range list {
+		longest = max(longest, len(st.Name))
+	}
+	lines := []string{fmt.Sprintf("%-*s  VALUE", longest, "NAME")}
+	for _, st := range list {
+		value := cmp.Or(st.Value, "-")
+		if st.From != "default" {
+			value += " (from " + st.From + ")"
+		}
+		lines = append(lines, operate.Wrap(fmt.Sprintf("%-*s  %s", longest, st.Name, operate.Printable(value)), longest+2, width))
+	}
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	return err
 }
 
 // settingsInForce gives the flags of every command their values, also those of commands that do not run.

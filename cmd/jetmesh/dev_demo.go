@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -78,10 +77,14 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 // printDemo tells what is there to be seen, and by which command.
 func printDemo(w io.Writer) {
 	fmt.Fprintf(w, "A shop and a community platform live on this mesh. Within two minutes it shows:\n\n")
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	const column, width = 44, 100
 	for _, s := range demo.States {
-		fmt.Fprintf(t, "  %s\tjetmesh %s\n", s.What, s.Command)
+		line := fmt.Sprintf("  %-*s  jetmesh %s", column, s.What, s.Command)
+		if len(s.What) > column || len(line) > width {
+			command := "jetmesh " + s.Command
+			line = fmt.Sprintf("  %s\n%*s", s.What, min(column+4+len(command), width), command)
+		}
+		fmt.Fprintln(w, line)
 	}
-	t.Flush()
 	fmt.Fprintln(w)
 }

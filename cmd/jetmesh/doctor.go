@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/doctor"
 	"jetmesh/outbox"
 )
@@ -40,16 +43,12 @@ is wrong.`,
 			if _, err := s.nats.options(); err != nil {
 				return err
 			}
-			cfg := doctor.Config{DatabaseURL: s.databaseURL, Schema: outbox.Schema(s.schema), Prefix: s.prefix, Timeout: timeout}
-			if s.natsURL != "" {
-				cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.connectNATS(ctx, zerolog.Nop()) }
-			}
-			report := doctor.Run(cmd.Context(), cfg)
+			report := doctor.Run(cmd.Context(), s.doctorConfig(timeout))
 			var err error
 			if o == "json" {
 				err = printJSON(cmd.OutOrStdout(), report)
 			} else {
-				err = report.Write(cmd.OutOrStdout())
+				err = printReport(cmd.OutOrStdout(), report)
 			}
 			return errors.Join(err, verdict(report, strict))
 		},
@@ -59,6 +58,38 @@ is wrong.`,
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "of each check")
 	argument(cmd, "strict", "timeout")
 	return cmd
+}
+
+func (s *settings) doctorConfig(timeout time.Duration) doctor.Config {
+	cfg := doctor.Config{DatabaseURL: s.databaseURL, Schema: outbox.Schema(s.schema), Prefix: s.prefix, Timeout: timeout}
+	if s.natsURL != "" {
+		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.connectNATS(ctx, zerolog.Nop()) }
+	}
+	return cfg
+}
+
+// printReport wraps the findings on a terminal. Programs get one line for each.
+func printReport(w io.Writer, r doctor.Report) error {
+	width := operate.Width(w)
+	if width == 0 {
+		return r.Write(w)
+	}
+	const columns, indent = "%-7s  %-30s  %s", 41
+	lines := []string{fmt.Sprintf(columns, "LEVEL", "CHECK", "FOUND")}
+	add := func(level, check, text string) {
+		text = operate.Printable(strings.Join(strings.Fields(text), " "))
+		lines = append(lines, operate.Wrap(fmt.Sprintf(columns, level, check, text), indent, width))
+	}
+	for _, f := range r.Findings {
+		if f.Subject != "" {
+			f.Found = f.Subject + ": " + f.Found
+		}
+		if add(f.Level, f.Check, f.Found); f.Advice != "" {
+			add("", "", "-> "+f.Advice)
+		}
+	}
+	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
+	return err
 }
 
 func verdict(r doctor.Report, strict bool) error {

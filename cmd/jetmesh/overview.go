@@ -23,7 +23,13 @@ func newOverview(s *settings) *cobra.Command {
 		if c.json {
 			return operate.PrintJSON(c.out, answer.Body)
 		}
-		_, err = fmt.Fprint(c.out, overviewText(&answer.Value))
+		lines := strings.Split(overviewText(&answer.Value), "\n")
+		for i, line := range lines {
+			if !strings.HasPrefix(line, "    jetmesh ") { // a command is there to be copied
+				lines[i] = operate.Wrap(line, 2, operate.Width(c.out))
+			}
+		}
+		_, err = fmt.Fprint(c.out, strings.Join(lines, "\n"))
 		return err
 	})
 }

@@ -3,13 +3,10 @@ package operate
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
-
-	"golang.org/x/term"
 )
 
 // A Table aligns columns. Its cells are safe to show: see [Printable].
@@ -27,10 +24,7 @@ type Table struct {
 
 // NewTable begins a table; Flush writes it.
 func NewTable(w io.Writer, header ...string) *Table {
-	t := &Table{w: w}
-	if f, ok := w.(*os.File); ok {
-		t.width, _, _ = term.GetSize(int(f.Fd())) // 0: it is no terminal
-	}
+	t := &Table{w: w, width: Width(w)}
 	if len(header) > 0 {
 		t.Header(header...)
 	}
@@ -120,7 +114,15 @@ func (t *Table) Flush() error {
 	}
 	var b strings.Builder
 	for _, row := range t.rows {
-		t.write(&b, row)
+		indent := 3 * len(gap)
+		if t.header == nil && len(row) > 1 {
+			indent = t.widths[0] + len(gap) // below the field's value
+		}
+		var text strings.Builder
+		t.write(&text, row)
+		for line := range strings.SplitSeq(text.String(), "\n") {
+			b.WriteString(Wrap(line, indent, t.width) + "\n")
+		}
 	}
 	t.rows = nil
 	_, err := io.WriteString(t.w, b.String())
@@ -138,7 +140,8 @@ func (t *Table) write(b *strings.Builder, row []string) {
 	used := t.width // by the line that stands last
 	for i, cell := range row[fit:] {
 		name := t.header[fit+i]
-		if cell == "-" || cell == name || cell == row[0] { // nothing, the header, or said already
+		repeatsName := cell == row[0] && strings.Trim(cell, "0123456789") != "" // equal numbers are a coincidence
+		if cell == "-" || cell == name || repeatsName {
 			continue
 		}
 		text := strings.ToLower(name) + " " + cell
@@ -148,7 +151,6 @@ func (t *Table) write(b *strings.Builder, row []string) {
 		}
 		b.WriteString(gap + text)
 	}
-	b.WriteByte('\n')
 }
 
 // fit is how many columns of a list stand beside each other.

@@ -141,3 +141,14 @@ func TestMomentsAreTimesOrDurations(t *testing.T) {
 		}
 	}
 }
+
+func TestTableWrapsLongCellsAndDropsNoNumber(t *testing.T) {
+	var out bytes.Buffer
+	table := &Table{w: &out, width: 24}
+	table.Header("SEQ", "ERROR", "RETRIES")
+	table.Row(1, "the mail server is away", 1)
+	want := "SEQ\n1\n    error the mail\n      server is away\n    retries 1\n"
+	if err := table.Flush(); err != nil || out.String() != want {
+		t.Errorf("%q, %v", &out, err)
+	}
+}

@@ -1,0 +1,43 @@
+package operate
+
+import (
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Width is the number of columns of the terminal that w writes to, and 0 if w is no terminal.
+func Width(w io.Writer) (columns int) {
+	if f, ok := w.(*os.File); ok {
+		columns, _, _ = term.GetSize(int(f.Fd()))
+	}
+	return max(columns, 0)
+}
+
+// Wrap breaks a line at spaces to fit a width, and indents the lines that follow. Words stay whole, so that ids and URLs
+// can be copied. A width of 0 leaves the line as it is.
+func Wrap(line string, indent, width int) string {
+	if width == 0 || utf8.RuneCountInString(line) <= width {
+		return line
+	}
+	var b strings.Builder
+	used := 0
+	for i, word := range strings.Split(line, " ") {
+		size := utf8.RuneCountInString(word)
+		switch {
+		case i == 0:
+		case used+1+size <= width:
+			b.WriteByte(' ')
+			used++
+		case size > 0:
+			used = max(min(indent, width-size), 0)
+			b.WriteString("\n" + strings.Repeat(" ", used))
+		}
+		b.WriteString(word)
+		used += size
+	}
+	return b.String()
+}
