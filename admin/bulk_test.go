@@ -185,6 +185,7 @@ func TestRequestsAreTakenAsClientsSendThem(t *testing.T) {
 	s := serve(t, env)
 	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
 	parent := "traceparent: 00-" + id + "-00f067aa0ba902b7-01"
+	future := "traceparent: 01-" + id + "-00f067aa0ba902b7-01-more"
 	event := s.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","payload":{}}`, parent, `Idempotency-Key: "k-1"`)
 	made := decode[client.EventEnqueued](t, event.body)
 	if row, _ := env.Row(made.Record.Id); event.status != 201 || made.Record.TraceId != id || !strings.Contains(row.TraceParent, id) {
@@ -193,7 +194,7 @@ func TestRequestsAreTakenAsClientsSendThem(t *testing.T) {
 	if r := s.ask("POST", base+"/events", `{"consumer":"nobody","eventType":"a.b","aggregateType":"x","aggregateId":"1","payload":{}}`, parent, `Idempotency-Key: k-1`); r.header.Get("Idempotency-Replayed") != "true" {
 		t.Errorf("the same key without quotes: %s", r)
 	}
-	command := s.ask("POST", base+"/compensation-commands", `{"consumer":"mall","commandType":"refund","aggregateType":"x","aggregateId":"1","payload":{}}`, parent)
+	command := s.ask("POST", base+"/compensation-commands", `{"consumer":"mall","commandType":"refund","aggregateType":"x","aggregateId":"1","payload":{}}`, future)
 	if got := decode[client.CommandEnqueued](t, command.body); got.Record.TraceId != id {
 		t.Error(command)
 	}

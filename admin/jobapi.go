@@ -79,7 +79,7 @@ func (s *service) bulkCommands(ctx context.Context, kind client.JobKind, b *batc
 }
 
 func (s *service) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "seqs", b, func() (choice, error) { return s.chooseDead(ctx, b.Seqs, b.Filter) })
+	return inBulk(ctx, s, kind, "seqs", b, func() (choice, error) { return s.chooseDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter) })
 }
 
 // inBulk answers with a preview or a job. list is the field that names targets one by one.

@@ -263,7 +263,7 @@ func older(a, b int64) int {
 }
 
 // chooseDead puts out the dead letters that a request means.
-func (s *service) chooseDead(ctx context.Context, seqs []int64, f *client.DeadLetterFilter) (choice, error) {
+func (s *service) chooseDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (choice, error) {
 	may := mayDecide(ctx)
 	of := func(d *mesh.DeadLetter) target {
 		return target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
@@ -273,6 +273,9 @@ func (s *service) chooseDead(ctx context.Context, seqs []int64, f *client.DeadLe
 		return func(take func(target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
 				if len(f.Fingerprint) > 0 && !slices.Contains(f.Fingerprint, s.Failures.Fingerprint(&d)) {
+					return nil
+				}
+				if replay && s.Failures.Settled(&d) {
 					return nil
 				}
 				return take(of(&d))
@@ -321,7 +324,7 @@ func (s *service) chooseCommands(ctx context.Context, op string, ids []string, f
 		Status: string(f.Status), Consumer: f.Consumer, Type: f.CommandType, AggregateType: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 	}
-	if filter.Status == "" && op != command.OpReplay {
+	if filter.Status == "" {
 		filter.Status = command.StatusFailed
 	}
 	list, fresh := s.CommandView.Choose(filter, func(c *command.Command) bool { return command.Allows(op, c.Status) })

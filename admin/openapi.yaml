@@ -1780,7 +1780,7 @@ components:
       minProperties: 1
       additionalProperties: false
       properties:
-        status: {x-go-type: Values, type: [string, array], description: 'one or several; to be replayed: failed or skipped (default: both); else failed, pending or dispatching (default: failed)', pattern: '^(failed|skipped|pending|dispatching)$', minItems: 1, maxItems: 4, items: {type: string, enum: [failed, skipped, pending, dispatching]}}
+        status: {x-go-type: Values, type: [string, array], description: 'one or several; to be replayed: failed or skipped (default: failed); else failed, pending or dispatching (default: failed)', pattern: '^(failed|skipped|pending|dispatching)$', minItems: 1, maxItems: 4, items: {type: string, enum: [failed, skipped, pending, dispatching]}}
         consumer: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 64, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 64}}
         eventType: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 128, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 128}}
         aggregateType: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 256, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}
@@ -1929,7 +1929,7 @@ components:
       minProperties: 1
       additionalProperties: false
       properties:
-        status: {type: string, enum: [failed, skipped, pending, running], description: 'to be replayed: failed or skipped (default: both); else failed, pending or running (default: failed)'}
+        status: {type: string, enum: [failed, skipped, pending, running], description: 'to be replayed: failed or skipped (default: failed); else failed, pending or running (default: failed)'}
         consumer: {type: string, minLength: 1, maxLength: 64}
         commandType: {type: string, minLength: 1, maxLength: 128}
         aggregateType: {type: string, minLength: 1, maxLength: 256}

@@ -14,7 +14,7 @@ import (
 )
 
 // Choose calls take with every failed or skipped event that matches, oldest first, as they stand at one moment. The filter's
-// status is failed, skipped, or "" for both. An error of take ends it.
+// status is failed or skipped; "" means failed. An error of take ends it.
 func (o Operator) Choose(ctx context.Context, f Filter, take func(Target) error) error {
 	return o.ChooseFor(ctx, OpReplay, f, func(c Choice) error { return take(c.Target) })
 }
@@ -45,10 +45,7 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 	if err := q.check(); err != nil {
 		return err
 	}
-	switch {
-	case len(q.Statuses) == 0 && op == opReplay:
-		q.Statuses = allowedFrom[op]
-	case len(q.Statuses) == 0:
+	if len(q.Statuses) == 0 {
 		q.Statuses = []string{StatusFailed}
 	}
 	query, args := q.choice()

@@ -39,8 +39,8 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 		query    outbox.Query
 		statuses []string // that the operation means without any
 	}{
-		"a group":             {outbox.OpReplay, outbox.Query{Fingerprints: []string{rare}}, []string{"failed", "skipped"}},
-		"error codes":         {outbox.OpReplay, outbox.Query{ErrorCodes: []string{"e0", "e7"}, Types: []string{"t.0"}, AggregateID: "A-1000"}, []string{"failed", "skipped"}},
+		"a group":             {outbox.OpReplay, outbox.Query{Fingerprints: []string{rare}}, []string{"failed"}},
+		"error codes":         {outbox.OpReplay, outbox.Query{ErrorCodes: []string{"e0", "e7"}, Types: []string{"t.0"}, AggregateID: "A-1000"}, []string{"failed"}},
 		"exhausted":           {outbox.OpSkip, outbox.Query{Exhausted: &yes, Consumers: []string{"c0", "c2"}, FailedFrom: past, CreatedFrom: past}, []string{"failed"}},
 		"skipped":             {outbox.OpReplay, outbox.Query{Statuses: []string{"skipped"}, AggregateTypes: []string{"a", "b"}}, []string{"skipped"}},
 		"failed and pending":  {outbox.OpFail, outbox.Query{Statuses: []string{"failed", "pending"}, Consumers: []string{"c1"}}, []string{"failed", "pending"}},

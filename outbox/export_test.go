@@ -45,6 +45,9 @@ func SetTrimSlice(n uint64) { trimSlice = n }
 // SetDecisionSweep shortens the time between looks at operators' decisions.
 func SetDecisionSweep(d time.Duration) { decisionSweep = d }
 
+// SetDeadSweep sets the time between sweeps for dead letters of settled events.
+func SetDeadSweep(d time.Duration) { deadSweepEvery = d }
+
 // SetCommandsLate shortens what the bridge may take to tell of commands that were lost.
 func SetCommandsLate(d time.Duration) { commandsLate = d }
 

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) {
 	outbox.SetTrimSlice(500)
 	outbox.SetTrimEvery(300 * time.Millisecond)
 	outbox.SetDecisionSweep(time.Second)
+	outbox.SetDeadSweep(time.Hour) // tests of the purge need the letters
 	outbox.SetCommandsLate(time.Second)
 	outbox.SetPurgeIntervals(2*time.Second, 4*time.Second)
 	// A proxy that is broken in the middle of a message leaves one behind now and then.

@@ -40,7 +40,7 @@ func (r *Relay) meshCollector() *meshCollector {
 		idle: desc("jetmesh_durable_idle_seconds",
 			"Time since a process of the subscription last asked for messages or answered one, in seconds.", "subscription", "kind"),
 		dead: desc("jetmesh_durable_dead_letters",
-			"Stored dead letters of the subscription. One of a tap waits for a person, one of an owner also while its event is kept.", "subscription", "kind"),
+			"Stored dead letters of the subscription. Each waits for an operator.", "subscription", "kind"),
 		streamMessages: desc("jetmesh_stream_messages", "Messages that a stream of the mesh holds.", "stream"),
 		streamBytes:    desc("jetmesh_stream_bytes", "Bytes that a stream of the mesh holds.", "stream"),
 		fillings: desc("jetmesh_stream_fill_ratio",

@@ -313,6 +313,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	part(&wg, serving, "trim", s.trimLoop)
 	part(&wg, serving, "decisions", s.decisionsLoop)
 	part(&wg, serving, "purge", s.purgeLoop)
+	part(&wg, serving, "dead letters", s.deadSweepLoop)
 	part(&wg, serving, "stranded", s.strandedLoop)
 	part(&wg, serving, "memory", s.memoryLoop)
 	part(&wg, serving, "commands", s.commandsLoop)

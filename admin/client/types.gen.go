@@ -868,12 +868,12 @@ type CommandFilter struct {
 	CreatedTo      time.Time `json:"createdTo,omitempty,omitzero"`
 	IdempotencyKey string    `json:"idempotencyKey,omitempty,omitzero"`
 
-	// Status to be replayed: failed or skipped (default: both); else failed, pending or running (default: failed)
+	// Status to be replayed: failed or skipped (default: failed); else failed, pending or running (default: failed)
 	Status  CommandFilterStatus `json:"status,omitempty,omitzero"`
 	TraceId string              `json:"traceId,omitempty,omitzero"`
 }
 
-// CommandFilterStatus to be replayed: failed or skipped (default: both); else failed, pending or running (default: failed)
+// CommandFilterStatus to be replayed: failed or skipped (default: failed); else failed, pending or running (default: failed)
 type CommandFilterStatus string
 
 // CommandNew defines model for CommandNew.
@@ -1141,7 +1141,7 @@ type EventFilter struct {
 	Fingerprint    Values `json:"fingerprint,omitempty,omitzero"`
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
-	// Status one or several; to be replayed: failed or skipped (default: both); else failed, pending or dispatching (default: failed)
+	// Status one or several; to be replayed: failed or skipped (default: failed); else failed, pending or dispatching (default: failed)
 	Status  Values `json:"status,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
 }

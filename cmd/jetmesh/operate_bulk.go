@@ -234,6 +234,9 @@ func newReplay(s *settings, k kind, m many) *cobra.Command {
 to 100 are done one after the other; - takes them from stdin, one on each line. More, and what a filter chooses, a job
 of the admin server replays: it is first said how many, and asked (--yes does not ask, and is needed without a
 terminal); the progress is shown, and ctrl-C leaves the job to itself. --dry-run changes nothing.`
+	if !k.numbered {
+		m.long += "\n\nWithout --status a filter chooses failed ones; --status skipped revives skipped ones."
+	}
 	return newMany(s, k, m)
 }
 
