@@ -1,0 +1,205 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/doctor"
+	"jetmesh/internal/errorgroup"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Bounds of a support file.
+const (
+	supportErrors       = 50 // of each kind
+	supportLogLines     = 200
+	supportLogBytes     = 32 << 20 // read from the end of the log
+	supportMetricsBytes = 8 << 20
+)
+
+type lastError struct {
+	Kind     string    `json:"kind"`
+	At       time.Time `json:"at"`
+	ID       string    `json:"id"`
+	Consumer string    `json:"consumer"`
+	Type     string    `json:"type"`
+	Code     string    `json:"code"`
+	Error    string    `json:"error"`
+}
+
+// A supportCollector fills a support file. A part that fails is noted, and does not stop the others.
+type supportCollector struct {
+	settings
+	wrongSettings error
+	metricsURLs   []string
+	logPath       string
+	fullErrors    bool
+	timeout       time.Duration
+
+	secrets secrets
+	file    supportFile
+}
+
+func (c *supportCollector) collect(cmd *cobra.Command) {
+	part := func(name string, collect func(context.Context) error) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), c.timeout)
+		defer cancel()
+		if err := collect(ctx); err != nil {
+			c.file.NotCollected = append(c.file.NotCollected, c.secrets.hide(name+": "+err.Error()))
+		}
+	}
+	part("some settings", func(context.Context) (err error) {
+		c.secrets.learn(cmd)
+		c.file.Settings, _, err = settingsInForce(cmd)
+		for _, other := range commandsOf(cmd.Root()) {
+			c.secrets.learn(other)
+		}
+		if c.wrongSettings != nil {
+			return c.wrongSettings
+		}
+		return err
+	})
+	c.file.Doctor = doctor.Run(cmd.Context(), c.doctorConfig(c.timeout))
+	for i, f := range c.file.Doctor.Findings {
+		c.file.Doctor.Findings[i].Found = c.secrets.hide(f.Found)
+	}
+	part("failed events", c.failedEvents)
+	part("dead letters", c.deadLetters)
+	part("failed commands", c.failedCommands)
+	slices.SortStableFunc(c.file.LastErrors, func(a, b lastError) int { return b.At.Compare(a.At) })
+	for _, url := range c.metricsSources() {
+		part("metrics", func(ctx context.Context) error { return c.scrape(ctx, url) })
+	}
+	if c.logPath != "" {
+		part("log", c.readLog)
+	}
+}
+
+func (c *supportCollector) addError(e lastError) {
+	if e.Error = c.secrets.hide(e.Error); !c.fullErrors {
+		e.Error = errorgroup.Pattern(e.Error) // handlers put their customers' data into errors
+	}
+	c.file.LastErrors = append(c.file.LastErrors, e)
+}
+
+func (c *supportCollector) failedEvents(ctx context.Context) error {
+	conn, err := c.connectDB(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	page, err := outbox.Schema(c.schema).Find(ctx, conn, outbox.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, supportErrors, "")
+	for _, r := range page.Items {
+		c.addError(lastError{"event", r.UpdatedAt, r.ID, r.Consumer, r.Type, r.ErrorCode, r.ErrorMessage})
+	}
+	return err
+}
+
+func (c *supportCollector) deadLetters(ctx context.Context) error {
+	nc, err := c.connectNATS(ctx, zerolog.Nop())
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	m, err := mesh.New(nc, mesh.Config{Prefix: c.prefix, Logger: zerolog.Nop()})
+	if err != nil {
+		return err
+	}
+	letters, _, err := m.DeadLetters(ctx, mesh.DeadFilter{}, supportErrors, "")
+	for _, d := range letters {
+		c.addError(lastError{"dead letter of " + d.Subscription, d.DiedAt, d.ID, d.Consumer, d.Type, d.ErrorCode, d.ErrorMessage})
+	}
+	return err
+}
+
+func (c *supportCollector) failedCommands(ctx context.Context) error {
+	api, err := c.adminClient(nil)
+	if err != nil {
+		return err
+	}
+	defer api.Close()
+	page, err := api.ListCommands(ctx, client.ListCommandsParams{Status: "failed", Limit: supportErrors})
+	for _, r := range page.Items {
+		c.addError(lastError{"command", r.UpdatedAt, r.Id, r.Consumer, r.CommandType, r.ErrorCode, r.ErrorMessage})
+	}
+	return err
+}
+
+// metricsSources are the given URLs, else serve's own listener if the settings have one, else the admin server.
+func (c *supportCollector) metricsSources() []string {
+	if len(c.metricsURLs) > 0 {
+		return c.metricsURLs
+	}
+	for _, s := range c.file.Settings {
+		if s.Name == "listen" && s.From != "default" && strings.Contains(s.Value, ":") {
+			return []string{"http://" + s.Value + "/metrics"}
+		}
+	}
+	return []string{strings.TrimSuffix(c.admin.url, "/") + "/metrics"}
+}
+
+func (c *supportCollector) scrape(ctx context.Context, url string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	request.Close = true
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return fmt.Errorf("%w; give the address with --metrics-url", err)
+	}
+	defer response.Body.Close()
+	name := maskURLs(url)
+	if kind := response.Header.Get("Content-Type"); response.StatusCode != http.StatusOK || !strings.HasPrefix(kind, "text/plain") {
+		return fmt.Errorf("%s answers %s (%s); give the address with --metrics-url", name, response.Status, kind)
+	}
+	body := &io.LimitedReader{R: response.Body, N: supportMetricsBytes}
+	lines := bufio.NewScanner(body)
+	for lines.Scan() {
+		if !strings.HasPrefix(lines.Text(), "#") {
+			c.file.Metrics[name] = append(c.file.Metrics[name], lines.Text())
+		}
+	}
+	if body.N == 0 {
+		return fmt.Errorf("%s: all beyond the first %d MiB", name, supportMetricsBytes>>20)
+	}
+	return lines.Err()
+}
+
+// warningLine matches the JSON and text forms of zerolog and slog.
+var warningLine = regexp.MustCompile(`(?i:level"?[:=]"?(warn|error|fatal|panic))|\b(WRN|ERR|FTL|WARN|ERROR)\b|\b(panic|jetmesh): `)
+
+func (c *supportCollector) readLog(context.Context) error {
+	f, err := os.Open(c.logPath)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, _ = f.Seek(-supportLogBytes, io.SeekEnd) // fails for a short file or a pipe, which are read from the start
+	var last []string
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, 1<<20)
+	for lines.Scan() {
+		if warningLine.Match(lines.Bytes()) {
+			last = append(last[max(0, len(last)+1-supportLogLines):], lines.Text())
+		}
+	}
+	for _, line := range last {
+		c.file.Log = append(c.file.Log, operate.Clip(c.secrets.hide(line), 4096))
+	}
+	return lines.Err()
+}

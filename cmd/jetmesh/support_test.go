@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/admin"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestSupportFileHasEveryPartAndNoSecret(t *testing.T) {
+	server, nc := natstest.Start(t)
+	registry := prometheus.NewRegistry()
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(c *admin.Config) { c.Gatherer = registry })
+	o.Relay(outbox.RelayConfig{})
+	m, _ := o.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("no mailbox ann@example.com, logged in with hush-smtp"))
+	}))
+	registry.MustRegister(m.Collector())
+	id := o.writeFailed(1)[0]
+	t.Setenv("JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
+	t.Setenv("JETMESH_NATS_URL", strings.Replace(server.URL(), "://", "://ann:hush-nats@", 1))
+	t.Setenv("JETMESH_CONFIG", settingsFile(t, "smtp-password: hush-smtp", "max-lag: 4711"))
+	log := settingsFile(t, `{"level":"info","message":"hush, all is well"}`,
+		`{"level":"warn","message":"slow disk","token":"hush-a","error":"hush-nats amqp://u:hush-b@h password=hush-c Bearer hush-token"}`)
+	path := filepath.Join(t.TempDir(), "support.json")
+	o.expect(exitOK, "Wrote "+path, "", "support --timeout 1m", "--file", path, "--log", log)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`"notCollected": []`, "postgres.version", "nats.server", `"4711"`, "jetmesh_build_info", id, `"event"`, "dead letter of mail", "no mailbox", "slow disk"} {
+		if !strings.Contains(string(data), want) {
+			t.Errorf("the file lacks %s: %.600s", want, data)
+		}
+	}
+	for _, secret := range []string{"hush", "ann@example.com", os.Getenv("JETMESH_TOKEN")} {
+		if strings.Contains(string(data), secret) {
+			t.Errorf("the file shows %s", secret)
+		}
+	}
+	if out := o.expect(exitOK, "ann@example.com", "", "support --timeout 1m --full-errors --file -"); strings.Contains(out, "hush") {
+		t.Error("--full-errors shows a password")
+	}
+}
+
+func TestSupportWorksWhenNothingElseDoes(t *testing.T) {
+	noVariables(t)
+	address := strings.TrimPrefix(nobody(t), "http://")
+	path := filepath.Join(t.TempDir(), "support.json")
+	args := []string{"support", "--timeout", "100ms", "--file", path, "--config", settingsFile(t, "```"), "--admin-url", "http://" + address,
+		"--database-url", "postgres://ann:hush-pg@" + address + "/db", "--nats-url", "nats://hush-nats@" + address}
+	code, _, errs := runCommand(t, args...)
+	data, err := os.ReadFile(path)
+	if code != exitOK || err != nil || !strings.Contains(errs, "Markdown") || strings.Contains(string(data)+errs, "hush") {
+		t.Fatalf("code %d, %v: %s%s", code, err, errs, data)
+	}
+	if f := documents[supportFile](t, string(data))[0]; len(f.NotCollected) != 5 || f.Doctor.Errors < 2 {
+		t.Errorf("%q, %+v", f.NotCollected, f.Doctor)
+	}
+	if code, _, errs := runCommand(t, args...); code != exitUsage || !strings.Contains(errs, "exists") {
+		t.Errorf("a file is overwritten: code %d: %s", code, errs)
+	}
+}
