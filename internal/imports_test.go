@@ -71,3 +71,20 @@ func TestImportsPointDownwardsOnly(t *testing.T) {
 		t.Fatalf("only %d packages of the product were found", seen)
 	}
 }
+
+// Only the command exports spans. A service brings the SDK and the exporter that it wants.
+func TestLibrariesLinkNoExporter(t *testing.T) {
+	args := []string{"list", "-deps"}
+	for name := range allowed {
+		args = append(args, version.Module+"/"+name+"/...")
+	}
+	out, err := exec.Command("go", args...).Output()
+	if err != nil || !strings.Contains(string(out), "go.opentelemetry.io/otel/trace\n") {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, heavy := range []string{"go.opentelemetry.io/otel/exporters", "go.opentelemetry.io/otel/sdk", "google.golang.org/grpc"} {
+		if strings.Contains(string(out), heavy) {
+			t.Errorf("a library depends on %s", heavy)
+		}
+	}
+}

@@ -31,7 +31,7 @@ func newDev(s *settings) *cobra.Command {
 		Long: `Run a whole mesh on this machine, with nothing configured, until interrupted: a NATS server, a Postgres, the
 relay, and an example service that places orders and books them.
 
-It prints the two variables with which a program of yours takes part. Postgres is a private one, made from the
+It prints the addresses and variables with which a program of yours takes part. Postgres is a private one, made from the
 binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL does not count here). What was written is
 there again at the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
 		Args: usage(cobra.NoArgs),
@@ -42,6 +42,8 @@ there again at the next start. Interrupt to drain and stop everything that was s
 				return usageError{fmt.Errorf("%s must be 0, or between %v and %v, not %v", s.origin("rate"), minRate, maxRate, d.rate)}
 			case d.natsPort < 0 || d.natsPort > 65535:
 				return usageError{fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("nats-port"), d.natsPort)}
+			case d.postgresPort < 0 || d.postgresPort > 65535:
+				return usageError{fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("postgres-port"), d.postgresPort)}
 			case flags.Changed("nats-url"):
 				return usageError{errors.New("--nats-url is not for dev, which runs a NATS server of its own: jetmesh serve uses a given one")}
 			}
@@ -59,9 +61,13 @@ there again at the next start. Interrupt to drain and stop everything that was s
 				// That may be the database of anything on a developer's machine.
 				d.databaseURL = ""
 			}
+			if d.databaseURL != "" && flags.Changed("postgres-port") {
+				return usageError{fmt.Errorf("--postgres-port is for the Postgres that dev starts, but %s names another: leave one of them out", s.origin("database-url"))}
+			}
 			d.screen = newScreen(cmd.OutOrStdout())
 			d.log = d.screen.logger(s, cmd.ErrOrStderr())
 			logVersion(d.log)
+			defer startTracing(cmd.Context(), d.log)()
 			d.mustListen = s.from["admin-listen"] != "" // the default's port may be another program's
 			return d.run(cmd.Context())
 		},
@@ -74,6 +80,7 @@ there again at the next start. Interrupt to drain and stop everything that was s
 	flags.StringVar(&d.metrics, "listen", "", "address of GET /metrics, /livez and /readyz; if it is not given, that of the admin API alone")
 	d.adminSettings.register(flags)
 	d.webhookSettings.register(flags)
+	flags.IntVar(&d.postgresPort, "postgres-port", 0, "port of Postgres on 127.0.0.1 (default: that of the last start, else a free one)")
 	flags.IntVar(&d.natsPort, "nats-port", 0, "port of NATS on 127.0.0.1 (default as nats.conf says: 4222)")
 	return cmd
 }
@@ -90,16 +97,17 @@ type dev struct {
 	screen   *screen
 	log      zerolog.Logger
 
-	postgres  *postgres.Server // nil: the database is the user's
-	pool      *pgxpool.Pool
-	names     mesh.Names
-	relay     *outbox.Relay
-	relayMesh *mesh.Mesh
-	sagas     *saga.Relay
-	handlers  *mesh.Mesh // of the mesh itself
-	services  *mesh.Mesh // of the example
-	example   example
-	monitor   *monitor
+	postgresPort int
+	postgres     *postgres.Server // nil: the database is the user's
+	pool         *pgxpool.Pool
+	names        mesh.Names
+	relay        *outbox.Relay
+	relayMesh    *mesh.Mesh
+	sagas        *saga.Relay
+	handlers     *mesh.Mesh // of the mesh itself
+	services     *mesh.Mesh // of the example
+	example      example
+	monitor      *monitor
 
 	mustListen bool // the admin API's address was given: that it is taken is an error
 
@@ -145,8 +153,23 @@ func (d *dev) printReady(w io.Writer) {
 		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL=…    # the one given to this command\n")
 	}
 	fmt.Fprintf(w, "  export JETMESH_NATS_URL='%s'\n\n", d.roleURL(mesh.RoleHandler))
-	fmt.Fprintf(w, "To operate, as by `jetmesh subs ls`, this one instead:\n\n  export JETMESH_NATS_URL='%s'\n\n", d.roleURL(mesh.RoleAdmin))
+	export := func(name, value string) { fmt.Fprintf(w, "  export %s='%s'\n", variableOf(name), value) }
+	fmt.Fprintf(w, "To operate, as by `jetmesh subs ls`, add these:\n\n")
+	export("nats-url", d.roleURL(mesh.RoleAdmin))
 	if d.adminListener != nil {
+		export(adminURLFlag, "http://"+d.adminListener.Addr().String())
+	}
+	if d.from["schema"] != "" {
+		export("schema", d.schema)
+	}
+	if d.from["prefix"] != "" {
+		export("prefix", d.prefix)
+	}
+	fmt.Fprintf(w, "\nFor a relay or a webhook sender of your own:\n\n  %s\n  %s\n\n", d.roleURL(mesh.RoleRelay), d.roleURL(mesh.RoleWebhook))
+	if d.adminListener == nil {
+		fmt.Fprintf(w, "The console and the admin API are off: give them a free address with --admin-listen.\n")
+	} else {
+		fmt.Fprintf(w, "The admin API is at http://%s/api/v1/admin/outbox, described at /openapi.json.\n", d.adminListener.Addr())
 		fmt.Fprintf(w, "The console is at http://%s, for everybody on this machine.\n", d.adminListener.Addr())
 	}
 	if url := d.monitor.url(); url != "" {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,15 +91,18 @@ func makeDataDir(dir string, root bool) error {
 	return os.Chmod(dir, mode)
 }
 
-// startPostgres runs the private server on the port it had before, if that is still free:
+// startPostgres runs the private server on the given port, else on the one it had before, if that is still free:
 // URLs that users noted stay valid.
 func (d *dev) startPostgres(ctx context.Context) error {
 	if d.databaseURL != "" {
 		return nil
 	}
 	note := filepath.Join(d.data, "postgres.port")
-	cfg := postgres.Config{Dir: filepath.Join(d.data, "postgres"), Durable: true, Port: readPort(note), Logger: d.log}
+	cfg := postgres.Config{Dir: filepath.Join(d.data, "postgres"), Durable: true, Port: cmp.Or(d.postgresPort, readPort(note)), Logger: d.log}
 	server, err := postgres.Start(ctx, cfg)
+	if d.postgresPort != 0 && errors.Is(err, syscall.EADDRINUSE) {
+		return fmt.Errorf("%w: give another with --postgres-port", err)
+	}
 	if cfg.Port != 0 && errors.Is(err, syscall.EADDRINUSE) {
 		d.log.Warn().Int("port", cfg.Port).Msg("the last port of Postgres is taken by another program, choosing a new one")
 		cfg.Port = 0

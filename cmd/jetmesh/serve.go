@@ -46,13 +46,16 @@ another. Whoever asks it needs a token: jetmesh token create.
 
 Streams and buckets that do not exist are created, also when they are lost with a server's disk, where the NATS user may
 create them. The relay user of nats.conf may not: there run jetmesh topology apply first. The schema must be migrated
-(jetmesh migrate up). Several processes may serve the same outbox: one works, the others take over when it ends.`,
+(jetmesh migrate up). Several processes may serve the same outbox: one works, the others take over when it ends.
+
+Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx := cmd.Context()
 			defer runtime.KeepAlive(ballast())
 			log := s.logger(cmd.ErrOrStderr())
 			logVersion(log)
+			defer startTracing(ctx, log)()
 			stopProfile, err := profile(profileFile)
 			if err != nil {
 				return err

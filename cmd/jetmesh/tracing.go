@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+	"go.opentelemetry.io/otel"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
+	"go.opentelemetry.io/otel/sdk/resource"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+
+	"jetmesh/internal/version"
+)
+
+// flushSpansWithin bounds how long a missing collector delays the shutdown.
+const flushSpansWithin = 5 * time.Second
+
+// startTracing exports spans if OpenTelemetry's variables name an endpoint. stop sends the last ones.
+func startTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
+	exporter, err := spanExporter(ctx)
+	if err != nil {
+		// Platforms set these variables for every program: a wrong one must not stop the events.
+		log.Error().Err(err).Msg("tracing is off")
+	}
+	if err != nil || exporter == nil {
+		return func() {}
+	}
+	rarely := log.Sample(&zerolog.BurstSampler{Burst: 1, Period: time.Minute})
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { rarely.Warn().Err(err).Msg("tracing failed, spans may be missing") }))
+	service, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(),
+		resource.WithAttributes(semconv.ServiceName("jetmesh"), semconv.ServiceVersion(version.Read().Version)), resource.WithFromEnv())
+	if err != nil {
+		otel.Handle(err) // the valid attributes are there
+	}
+	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(service))
+	otel.SetTracerProvider(provider)
+	_, endpoint := otlpVariable("ENDPOINT")
+	log.Info().Str("endpoint", maskURLs(endpoint)).Msg("exporting spans")
+	return func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushSpansWithin)
+		defer cancel()
+		if err := provider.Shutdown(ctx); err != nil {
+			otel.Handle(err)
+		}
+	}
+}
+
+// spanExporter returns nil if no spans are wanted. The exporters read headers, certificates and timeouts themselves.
+func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
+	name, endpoint := otlpVariable("ENDPOINT")
+	kind := strings.ToLower(os.Getenv("OTEL_TRACES_EXPORTER"))
+	if endpoint == "" || kind == "none" || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") {
+		return nil, nil
+	}
+	if kind != "" && !strings.Contains(kind, "otlp") {
+		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER must be otlp or none, not %q", clip(kind))
+	}
+	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		return nil, fmt.Errorf("%s must be a URL such as http://collector:4318", name)
+	}
+	switch name, protocol := otlpVariable("PROTOCOL"); protocol {
+	case "", "http/protobuf", "http/json":
+		return otlptracehttp.New(ctx)
+	case "grpc":
+		return otlptracegrpc.New(ctx)
+	default:
+		return nil, fmt.Errorf("%s must be http/protobuf, http/json or grpc, not %q", name, clip(protocol))
+	}
+}
+
+// otlpVariable reads a variable of the exporter: the one for traces, else the general one.
+func otlpVariable(suffix string) (name, value string) {
+	if name = "OTEL_EXPORTER_OTLP_TRACES_" + suffix; os.Getenv(name) == "" {
+		name = "OTEL_EXPORTER_OTLP_" + suffix
+	}
+	return name, strings.TrimSpace(os.Getenv(name))
+}
