@@ -30,16 +30,16 @@ func TestMigrateCommands(t *testing.T) {
 	expect := func(wantCode int, wantOut, wantErr string, args ...string) {
 		t.Helper()
 		code, out, errs := db(args...)
-		if code != wantCode || !strings.Contains(out, wantOut) || !strings.Contains(errs, wantErr) {
+		if code != wantCode || !strings.Contains(strings.Join(strings.Fields(out), " "), wantOut) || !strings.Contains(errs, wantErr) {
 			t.Errorf("migrate %v: code %d, stdout %q, stderr %q", args, code, out, errs)
 		}
 	}
-	expect(exitOK, "takeover  no", "", "status")
+	expect(exitOK, "takeover no", "", "status")
 	expect(exitFailure, "", "jetmesh migrate up", "validate")
-	expect(exitOK, "takeover  2", "", "up") // the year
+	expect(exitOK, "takeover 2", "", "up") // the year
 	expect(exitOK, "at this program's version", "", "validate")
 	expect(exitUsage, "", "--to", "down")
-	expect(exitOK, "takeover  no", "", "down", "--to", "0")
+	expect(exitOK, "takeover no", "", "down", "--to", "0")
 	expect(exitOK, "VERSION", "", "up", "--schema", "billing")
 	expect(exitUsage, "", "--schema must be", "up", "--schema", "Bad Name")
 
