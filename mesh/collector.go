@@ -207,8 +207,16 @@ func (c *collector) lookAtDead(m *Mesh, runners []*runner, now time.Time) error 
 		by[r.sub.Name] = d
 	}
 	c.dead.by = by
-	if now.Before(c.dead.refused) {
+	if len(depths) == 0 || now.Before(c.dead.refused) {
 		return nil
+	}
+	// The handler user may count dead letters but not read them. Trying would put an error in the logs of client and server.
+	if !m.rights(ctx).All("$JS.API.STREAM.MSG.GET." + m.Names.DeadStream()) {
+		c.dead.refused = now.Add(refusedEvery)
+		return nil
+	}
+	if ctx.Err() != nil {
+		return nil // the rights are unknown; the next look asks again
 	}
 	if err := m.datesOfDead(ctx, stream, by); err != nil {
 		c.dead.refused = now.Add(refusedEvery)
