@@ -37,7 +37,8 @@ export function Bulk({ kind, selection, after }: { kind: Kind; selection: Select
     }
     setReading(true);
     try {
-      const ids = await idsOf(kind, filter);
+      // As in the API, a replay revives skipped records only if the filter names them.
+      const ids = await idsOf(kind, verb === 'replay' ? { status: 'failed', ...filter } : filter);
       open({ ids }, ids.length === mostIds ? `of the latest ${number(mostIds)} that match` : 'that match');
     } catch (e) {
       if (!(e instanceof Problem)) throw e;
