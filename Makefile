@@ -31,9 +31,13 @@ check: lint setup
 
 PKG ?= ./...
 
+# Without inlining and debug information this module compiles in 60 % of the time. GOGC trades memory for processor time.
+test race unmarked lint saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
+test race unmarked lint saga-gate tools release-test: export GOGC ?= 400
+
 # Most tests wait for servers, not for the processor: hence more at once than there are cores. Lint has vetted them. Nobody debugs their
 # binaries, which are linked anew each time: without symbols that takes a third less.
-GOTEST := go test -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 9m
+GOTEST := scripts/scratch.sh go test -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 9m
 
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
 	$(GOTEST) -p 2 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)

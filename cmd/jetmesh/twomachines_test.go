@@ -133,7 +133,7 @@ func TestNATSOnAMachineOfItsOwn(t *testing.T) {
 	inProcesses(t)
 	jetmesh := program(t)
 	server := filepath.Join(t.TempDir(), "nats-server")
-	if out, err := exec.Command("go", "build", "-o", server, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", server, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v: %s", err, out)
 	}
 	a, b := machines(t)

@@ -68,7 +68,7 @@ func buildPrograms(ctx context.Context, dir string, clock bool) (jetmesh, worker
 	if err != nil {
 		return "", "", err
 	}
-	args := []string{"build"}
+	args := []string{"build", "-ldflags=-w"}
 	if clock {
 		root, err := goCommand(ctx, "", "env", "GOROOT")
 		if err != nil {

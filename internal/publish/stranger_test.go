@@ -137,10 +137,10 @@ func newStranger(t *testing.T, repository string) *stranger {
 		t.Fatal(err)
 	}
 	bin := filepath.Join(home, "bin")
-	// Without debug information (-w) programs are linked faster. The Go command remembers which files a version of a module has
+	// Without debug information and inlining, programs are built faster. The Go command remembers which files a version of a module has
 	// (goindex), but here the version stays while its files change.
 	s.env = append(s.env, "GIT_CONFIG_GLOBAL="+filepath.Join(home, "gitconfig"), "GOPRIVATE="+strangerModule, "GOWORK=off", "GODEBUG=goindex=0",
-		"GOFLAGS="+strings.TrimSpace(flags+" -modcacherw -ldflags=-w"), "GOBIN="+bin, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+		"GOFLAGS="+strings.TrimSpace(flags+" -modcacherw -ldflags=-w '-gcflags="+strangerModule+"/...=-l -dwarf=false'"), "GOBIN="+bin, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	s.borrowModuleCache()
 	return s
 }
