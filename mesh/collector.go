@@ -176,7 +176,9 @@ func (c *collector) look(m *Mesh, runners []*runner) (sample, map[string]deadLet
 	}
 	if c.sample.err == nil && !now.Before(c.dead.next) {
 		c.dead.next = now.Add(deadEvery)
-		if err := c.lookAtDead(m, runners, now); err != nil && m.nc.IsConnected() {
+		ctx, cancel := context.WithTimeout(context.Background(), deadTime)
+		defer cancel()
+		if err := c.lookAtDead(ctx, m, runners, now); err != nil && m.nc.IsConnected() {
 			m.log.Warn().Err(err).Msg("metrics lack what there is of dead letters; may this user look at them?")
 		}
 	}
@@ -184,9 +186,7 @@ func (c *collector) look(m *Mesh, runners []*runner) (sample, map[string]deadLet
 }
 
 // lookAtDead counts the dead letters of each subscription, by the server's index of subjects, and finds out how old they are.
-func (c *collector) lookAtDead(m *Mesh, runners []*runner, now time.Time) error {
-	ctx, cancel := context.WithTimeout(context.Background(), deadTime)
-	defer cancel()
+func (c *collector) lookAtDead(ctx context.Context, m *Mesh, runners []*runner, now time.Time) error {
 	before := c.dead.by
 	c.dead.by = nil
 	stream, err := m.js.Stream(ctx, m.Names.DeadStream())

@@ -36,7 +36,7 @@ func TestAgesOfManyDeadLettersTakeFewQuestions(t *testing.T) {
 	<-m.js.PublishAsyncComplete()
 	c := &collector{}
 	asked := nc.Stats().OutMsgs
-	if err := c.lookAtDead(m, runners, time.Now()); err != nil {
+	if err := c.lookAtDead(t.Context(), m, runners, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if asked = nc.Stats().OutMsgs - asked; asked > 60 {

@@ -32,11 +32,12 @@ func SetNATSAway(d time.Duration) { natsAway = d }
 // SetListEvery has relays list all durables more or less often.
 func SetListEvery(d time.Duration) { listEvery = d }
 
-// SetClockBack has a relay believe that the database's clock was ahead until now.
-func SetClockBack(r *Relay, by time.Duration) {
+// SetClockBack has a relay believe that the database's clock was ahead.
+// The jump happened at the given time, even if the relay has read the clock since.
+func SetClockBack(r *Relay, by time.Duration, at time.Time) {
 	r.clock.mu.Lock()
 	defer r.clock.mu.Unlock()
-	r.clock.said = r.clock.said.Add(by)
+	r.clock.said, r.clock.at = r.clock.said.Add(at.Sub(r.clock.at)+by), at
 }
 
 // SetTrimSlice lets few messages be many.

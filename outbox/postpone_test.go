@@ -104,12 +104,13 @@ func TestPostponedEventComesInTimeWhenTheClockIsSetBack(t *testing.T) {
 		}
 		return nil
 	}))
+	jumped := time.Now()
 	due := env.Write(meshtest.Event("labels"))[0].Row.ID
 	env.AwaitStatus(due, outbox.StatusFailed)
 	exec(t, env, `update mesh.outbox set updated_at = updated_at + interval '1 hour'`) // as by the clock of before
 	later := env.Write(meshtest.Event("labels"))[0].Row.ID
 	env.AwaitStatus(later, outbox.StatusFailed)
-	outbox.SetClockBack(relay, time.Hour)
+	outbox.SetClockBack(relay, time.Hour, jumped)
 	env.AwaitStatus(due, outbox.StatusDispatched)
 	if row, _ := env.Row(later); row.Status != outbox.StatusFailed || time.Until(*row.NextRetryAt) < time.Hour/2 {
 		t.Errorf("postponed by the clock of now: %s until %s", row.Status, row.NextRetryAt)
