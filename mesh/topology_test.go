@@ -195,10 +195,11 @@ func differing(err error) map[string]string {
 
 func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 	t.Parallel()
-	s := natstest.Run(t, natsd.Config{})
+	const prefix = "x"
+	m := meshOn(t, natstest.Run(t, natsd.Config{}).URL(), mesh.Config{Prefix: prefix})
 	const events, dead, outcomes, failures = "_EVENTS", "_DEAD", "_OUTCOMES", "-failures"
 	type config = jetstream.StreamConfig
-	for i, c := range []struct {
+	for _, c := range []struct {
 		stream string
 		change func(*config)
 		want   string
@@ -238,8 +239,6 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 		{failures, func(c *config) { c.AllowRollup = false }, "allow_rollup_hdrs is false, want true"},
 		{failures, func(c *config) { c.DenyDelete = false }, "deny_delete is false, want true"},
 	} {
-		prefix := fmt.Sprint("x", i)
-		m := meshOn(t, s.URL(), mesh.Config{Prefix: prefix})
 		topology := mesh.Topology{MaxBytes: 4 << 20, MaxDeadBytes: 2 << 20, MaxLedger: 2 << 20, DedupeWindow: 3 * time.Minute}
 		if err := m.ApplyTopology(t.Context(), topology); err != nil {
 			t.Fatal(err)
@@ -271,6 +270,9 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 		}
 		if diff := cmp.Diff(before, streamConfigs(t, m)); diff != "" {
 			t.Errorf("%s: overwritten: %s", c.want, diff)
+		}
+		if err := m.JetStream().DeleteStream(t.Context(), name); err != nil { // the next case creates it again
+			t.Fatal(err)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func fillRows(t *testing.T, env *meshtest.Env, n int, status, tracked string) {
 	t.Helper()
 	_, err := env.Pool.Exec(t.Context(), fmt.Sprintf(`
 		insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, tracked_status, created_at)
-		select gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '{}', 'application/json', 't', %s, %s, now() - interval '1 hour'
+		select lpad(to_hex(i), 32, '0')::uuid, 'orders', 'order.created', 'order', 'O-1', '{}', 'application/json', 't', %s, %s, now() - interval '1 hour'
 		from generate_series(1, $1::int) i`, status, tracked), n)
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, settled_at, published_at)
-		select gen_random_uuid(), 'orders', 'order.created', 'order', 'O-' || i, convert_to(repeat('x', 300), 'UTF8'), 'application/json', '', 'dispatched', now(), now()
+		select lpad(to_hex(i), 32, '0')::uuid, 'orders', 'order.created', 'order', 'O-' || i, convert_to(repeat('x', 300), 'UTF8'), 'application/json', '', 'dispatched', now(), now()
 		from generate_series(1, 100000) i`)
 	exec(t, env, `insert into mesh.outbox_attempt select id, 0, 1, 'here', now(), 1, 'handler_error', 'no' from mesh.outbox`)
 	exec(t, env, `insert into mesh.inbox select 'orders', 'orders', 'order.created', '#' || id, id, now() from mesh.outbox`)

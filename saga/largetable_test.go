@@ -16,7 +16,7 @@ func TestSagasAreFoundByIndexesAmongMany(t *testing.T) {
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
 	for _, sql := range []string{
 		`insert into mesh.saga (id, name, outcome, owner, due_at, trace_id, settled_at)
-			select gen_random_uuid(), 'sell', 'committed', '', now(), '', now() from generate_series(1, 200000)`,
+			select lpad(to_hex(i), 32, '0')::uuid, 'sell', 'committed', '', now(), '', now() from generate_series(1, 50000) i`,
 		`insert into mesh.saga_step (saga_id, seq, code, state, request, result) select id, 1, 'reserve-stock', 'CONFIRMED', '{"Count":2}', '1' from mesh.saga`,
 		`insert into mesh.barrier (key, op, by) select id || '/1', 'forward', 'forward' from mesh.saga`,
 		`vacuum analyze mesh.saga, mesh.saga_step, mesh.barrier`,

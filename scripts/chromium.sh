@@ -19,4 +19,8 @@ if [ "$(id -u)" -ne 0 ]; then
 fi
 echo "Chromium is not installed; installing Debian's package" >&2
 $as_root apt-get update -q >&2
-$as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends chromium >&2
+packages=chromium
+if apt-cache show chromium-headless-shell >/dev/null 2>&1; then # the tests prefer it: it needs less processor time
+	packages="$packages chromium-headless-shell"
+fi
+$as_root env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends $packages >&2

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -38,6 +39,8 @@ func (c *chromium) start() (context.Context, error) {
 			options = append(options, chromedp.NoSandbox)
 		}
 		if path := os.Getenv("JETMESH_TEST_CHROMIUM"); path != "" {
+			options = append(options, chromedp.ExecPath(path))
+		} else if path, err := exec.LookPath("chromium-headless-shell"); err == nil { // it draws no window around each tab
 			options = append(options, chromedp.ExecPath(path))
 		}
 		allocated, stop := chromedp.NewExecAllocator(context.Background(), options...)

@@ -135,9 +135,14 @@ func TestHundredThousandFailures(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	for _, sql := range []string{
-		`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
-			select gen_random_uuid(), 'mail', 'receipt.requested', 'order', 'O-' || i, '{}', 'application/json', '' from generate_series(1, 100000) i`,
-		`update mesh.outbox set status = 'failed', published_at = now(), settled_at = now(), retry_count = 5, error_code = 'error', error_message = 'smtp: 451 try again, queue ' || seq`,
+		`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id,
+				status, published_at, settled_at, retry_count, error_code, error_message)
+			select lpad(to_hex(i), 32, '0')::uuid, 'mail', 'receipt.requested', 'order', 'O-' || i, '{}', 'application/json', '',
+				'failed', now(), now(), 5, 'error', 'smtp: 451 try again, queue ' || i from generate_series(1, 100000) i`,
+		// The trigger would compute the same fingerprint for each row.
+		`insert into mesh.failure
+			select seq, (select mesh.error_fingerprint('mail', 'receipt.requested', 'order', 'error', 'smtp: 451 try again, queue 1')),
+				false, false, null, now(), now(), now(), consumer, event_type, aggregate_type, error_code from mesh.outbox`,
 	} {
 		if _, err := env.Pool.Exec(t.Context(), sql); err != nil {
 			t.Fatal(err)

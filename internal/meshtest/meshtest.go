@@ -198,13 +198,18 @@ func (e *Env) AwaitCount(status string, n int) {
 func Await(tb testing.TB, what string, holds func() bool) {
 	tb.Helper()
 	deadline := time.Now().Add(Patience)
-	for pause := time.Millisecond; !holds(); pause = min(2*pause, 50*time.Millisecond) {
+	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+		began := time.Now()
+		if holds() {
+			return
+		}
 		if time.Now().After(deadline) {
 			var where strings.Builder
 			leaktest.WriteStacks(&where)
 			tb.Fatalf("waited %s in vain for %s, with\n%s", Patience, what, &where)
 		}
-		time.Sleep(pause)
+		// A costly condition must not take the processor from the work that it waits for.
+		time.Sleep(max(pause, min(3*time.Since(began), 250*time.Millisecond)))
 	}
 }
 
