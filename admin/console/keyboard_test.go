@@ -26,7 +26,7 @@ func TestDialogsByKeyboard(t *testing.T) {
 		{"/events", "Write an event"}, {"/events", "Consumer"},
 		{"/events/" + id, "Replay"}, {"/events/" + id, "Skip…"}, {"/events/" + id, "Mark as dispatched…"},
 		{"/subscriptions/mail", "Pause…"},
-		{"/webhooks", "New endpoint"}, {"/notifications", "Mail me when an event fails"},
+		{"/webhooks", "New endpoint"}, {"/notifications", "Notify me"},
 	} {
 		b.open(c.path)
 		b.await(c.opener, func() bool { return eval[[]float64](b, where, c.opener) != nil })
