@@ -73,11 +73,17 @@ func (e *claimedError) Error() string { return e.text }
 
 func claimError(key string, want, holder claim) error {
 	if consumer, ok := strings.CutPrefix(key, ownerKey("")); ok {
-		return &claimedError{fmt.Sprintf("mesh: consumer %s is claimed by subscription %s: use that name, or end that subscription with `jetmesh subs rm %s`",
-			consumer, holder.Subscription, holder.Subscription)}
+		return secondOwner(consumer, holder.Subscription, want.Subscription)
 	}
 	return &claimedError{fmt.Sprintf("mesh: %s is the name of another subscription, of kind %s: give this one, of kind %s, another name, or end the other with `jetmesh subs rm %s`",
 		want.Subscription, holder.Kind, want.Kind, want.Subscription)}
+}
+
+func secondOwner(consumer, owner, second string) error {
+	return &claimedError{fmt.Sprintf(`mesh: consumer %[1]s is claimed by subscription %[2]s, so %[3]s cannot own it:
+  - for a further process of the same service, name the subscription %[2]s;
+  - if both services want the events, write them for a second consumer too, or listen with mesh.Tap;
+  - for a rename, split or merge, run `+"`jetmesh subs move %[2]s %[3]s --consumers %[1]s`", consumer, owner, second)}
 }
 
 // claimsKey stands in the bucket while every durable has its claim there.
@@ -131,8 +137,7 @@ func checkConsumersFree(subscription string, consumers []string, list []Durable)
 		}
 		for _, c := range d.Consumers {
 			if slices.Contains(consumers, c) {
-				return fmt.Errorf("mesh: consumer %s is owned by durable %s already: use that subscription's name, or end that subscription with `jetmesh subs rm %s`",
-					c, d.Name, d.Subscription)
+				return secondOwner(c, d.Subscription, subscription)
 			}
 		}
 	}

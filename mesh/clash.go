@@ -64,7 +64,7 @@ func (m *Mesh) warnOfClashes(ctx context.Context, own Process) {
 		return
 	}
 	for _, c := range Clashes(processes, m.Now()) {
-		if !slices.ContainsFunc(own.Subscriptions, func(s Subscribed) bool { return s.Name == c.Subscription }) {
+		if own.subscribed(c.Subscription) == nil {
 			continue
 		}
 		if c.Programs != nil {

@@ -98,7 +98,7 @@ func (d *decided) load(ctx context.Context, subscription string) error {
 // follow keeps the set up to date until ctx ends.
 func (d *decided) follow(ctx context.Context, m *Mesh) {
 	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, read.Follower{
-		Take:   func(msg *read.Message) { d.add(msg); d.lookSoon() },
+		Take:   func(msg *read.Message) { d.add(msg); d.lookSoon(); m.notice(msg.Subject) },
 		Look:   d.look,
 		Failed: func(err error) { logRare(m.log, err).Msg("open decisions cannot be followed, trying again") },
 		Current: func(read.Moment) {

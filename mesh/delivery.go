@@ -113,6 +113,10 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		d.reject(ctx, err)
 		return false
 	}
+	if d.skips() {
+		d.finish(ctx, settled{answer: d.msg.Ack})
+		return false
+	}
 	d.adapt()
 	d.attempt = d.event.LastAttempt + 1
 	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.m.decided.has(d.r.sub.Name, d.event.ID) && !d.r.past.mayHold(d.event.ID, d.signs) {
@@ -130,6 +134,9 @@ func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.handler(&d.event)
 	if !ok {
 		d.failure = d.r.m.unhandled(handlers, d.r.sub, &d.event)
+		if d.held != nil && d.held.tries > 0 { // not at the first try: a process first does what it can, or two would only take turns
+			d.r.order.lease.succession.offer(&d.event)
+		}
 		return
 	}
 	d.startedAt = time.Now()

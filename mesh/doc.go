@@ -65,7 +65,8 @@
 // stream that took another's place it begins anew. What was answered since the checkpoint runs once
 // more. Names and consumers are claimed by compare-and-set, so of two owners of one consumer that
 // start in one instant one is refused. Whoever changes a name or the consumers in the code tells the
-// server first: [Mesh.RenameSubscription], [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or
+// server first: [Mesh.MoveConsumers], [Mesh.SetSubscription],
+// [Mesh.RenameSubscription], [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or
 // jetmesh subs.
 //
 // # Metrics and traces

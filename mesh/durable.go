@@ -31,6 +31,11 @@ func (r *runner) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if a, err := r.m.assignment(ctx, r.sub.Name); err != nil {
+		return err
+	} else if a.ID != r.sub.assigned.ID {
+		return r.outdate()
+	}
 	c, err := r.settle(ctx, stream)
 	if err != nil {
 		return err
@@ -97,7 +102,7 @@ func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, st
 func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, floor *Floor) (jetstream.Consumer, error) {
 	c, err := stream.Consumer(ctx, want.Durable)
 	if err == nil {
-		if err := compareDurable(want, c.CachedInfo().Config); err != nil {
+		if err := r.compare(want, c.CachedInfo().Config); err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -135,7 +140,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	if err != nil {
 		return nil, fmt.Errorf("mesh: make durable %s: %w", want.Durable, err)
 	}
-	if err := compareDurable(want, c.CachedInfo().Config); err != nil {
+	if err := r.compare(want, c.CachedInfo().Config); err != nil {
 		return nil, err
 	}
 	d, _ := durableOf(c.CachedInfo())
@@ -176,9 +181,6 @@ func (n Names) durable(kind, subscription string, consumers []string, ackWait ti
 }
 
 func compareDurable(want, got jetstream.ConsumerConfig) error {
-	if err := compareOrdered(want, got); err != nil {
-		return err
-	}
 	var diff differences
 	got.FilterSubjects = filtersOf(got)
 	slices.Sort(want.FilterSubjects)
@@ -197,18 +199,20 @@ func compareDurable(want, got jetstream.ConsumerConfig) error {
 	if consumers := want.Metadata[metaConsumers]; consumers != got.Metadata[metaConsumers] {
 		_, name, _ := strings.Cut(want.Durable, "_")
 		err = fmt.Errorf("%w; to change its consumers run `jetmesh subs filter %s --consumers %s`", err, name, consumers)
+		if want.Metadata[metaKind] == KindOwner {
+			err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --consumers CONSUMER`", err, name)
+		}
 	}
 	return err
 }
 
-// compareOrdered refuses a process that would break the order which others keep, or keep one that
-// others break.
-func compareOrdered(durable, stored jetstream.ConsumerConfig) error {
-	switch want, got := durable.Metadata[metaOrdered] == "true", stored.Metadata[metaOrdered] == "true"; {
-	case want && !got:
-		return fmt.Errorf("mesh: durable %s was made for an unordered subscription: unset Ordered, or stop all its processes, delete the durable and start them with Ordered", stored.Durable)
-	case got && !want:
-		return fmt.Errorf("mesh: durable %s was made for an ordered subscription: set Ordered in every process, or stop them all, delete the durable and start them without", stored.Durable)
+// compare refuses a durable that was made for something else, and outdates a runner that is to follow the durable's settings.
+func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
+	if !r.follows(got) {
+		return r.outdate()
 	}
-	return nil
+	if r.sub.Ordered && got.Metadata[metaOrdered] != "true" {
+		return fmt.Errorf("mesh: durable %s was made for an unordered subscription: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
+	}
+	return compareDurable(want, got)
 }

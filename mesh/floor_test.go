@@ -262,7 +262,7 @@ func TestOfTwoOwnersInOneInstantOneIsRefused(t *testing.T) {
 		}
 		close(begin)
 		for range owners - 1 {
-			if err := receive(t, "the others to be refused", refused); !strings.Contains(err.Error(), "consumer "+consumer+" is ") || !strings.Contains(err.Error(), "jetmesh subs rm "+consumer+"-") {
+			if err := receive(t, "the others to be refused", refused); !strings.Contains(err.Error(), "consumer "+consumer+" is ") || !strings.Contains(err.Error(), "jetmesh subs move "+consumer+"-") {
 				t.Error(err)
 			}
 		}
@@ -286,7 +286,7 @@ func TestClaimOutlivesItsDurable(t *testing.T) {
 	e.deleteDurable("own_orders")
 	other := with(mesh.OnRaw("orders", ordered, nothing), func(s *mesh.Subscription) { s.Name = "other" })
 	err := e.runError(with(mesh.OnRaw("free", ordered, nothing), func(s *mesh.Subscription) { s.Name = "other" }), other)
-	if !strings.Contains(err.Error(), "consumer orders is claimed by subscription orders") || !strings.Contains(err.Error(), "jetmesh subs rm orders") {
+	if !strings.Contains(err.Error(), "consumer orders is claimed by subscription orders") || !strings.Contains(err.Error(), "jetmesh subs move orders ") {
 		t.Error(err)
 	}
 	// What the refused one had claimed before is free again.

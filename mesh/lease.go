@@ -48,6 +48,7 @@ type leaseDocument struct {
 	Released bool           `json:"released,omitempty"`
 	Since    time.Time      `json:"since"`
 	Waiting  map[string]int `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
+	Needs    *needed        `json:"needs,omitempty"`   // of a released lease
 }
 
 // waitingMost bounds the heads that a lease names.
@@ -58,10 +59,11 @@ type lease struct {
 	subscription string
 	doc          leaseDocument // as this process stored it last
 	revision     uint64
+	succession   *succession
 }
 
-func newLease(l ledger, subscription, instance string) lease {
-	return lease{ledger: l, subscription: subscription, doc: leaseDocument{Holder: uuid.NewString(), Instance: instance}}
+func newLease(r *runner) lease {
+	return lease{ledger: r.m.ledger, subscription: r.sub.Name, doc: leaseDocument{Holder: uuid.NewString(), Instance: r.m.cfg.Instance}, succession: &succession{r: r}}
 }
 
 func (l ledger) leaseSubject(subscription string) string {
@@ -130,7 +132,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 			seen, seenAt = revision, time.Now()
 		}
 		// A lease that still names this process was taken by no other: there is nobody to wait for.
-		if err == nil && (doc == nil || doc.Released || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
+		if err == nil && (doc == nil || doc.Released && l.succession.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
 			began := time.Now()
 			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
 			if doc != nil {
@@ -138,6 +140,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 			}
 			if err = l.store(looking, revision); err == nil {
 				cancel()
+				l.succession.took(doc)
 				return leaseFrom(began), doc != nil && doc.Released, true
 			}
 		}
@@ -171,7 +174,7 @@ func (l *lease) renew(ctx context.Context, ends leaseEnd, waiting map[string]int
 
 // release lets the next process go on at once.
 func (l *lease) release(ctx context.Context) error {
-	l.doc.Released, l.doc.Waiting = true, nil
+	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.succession.offered()
 	return l.store(ctx, l.revision)
 }
 

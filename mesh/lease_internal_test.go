@@ -30,7 +30,7 @@ func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newLease(m.ledger, "orders", "one")
+	l := newLease(&runner{m: m, sub: &Subscription{Name: "orders"}})
 	for epoch := range uint64(2) {
 		ctx, cancel := context.WithTimeout(t.Context(), leaseTTL+leaseMargin)
 		_, orderly, ok := l.acquire(ctx, func(err error) { t.Error(err) })

@@ -70,6 +70,7 @@ type Mesh struct {
 	tracing  tracing
 	meters   meters
 	handlers handlers
+	notices  map[string]chan struct{} // by subscription: told when its assignment may have changed
 
 	restoring sync.Mutex
 	restored  bool // the claims of all durables are there
@@ -199,8 +200,9 @@ func (m *Mesh) Run(ctx context.Context) error {
 	defer m.flood.Flush()
 	m.meters.limit(subs, m.cfg.MetricEventTypes)
 	runners := make([]*runner, len(subs))
+	m.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {
-		runners[i] = newRunner(m, s)
+		runners[i], m.notices[s.Name] = newRunner(m, s), make(chan struct{}, 1)
 	}
 	m.mu.Lock()
 	m.runners = runners
@@ -225,17 +227,13 @@ func (m *Mesh) Run(ctx context.Context) error {
 	refused := make([]error, len(runners))
 	for i, r := range runners {
 		running.Go(func() {
-			refused[i] = m.reach(taking, "start subscription "+r.sub.Name, func() error { return r.bind(taking) })
-			if refused[i] != nil {
+			if refused[i] = m.serve(taking, i, r); refused[i] != nil {
 				refuse()
-			}
-			if taking.Err() == nil {
-				r.run(taking)
 			}
 		})
 	}
 	running.Go(func() { m.keepClock(taking) })
-	running.Go(func() { m.describe(taking, subs) })
+	writer.Go(func() { m.describe(following, subs, taking.Done()) })
 	running.Wait()
 	stopTaking()
 	stopFollowing()

@@ -54,7 +54,7 @@ type order struct {
 
 func newOrder(r *runner) *order {
 	return &order{
-		r: r, lease: newLease(r.m.ledger, r.sub.Name, r.m.cfg.Instance), terms: make(chan context.Context),
+		r: r, lease: newLease(r), terms: make(chan context.Context),
 		lanes: newLanes(), wake: make(chan struct{}, 1), running: map[laneKey]int{},
 	}
 }

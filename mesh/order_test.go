@@ -341,26 +341,14 @@ func TestFollowersOfAMessageThatWentElsewhereWaitForIt(t *testing.T) {
 
 func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		name  string
-		first bool
-		want  string
-	}{
-		{"an unordered process of an ordered subscription", true, "set Ordered in every process"},
-		{"an ordered process of an unordered subscription", false, "unset Ordered"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			e := start(t)
-			sub := inOrder(succeed)
-			sub.Ordered = c.first
-			e.bind(sub)
-			sub.Ordered = !c.first
-			if err := e.runError(sub); !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "own_orders") {
-				t.Errorf("error %v, want one that says %q", err, c.want)
-			}
-		})
-	}
 	e := start(t)
+	sub := inOrder(succeed)
+	sub.Ordered = false
+	e.bind(sub)
+	if err := e.runError(inOrder(succeed)); !strings.Contains(err.Error(), "jetmesh subs set orders --ordered") {
+		t.Errorf("an ordered process of an unordered subscription: %v", err)
+	}
+	e = start(t)
 	other := mesh.OnRaw("orders", "order.paid", succeed)
 	e.handle(inOrder(succeed), other)
 	await(t, "the ordered durable of two handlers, one of which leaves it open", func() bool {

@@ -1,6 +1,9 @@
 package mesh
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // Place claims the names and consumers of subscriptions and makes their durables, without running a handler. From then on the
 // server keeps their place. Durables that exist stay as they are.
@@ -14,7 +17,7 @@ func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
 		return err
 	}
 	for _, s := range merged {
-		if _, err := (&runner{m: m, sub: s, log: m.log}).settle(ctx, stream); err != nil {
+		if _, err := (&runner{m: m, sub: s, log: m.log}).settle(ctx, stream); err != nil && !errors.Is(err, errOutdated) {
 			return err
 		}
 	}

@@ -25,16 +25,35 @@ type Process struct {
 	Program       string       `json:"program,omitempty"` // the path of its main module, which tells one service from another
 	StartedAt     time.Time    `json:"startedAt"`
 	SeenAt        time.Time    `json:"seenAt"`
+	Stopping      bool         `json:"stopping,omitempty"` // it takes no more events, and waits for its handlers
 	Subscriptions []Subscribed `json:"subscriptions"`
 }
 
 // Subscribed is a subscription of a [Process].
 type Subscribed struct {
-	Name        string   `json:"name"`
-	Title       string   `json:"title,omitempty"`
-	Types       []string `json:"types"` // that it has a handler for; [AnyType] is all
-	MaxRetries  int      `json:"maxRetries"`
-	Concurrency int      `json:"concurrency"`
+	Name        string              `json:"name"`
+	Title       string              `json:"title,omitempty"`
+	Types       []string            `json:"types"` // that it has a handler for; [AnyType] is all
+	MaxRetries  int                 `json:"maxRetries"`
+	Concurrency int                 `json:"concurrency"`
+	Ordered     bool                `json:"ordered,omitempty"` // in its code
+	Routes      map[string][]string `json:"routes,omitempty"`  // Types by consumer
+}
+
+// subscribed is nil if the process does not run the subscription.
+func (p *Process) subscribed(name string) *Subscribed {
+	if i := slices.IndexFunc(p.Subscriptions, func(s Subscribed) bool { return s.Name == name }); i >= 0 {
+		return &p.Subscriptions[i]
+	}
+	return nil
+}
+
+func (s *Subscribed) handles(e *Event) bool {
+	types := s.Types
+	if s.Routes != nil {
+		types = s.Routes[e.Consumer]
+	}
+	return slices.Contains(types, e.Type) || slices.Contains(types, AnyType)
 }
 
 // Processes lists those that run subscriptions, the longest running first. One that was killed is listed for some minutes.
@@ -75,11 +94,19 @@ func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 // errNotForProcesses: those that were killed may have left much, which only an admin server removes.
 var errNotForProcesses = errors.New("mesh: the bucket of checkpoints is half full, and the rest is not for processes")
 
-// describe tells operators of this process until ctx ends. Nothing depends on it.
-func (m *Mesh) describe(ctx context.Context, subs []*Subscription) {
+// describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
+// subscription waits for the processes that are listed.
+func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := Process{Instance: m.cfg.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: m.Now().UTC()}
 	for _, s := range subs {
-		p.Subscriptions = append(p.Subscriptions, Subscribed{s.Name, s.Title, s.types(), s.MaxRetries, s.Concurrency})
+		routes := map[string][]string{}
+		for r := range s.routes {
+			routes[r.consumer] = append(routes[r.consumer], r.eventType)
+		}
+		for _, types := range routes {
+			slices.Sort(types)
+		}
+		p.Subscriptions = append(p.Subscriptions, Subscribed{s.Name, s.Title, s.types(), s.MaxRetries, s.Concurrency, s.Ordered, routes})
 	}
 	key := processKey + KeyToken(m.cfg.Instance)
 	tick := time.NewTicker(processEvery)
@@ -97,6 +124,9 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription) {
 		}
 		select {
 		case <-tick.C:
+			continue
+		case <-stopping:
+			p.Stopping, stopping = true, nil
 			continue
 		case <-deployed.C:
 			m.warnOfClashes(ctx, p)

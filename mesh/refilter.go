@@ -21,7 +21,8 @@ type RefilterOptions struct {
 // the new ones. A durable has one place in the stream for all its consumers, and it cannot be moved
 // back: so it is made again at its floor or, where messages of an added consumer are stored below it, at
 // the first of those. What was handled of the other consumers from there on runs again; again counts it.
-// An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them.
+// An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
+// [Mesh.MoveConsumers] hands them over without repeating anything.
 func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	consumers = slices.Compact(slices.Sorted(slices.Values(consumers)))
 	if len(consumers) == 0 {
@@ -86,6 +87,9 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 		return true
 	})
 	if err != nil {
+		return 0, err
+	}
+	if err := m.unassign(ctx, name); err != nil {
 		return 0, err
 	}
 	if old != nil {

@@ -70,12 +70,19 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	if err := m.deleteDurable(ctx, oldDurable); err != nil {
 		return err
 	}
-	copied, err := m.moveRecords(ctx, from, to)
+	copied, err := m.moveRecords(ctx, from, to, nil)
 	if err != nil {
 		return err
 	}
 	if err := m.moveReplays(ctx, floor, from, to); err != nil {
 		return err
+	}
+	if a, err := m.assignment(ctx, from); err != nil {
+		return err
+	} else if a.ID != "" {
+		if _, err := m.assign(ctx, to, func(next *assignment) { *next = a }); err != nil {
+			return err
+		}
 	}
 
 	floor.Subscription, floor.RenamedTo = to, ""
@@ -116,9 +123,9 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	return m.floors.release(ctx, nameKey(from), from)
 }
 
-// moveRecords copies records and open decisions to another name; those that were copied before stay. It returns what it has read under the
-// old name.
-func (m *Mesh) moveRecords(ctx context.Context, from, to string) (copied []storedKey, err error) {
+// moveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
+// consumers that the subscription keeps, and returns the keys that it needs no more.
+func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []storedKey, err error) {
 	var records, decisions []*read.Message
 	if err := m.ledger.each(ctx, m.ledger.subject(from, "*"), func(msg *read.Message) { records = append(records, msg) }); err != nil {
 		return nil, err
@@ -126,12 +133,13 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string) (copied []store
 	if err := m.ledger.each(ctx, m.ledger.decisionSubject(from, "*"), func(msg *read.Message) { decisions = append(decisions, msg) }); err != nil {
 		return nil, err
 	}
-	for _, msg := range slices.Concat(records, decisions) {
-		copied = append(copied, storedKey{msg.Subject, msg.Seq})
-	}
 	for _, msg := range records {
 		var r Record
-		if msg.Deleted() || json.Unmarshal(msg.Data, &r) != nil {
+		readable := !msg.Deleted() && json.Unmarshal(msg.Data, &r) == nil
+		if slices.Contains(keeps, r.Consumer) {
+			continue
+		}
+		if copied = append(copied, storedKey{msg.Subject, msg.Seq}); !readable {
 			continue
 		}
 		r.Subscription = to
@@ -140,6 +148,9 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string) (copied []store
 		}
 	}
 	for _, msg := range decisions {
+		if len(keeps) == 0 { // otherwise both have the decision, and a relay closes it where there is no record
+			copied = append(copied, storedKey{msg.Subject, msg.Seq})
+		}
 		var d decisionsWire
 		if json.Unmarshal(msg.Data, &d) != nil || cmp.Or(d.Batch, d.EventID) == "" {
 			continue

@@ -24,7 +24,7 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	copied, err := m.moveRecords(ctx, "old", "new")
+	copied, err := m.moveRecords(ctx, "old", "new", nil)
 	if err != nil || len(copied) != 2 {
 		t.Fatal(copied, err)
 	}

@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,7 @@ type runner struct {
 	freed    chan struct{}   // told when there is more room for messages
 	stopping <-chan struct{} // closed when no more messages are taken
 	again    chan error      // told why the durable must be bound again
+	outdated chan struct{}   // told when another runner must take this one's place
 	round    atomic.Uint64   // of consuming
 	taken    atomic.Uint64   // messages
 	idle     idle            // the supervisor's
@@ -55,6 +57,7 @@ func newRunner(m *Mesh, sub *Subscription) *runner {
 		freed:    make(chan struct{}, 1),
 		began:    time.Now(),
 		again:    make(chan error, 1),
+		outdated: make(chan struct{}, 1),
 		lastBeat: time.Now(),
 		meters:   m.meters.of(sub),
 	}
@@ -88,7 +91,9 @@ func (r *runner) run(ctx context.Context) {
 				break
 			}
 		}
-		if err := r.consume(ctx, handlers, term); err != nil && ctx.Err() == nil {
+		if err := r.consume(ctx, handlers, term); errors.Is(err, errOutdated) {
+			<-ctx.Done()
+		} else if err != nil && ctx.Err() == nil {
 			logFault(r.log, err).Msg("consuming stopped, starting again")
 			select {
 			case <-ctx.Done():

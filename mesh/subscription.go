@@ -65,7 +65,8 @@ type Subscription struct {
 	// Timeout of one handler run; default 10 min, at most 1000 h.
 	Timeout time.Duration
 	// AckWait is how long the server waits for a sign of life before it delivers again;
-	// default 30 s, at least 1 s. Running handlers send one every third of it.
+	// default 30 s, at least 1 s. Running handlers send one every third of it. Once the durable
+	// exists its setting counts: change it with [Mesh.SetSubscription] or jetmesh subs set.
 	AckWait time.Duration
 	// Backoff between attempts.
 	Backoff Backoff
@@ -73,7 +74,8 @@ type Subscription struct {
 	Start Start
 	// Ordered handles the events of each aggregate one at a time, in the order of the stream; an
 	// event that failed blocks those behind it, see the package's comment. Default false. Every
-	// process of the subscription, and its durable, must agree.
+	// process of an ordered durable keeps the order. With Ordered an unordered durable is refused:
+	// change it with [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for its type, as during
 	// a deploy; then it fails. Default 10 min.
@@ -86,6 +88,8 @@ type Subscription struct {
 	routes map[route]Handler
 	errs   []error
 	atEnd  []func()
+
+	assigned assignment // as its runner has read it
 }
 
 const (
@@ -169,7 +173,7 @@ func (s *Subscription) consumers() []string {
 	for r := range s.routes {
 		set[r.consumer] = true
 	}
-	return slices.Sorted(maps.Keys(set))
+	return union(except(slices.Collect(maps.Keys(set)), s.assigned.Lost), s.assigned.Gained)
 }
 
 // merge joins the subscriptions by name and fills in defaults; it reports everything

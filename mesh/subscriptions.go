@@ -101,6 +101,13 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 // checkIdle refuses a subscription whose durable somebody asks for messages. A process all of
 // whose handlers are busy does not ask, and is not seen.
 func (m *Mesh) checkIdle(ctx context.Context, s SubscriptionState, force bool) error {
+	if s.Name != "" {
+		if a, err := m.assignment(ctx, s.Name); err != nil {
+			return err
+		} else if a.Command != "" {
+			return unfinished(a.Command)
+		}
+	}
 	if s.Durable == nil || force {
 		return nil
 	}
@@ -185,6 +192,12 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		if err := remove(ctx, m.floors, retriesKey(name), func(int) bool { return false }); err != nil {
 			return done, err
 		}
+		if err := remove(ctx, m.floors, assignmentKey(name), func(assignment) bool { return false }); err != nil {
+			return done, err
+		}
+	}
+	if err := m.unassign(ctx, name); err != nil {
+		return done, err
 	}
 	return done, m.releaseClaims(ctx, name, nil)
 }

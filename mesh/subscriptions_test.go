@@ -221,7 +221,7 @@ func TestConsumersOfAnotherOwnerAreNotTaken(t *testing.T) {
 	e.bind(named("audit", mesh.OnRaw("stock", ordered, nothing)))
 	for _, durables := range []string{"there", "deleted"} {
 		_, err := m.RefilterSubscription(t.Context(), "audit", []string{"stock", "orders"}, mesh.RefilterOptions{})
-		if err == nil || !strings.Contains(err.Error(), "jetmesh subs rm orders") {
+		if err == nil || !strings.Contains(err.Error(), "jetmesh subs move orders ") {
 			t.Errorf("durables %s: %v", durables, err)
 		}
 		if durables == "there" {

@@ -77,6 +77,9 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if !ok || floor.RenamedTo != "" {
 		return info, nil // it was changed by other hands; bind says so
 	}
+	if !r.follows(info.Config) {
+		_ = r.outdate()
+	}
 	why, holds, err := misplaced(ctx, stream, d, &floor)
 	if err != nil {
 		return info, err

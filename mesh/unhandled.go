@@ -17,10 +17,10 @@ const (
 // handlers are those of all processes, as they describe themselves. During a deploy, and in services that share a subscription, one
 // process has handlers that another lacks.
 type handlers struct {
-	mu    sync.Mutex
-	at    time.Time
-	types map[string][]string      // by subscription
-	alone map[string]unhandledType // types that nobody handles, by subscription and type
+	mu     sync.Mutex
+	at     time.Time
+	others []Process
+	alone  map[string]unhandledType // types that nobody handles, by subscription and type
 }
 
 // unhandledType is when this process met events of a type.
@@ -41,7 +41,7 @@ func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failur
 		}
 	}
 	key := s.Name + " " + e.Type
-	if types := h.types[s.Name]; slices.Contains(types, e.Type) || slices.Contains(types, AnyType) {
+	if h.announced(s.Name, e, time.Time{}) {
 		delete(h.alone, key)
 		f := Failed(CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
 		f.Postponed, f.Delay = true, elsewhere
@@ -74,13 +74,14 @@ func (h *handlers) read(ctx context.Context, m *Mesh) error {
 	if err != nil {
 		return err
 	}
-	h.types = map[string][]string{}
-	for _, p := range processes {
-		for _, s := range p.Subscriptions {
-			if p.Instance != m.cfg.Instance {
-				h.types[s.Name] = append(h.types[s.Name], s.Types...)
-			}
-		}
-	}
+	h.others = slices.DeleteFunc(processes, func(p Process) bool { return p.Instance == m.cfg.Instance || p.Stopping })
 	return nil
+}
+
+// announced reports whether another process has said, after the given time, that it handles an event.
+func (h *handlers) announced(subscription string, e *Event, after time.Time) bool {
+	return slices.ContainsFunc(h.others, func(p Process) bool {
+		s := p.subscribed(subscription)
+		return s != nil && s.handles(e) && p.SeenAt.After(after)
+	})
 }

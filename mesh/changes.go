@@ -1,0 +1,255 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A change of running subscriptions has three stages. Its journal says which one is next, so the same command goes on after a failure.
+//
+//	stop    pause the durables, let processes drain, find out what is to be done; an error here undoes everything
+//	apply   replace the durables, by what the journal says alone
+//	resume  let processes and durables go on
+type journal struct {
+	Command string               `json:"command"`
+	Pauses  map[string]time.Time `json:"pauses"`         // by subscription: the operator's own pause, which goes on afterwards
+	Plan    *movePlan            `json:"plan,omitempty"` // from the end of the first stage on
+	Applied bool                 `json:"applied,omitempty"`
+}
+
+const (
+	journalKey = "change.journal"
+	lockKey    = "change.lock"
+	lockTime   = 15 * time.Second // a command that is silent for so long was killed
+	stopLook   = 100 * time.Millisecond
+	// defaultStopWait is longer than the default DrainTimeout and AckWait.
+	defaultStopWait = 2 * time.Minute
+)
+
+// A ChangeError refuses a change of subscriptions because of their present state.
+type ChangeError struct{ Reason string }
+
+func (e *ChangeError) Error() string { return "mesh: " + e.Reason }
+
+func refuseChange(format string, args ...any) error {
+	return &ChangeError{fmt.Sprintf(format, args...)}
+}
+
+func unfinished(command string) error {
+	return refuseChange("`%s` has not finished: wait for it, or run it again", command)
+}
+
+// UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
+func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error) {
+	var j journal
+	_, _, err = m.floors.get(ctx, journalKey, &j)
+	return j.Command, err
+}
+
+// changing runs the only change of a mesh, with the journal that an earlier run of the same command left, or a new one.
+func (m *Mesh) changing(ctx context.Context, command string, do func(context.Context, *journal) error) error {
+	if err := m.checkAdmin(ctx); err != nil {
+		return err
+	}
+	ctx, unlock, err := m.lockChanges(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	j := &journal{Command: command, Pauses: map[string]time.Time{}}
+	if _, _, err := m.floors.get(ctx, journalKey, j); err != nil {
+		return err
+	}
+	if j.Command != command {
+		return unfinished(j.Command)
+	}
+	err = do(ctx, j)
+	if errors.Is(context.Cause(ctx), errLockLost) {
+		return errLockLost
+	}
+	if err == nil || j.Plan == nil {
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTime)
+		defer cancel()
+		resuming := m.resume(ending, j)
+		if resuming == nil {
+			return err
+		}
+		err = errors.Join(err, resuming)
+	}
+	return fmt.Errorf("%w; the subscriptions stay paused until you run `%s` again", err, command)
+}
+
+// checkAdmin tries rights that only the last stages need, on a subject that holds nothing.
+func (m *Mesh) checkAdmin(ctx context.Context) error {
+	for _, stream := range []string{m.Names.EventsStream(), "KV_" + m.Names.FailuresBucket(), "KV_" + m.Names.FloorsBucket()} {
+		if err := m.purgeKeys(ctx, stream, []storedKey{{subject: "nothing", revision: 1}}); err != nil {
+			if denied := (*PermissionError)(nil); errors.As(err, &denied) {
+				return denied
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+var errLockLost = errors.New("mesh: the command has lost its lock in NATS: run it again")
+
+// lockChanges returns a context that ends when the lock is lost.
+func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error) {
+	me := uuid.NewString()
+	var first uint64
+	for since := time.Now(); ; {
+		revision, held, err := m.floors.get(ctx, lockKey, new(string))
+		if err != nil {
+			return nil, nil, err
+		}
+		if !held || time.Since(since) > lockTime && revision == first {
+			if err = m.floors.put(ctx, lockKey, me, revision); err == nil {
+				break
+			}
+		}
+		if errors.Is(err, ErrConflict) || first != 0 && revision != first {
+			return nil, nil, refuseChange("another command is changing subscriptions: wait until it has ended")
+		}
+		if err = errors.Join(err, pauseFor(ctx, stopLook)); err != nil {
+			return nil, nil, err
+		}
+		first = revision
+	}
+	ctx, lose := context.WithCancelCause(ctx)
+	expiry := time.AfterFunc(lockTime*2/3, func() { lose(errLockLost) })
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for pauseFor(ctx, time.Second) == nil {
+			holder, err := change(ctx, m.floors, lockKey, func(holder *string, _ bool) bool { return *holder == me })
+			if err == nil && holder == me {
+				expiry.Reset(lockTime * 2 / 3)
+			}
+		}
+	})
+	return ctx, func() {
+		lose(nil)
+		renewing.Wait()
+		expiry.Stop()
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
+		defer cancel()
+		_ = remove(ending, m.floors, lockKey, func(holder string) bool { return holder != me }) // or it runs out
+	}, nil
+}
+
+func (m *Mesh) saveJournal(ctx context.Context, j *journal) error {
+	_, err := change(ctx, m.floors, journalKey, func(stored *journal, _ bool) bool { *stored = *j; return true })
+	return err
+}
+
+// halt pauses a subscription's durable, if it has one, and tells its processes to stop.
+func (m *Mesh) halt(ctx context.Context, j *journal, s SubscriptionState) error {
+	if _, noted := j.Pauses[s.Name]; !noted {
+		j.Pauses[s.Name] = time.Time{}
+		if s.Durable != nil {
+			j.Pauses[s.Name] = s.Durable.PausedUntil
+		}
+	}
+	if err := m.saveJournal(ctx, j); err != nil {
+		return err
+	}
+	if s.Durable != nil {
+		if _, err := m.setPause(ctx, s.Name, m.Now().Add(MaxPause).UTC()); err != nil {
+			return err
+		}
+	}
+	_, err := m.assign(ctx, s.Name, func(a *assignment) { a.Command = j.Command })
+	return err
+}
+
+func (m *Mesh) resume(ctx context.Context, j *journal) error {
+	for name, until := range j.Pauses {
+		if _, err := m.assign(ctx, name, func(a *assignment) { a.Command = "" }); err != nil {
+			return err
+		}
+		if _, err := m.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
+			return err
+		}
+		if _, err := m.purgeSubject(ctx, "KV_"+m.Names.FloorsBucket(), m.floors.subject(reportKey(name, "*"))); err != nil {
+			return err
+		}
+	}
+	return remove(ctx, m.floors, journalKey, func(journal) bool { return false })
+}
+
+// awaitStopped waits until no process works on a halted subscription, and returns the state of its durable. With idleSuffices,
+// processes that hold no message may go on pulling, as those of an older release do.
+func (m *Mesh) awaitStopped(ctx context.Context, d *Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
+	const calmLooks = 5 // between two pulls nobody seems to wait
+	calm, unacked := 0, 0
+	for began := time.Now(); ; {
+		c, err := m.js.Consumer(ctx, m.Names.EventsStream(), d.Name)
+		if err != nil {
+			return nil, fmt.Errorf("mesh: look up durable %s: %w", d.Name, err)
+		}
+		info := c.CachedInfo()
+		if !info.Paused {
+			return nil, refuseChange("somebody has resumed subscription %s: run the command again", d.Subscription)
+		}
+		if idleSuffices && info.NumAckPending == 0 {
+			return info, nil
+		}
+		// After AckWait of silence the server, too, takes a process for dead.
+		busy, err := m.stillRunning(ctx, d.Subscription, time.Since(began) < max(info.Config.AckWait, lockTime))
+		if err != nil {
+			return nil, err
+		}
+		if calm++; len(busy) > 0 || info.NumWaiting > 0 || info.NumAckPending != unacked {
+			calm, unacked = 0, info.NumAckPending
+		}
+		switch late := time.Since(began) > wait; {
+		case calm == calmLooks:
+			return info, nil
+		case late && len(busy) > 0:
+			return nil, refuseChange("after %s subscription %s still runs in %s: nothing was changed; wait longer, or stop these processes",
+				wait, d.Subscription, clip(strings.Join(busy, ", "), 500))
+		case late && info.NumWaiting > 0:
+			return nil, refuseChange("a process with an older jetmesh runs subscription %s: nothing was changed; upgrade or stop it, then try again", d.Subscription)
+		}
+		if err := pauseFor(ctx, stopLook); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// stillRunning lists the processes of a halted subscription whose handlers run, and on request those that have not answered.
+func (m *Mesh) stillRunning(ctx context.Context, subscription string, silentToo bool) ([]string, error) {
+	a, err := m.assignment(ctx, subscription)
+	if err != nil {
+		return nil, err
+	}
+	processes, err := m.Processes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	running := map[string]bool{}
+	for _, p := range processes {
+		if p.subscribed(subscription) != nil {
+			running[p.Instance] = silentToo
+		}
+	}
+	err = m.floors.all(ctx, reportKey(subscription, "*"), func(_ string, data []byte) {
+		var r stopReport
+		if json.Unmarshal(data, &r) == nil && r.Assignment == a.ID {
+			_, listed := running[r.Instance]
+			running[r.Instance] = listed && !r.Stopped
+		}
+	})
+	maps.DeleteFunc(running, func(_ string, runs bool) bool { return !runs })
+	return slices.Sorted(maps.Keys(running)), err
+}

@@ -1,0 +1,43 @@
+package mesh
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/natstest"
+)
+
+func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
+	t.Parallel()
+	_, nc := natstest.Start(t)
+	m, err := New(nc, Config{})
+	if err == nil {
+		err = m.ApplyTopology(t.Context(), Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var log strings.Builder
+	m.log = zerolog.New(&log)
+	runs := func(name string, since time.Duration, retries int) {
+		p := Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []Subscribed{{Name: "orders", MaxRetries: retries}}}
+		if err := m.floors.put(t.Context(), processKey+name, p, 0); err != nil {
+			t.Fatal(err)
+		}
+		m.warnOfClashes(t.Context(), p)
+	}
+	runs("shop", 24*time.Hour, 10)
+	runs("store", time.Minute, 3)
+	if log.Len() > 0 {
+		t.Errorf("during a deploy: %s", &log)
+	}
+	runs("billing", time.Hour, 3)
+	for _, want := range []string{`"programs":["acme/billing","acme/shop"]`, `"max_retries":[3,10]`} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %s: %s", want, &log)
+		}
+	}
+}

@@ -1,0 +1,168 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS, by the server's snapshots. The
+// copies have the given number of replicas; 0 keeps it. It tells of each stream that is there, and goes on after an error if it is
+// called again. Both users need the admin role and the rights that a [PermissionError] names.
+func (m *Mesh) CopyStreams(ctx context.Context, to *Mesh, replicas int, copied func(*jetstream.StreamInfo)) error {
+	if replicas != 0 && replicas != 1 && replicas != 3 {
+		return fieldErrorf("replicas", "must be 1 or 3, not %d", replicas)
+	}
+	if m.nc.ConnectedServerId() == to.nc.ConnectedServerId() && m.nc.ConnectedUrl() == to.nc.ConnectedUrl() {
+		return fieldErrorf("target", "is the NATS that the mesh is on: name the new one")
+	}
+	streams, err := m.Streams(ctx)
+	if err != nil {
+		return err
+	}
+	if len(streams) == 0 {
+		return refuseChange("there is no stream to copy: check the URL and the prefix")
+	}
+	there, err := to.Streams(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range streams {
+		if err := m.checkUnread(ctx, s.Config.Name); err != nil {
+			return err
+		}
+		if other := streamNamed(there, s.Config.Name); other != nil && !sameEnd(s, other) {
+			return refuseChange("the new NATS has a stream %s that is no copy of the present one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
+		}
+	}
+	for _, s := range streams {
+		if streamNamed(there, s.Config.Name) == nil {
+			if err := m.copyStream(ctx, to, s.Config.Name, replicas); err != nil {
+				return fmt.Errorf("mesh: copy stream %s: %w", s.Config.Name, err)
+			}
+		}
+		copied(s)
+	}
+	if streams, err = m.Streams(ctx); err != nil {
+		return err
+	}
+	if there, err = to.Streams(ctx); err != nil {
+		return err
+	}
+	for _, s := range streams {
+		if other := streamNamed(there, s.Config.Name); other == nil || !sameEnd(s, other) {
+			return refuseChange("stream %s was written to during the copy: stop every process that connects to NATS, empty the new store and copy again", s.Config.Name)
+		}
+	}
+	return nil
+}
+
+func streamNamed(list []*jetstream.StreamInfo, name string) *jetstream.StreamInfo {
+	if i := slices.IndexFunc(list, func(s *jetstream.StreamInfo) bool { return s.Config.Name == name }); i >= 0 {
+		return list[i]
+	}
+	return nil
+}
+
+func sameEnd(a, b *jetstream.StreamInfo) bool { return a.State.LastSeq == b.State.LastSeq }
+
+func (m *Mesh) checkUnread(ctx context.Context, stream string) error {
+	if stream == m.Names.AuditStream() {
+		return nil // it has no durables, and nobody may list them
+	}
+	durables, _, err := m.listDurables(ctx, stream)
+	for _, d := range durables {
+		if d.NumWaiting > 0 && d.Config.Durable != "" {
+			return refuseChange("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", d.Name, stream)
+		}
+	}
+	return err
+}
+
+// snapshotTimeout bounds one step of a copy. The last one lasts until the server has opened the stream.
+const snapshotTimeout = 10 * time.Minute
+
+// A snapshotAnswer is the server's answer to any step of a snapshot or a restore.
+type snapshotAnswer struct {
+	Error   *jetstream.APIError        `json:"error"`
+	Config  map[string]json.RawMessage `json:"config"`
+	State   json.RawMessage            `json:"state"`
+	Subject string                     `json:"deliver_subject"`
+}
+
+func (m *Mesh) snapshotStep(ctx context.Context, subject string, data []byte) (a snapshotAnswer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
+	defer cancel()
+	msg, err := guarded(ctx, m.nc, m.denials, subject, func(ctx context.Context) (*nats.Msg, error) { return m.nc.RequestWithContext(ctx, subject, data) })
+	if err != nil || len(msg.Data) == 0 {
+		return a, err
+	}
+	if json.Unmarshal(msg.Data, &a) != nil {
+		return a, errors.New(clip(string(msg.Data), 200))
+	}
+	if a.Error != nil {
+		return a, a.Error
+	}
+	return a, nil
+}
+
+// copyStream passes the chunks of a snapshot on to a restore. The server sends at most a window of 8 MiB ahead.
+func (m *Mesh) copyStream(ctx context.Context, to *Mesh, name string, replicas int) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	defer m.OnDenied(func(e *PermissionError) bool {
+		ours := strings.HasPrefix(e.Subject, "$JS.SNAPSHOT.ACK.")
+		if ours {
+			fail(e)
+		}
+		return ours
+	})()
+	chunks, err := m.nc.SubscribeSync(m.nc.NewInbox())
+	if err != nil {
+		return err
+	}
+	defer chunks.Unsubscribe()
+	size := min(128<<10, m.nc.MaxPayload()/2, to.nc.MaxPayload()/2)
+	snapshot, err := m.snapshotStep(ctx, jsAPI+"STREAM.SNAPSHOT."+name, fmt.Appendf(nil, `{"deliver_subject":%q,"chunk_size":%d}`, chunks.Subject, size))
+	if err != nil {
+		return err
+	}
+	if replicas > 0 && snapshot.Config != nil {
+		snapshot.Config["num_replicas"] = fmt.Append(nil, replicas)
+	}
+	request, err := json.Marshal(map[string]any{"config": snapshot.Config, "state": snapshot.State})
+	if err != nil {
+		return err
+	}
+	restore, err := to.snapshotStep(ctx, jsAPI+"STREAM.RESTORE."+name, request)
+	for more := true; more && err == nil; {
+		more, err = to.restoreChunk(ctx, chunks, restore.Subject)
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func (m *Mesh) restoreChunk(ctx context.Context, chunks *nats.Subscription, subject string) (more bool, err error) {
+	waiting, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	chunk, err := chunks.NextMsgWithContext(waiting)
+	if err != nil {
+		return false, err
+	}
+	if status := chunk.Header.Get("Status"); status != "" && status != "204" {
+		return false, fmt.Errorf("the snapshot broke off: %s %s", status, chunk.Header.Get("Description"))
+	}
+	if _, err = m.snapshotStep(ctx, subject, chunk.Data); err == nil && chunk.Reply != "" {
+		err = chunk.Respond(nil)
+	}
+	return len(chunk.Data) > 0, err // an empty chunk ends both
+}

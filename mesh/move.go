@@ -1,0 +1,290 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/read"
+)
+
+// A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription exists; with some
+// of them it is a split.
+type Move struct {
+	From, To  string        // subscriptions
+	Consumers []string      // default: all that From has
+	Wait      time.Duration // for running handlers; default 2 min
+}
+
+func (mv Move) command() string {
+	command := "jetmesh subs move " + mv.From + " " + mv.To
+	if len(mv.Consumers) > 0 {
+		command += " --consumers " + strings.Join(mv.Consumers, ",")
+	}
+	return command
+}
+
+// Moved is what a [Move] did.
+type Moved struct {
+	Consumers []string
+	Unsettled int  // events that were delivered to the former owner and not settled; the new one gets them
+	Already   bool // an earlier call had done it
+}
+
+// A Delivered is a message that a subscription was given, and may have acked.
+type Delivered struct {
+	Source, EventID string
+	Generation      int
+	StreamSeq       uint64
+}
+
+// MoveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
+type MoveStore interface {
+	// Prepare is called while the subscriptions still run. An error refuses the move.
+	Prepare(ctx context.Context, from Durable, consumers []string) error
+	// Stopped is called when they have stopped.
+	Stopped(ctx context.Context, consumers []string) error
+	// Unsettled returns the stream sequences of the messages that are still to be handled.
+	Unsettled(ctx context.Context, messages []Delivered) ([]uint64, error)
+}
+
+// A movePlan is all that is needed to finish a move when the former durables are gone.
+type movePlan struct {
+	Consumers []string           `json:"consumers"`
+	From      plannedOwner       `json:"from"`
+	To        plannedOwner       `json:"to"`
+	Handled   map[string]handled `json:"handled"` // by consumer, of both
+}
+
+type plannedOwner struct {
+	Floor   Floor         `json:"floor"` // without consumers the subscription ends
+	AckWait time.Duration `json:"ackWait"`
+}
+
+// MoveConsumers does a [Move] on a running mesh. Both subscriptions stop for some seconds. The new owner gets every event that the
+// former one has not settled, in the order of the stream and with its failure record, and no other. Processes go on with the
+// consumers that their subscription has now, whatever their code says. It needs the admin role.
+//
+// After an error either nothing was changed, or the error says that the same move must be run again.
+func (m *Mesh) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (done Moved, err error) {
+	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
+	switch {
+	case !validName(mv.To, maxConsumer):
+		return done, fieldErrorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
+	case mv.From == mv.To:
+		return done, fieldErrorf("to", "must be another name than %s: the name is what keeps the former service's processes out", mv.From)
+	case mv.Wait < 0:
+		return done, fieldErrorf("wait", "must be positive, not %s", mv.Wait)
+	}
+	err = m.changing(ctx, mv.command(), func(ctx context.Context, j *journal) error {
+		if j.Plan == nil {
+			from, to, err := m.checkMove(ctx, mv, &done)
+			if err != nil || done.Already {
+				return err
+			}
+			mv.Consumers = done.Consumers
+			if j.Plan, err = m.planMove(ctx, j, mv, from, to, store); err != nil {
+				return err
+			}
+			if err := m.saveJournal(ctx, j); err != nil {
+				return err
+			}
+		}
+		done.Consumers = j.Plan.Consumers
+		for _, c := range done.Consumers {
+			done.Unsettled += len(j.Plan.Handled[c].Except)
+		}
+		if j.Applied {
+			return nil
+		}
+		if err := m.applyMove(ctx, j.Plan); err != nil {
+			return err
+		}
+		j.Applied = true
+		return m.saveJournal(ctx, j)
+	})
+	return done, err
+}
+
+// checkMove looks up both subscriptions, and notes which consumers move, or that they have moved.
+func (m *Mesh) checkMove(ctx context.Context, mv Move, done *Moved) (from, to SubscriptionState, err error) {
+	if from, err = m.Subscription(ctx, mv.From); err != nil {
+		return from, to, err
+	}
+	if to, err = m.Subscription(ctx, mv.To); errors.Is(err, ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
+		to, err = SubscriptionState{Name: mv.To, Kind: KindOwner}, nil
+	}
+	if done.Consumers = mv.Consumers; len(mv.Consumers) == 0 {
+		done.Consumers = from.Consumers
+	}
+	switch foreign := except(done.Consumers, from.Consumers); {
+	case err != nil:
+	case from.Kind == KindTap || to.Kind == KindTap:
+		err = refuseChange("only owners have consumers to move: change a tap with `jetmesh subs rename` or `jetmesh subs filter`")
+	case to.Durable != nil && len(except(done.Consumers, to.Consumers)) == 0:
+		done.Already = true
+	case from.Durable == nil && from.Floor.RenamedTo != "":
+		err = refuseChange("subscription %s is now %s: use that name", from.Name, from.Floor.RenamedTo)
+	case from.Durable == nil:
+		err = refuseChange("subscription %s was removed: start one of its processes, then move its consumers", from.Name)
+	case len(foreign) > 0:
+		err = fieldErrorf("consumers", "must be among those of %s (%s), not %.200q", from.Name, strings.Join(from.Consumers, ", "), strings.Join(foreign, ","))
+	case to.Durable == nil && to.Floor != nil:
+		err = refuseChange("a subscription %s was removed and has left its checkpoint: choose another name, or run `jetmesh subs rm %[1]s --forget`", to.Name)
+	case to.Durable != nil && from.Durable.Ordered && !to.Durable.Ordered:
+		err = refuseChange("%s is ordered and %s is not: run `jetmesh subs set %[2]s --ordered` first", from.Name, to.Name)
+	}
+	return from, to, err
+}
+
+// planMove stops both subscriptions and finds out where they are to go on.
+func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to SubscriptionState, store MoveStore) (*movePlan, error) {
+	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
+		return nil, err
+	}
+	if err := m.halt(ctx, j, from); err != nil {
+		return nil, err
+	}
+	if to.Durable == nil {
+		j.Pauses[to.Name] = j.Pauses[from.Name]
+	}
+	if err := m.halt(ctx, j, to); err != nil {
+		return nil, err
+	}
+	var stopped []*jetstream.ConsumerInfo
+	for _, d := range []*Durable{from.Durable, to.Durable} {
+		if d == nil {
+			continue
+		}
+		info, err := m.awaitStopped(ctx, d, mv.Wait, true)
+		if err != nil {
+			return nil, err
+		}
+		stopped = append(stopped, info)
+	}
+	if err := store.Stopped(ctx, mv.Consumers); err != nil {
+		return nil, err
+	}
+	p := &movePlan{Consumers: mv.Consumers, Handled: map[string]handled{}}
+	for _, info := range stopped {
+		if err := m.findHandled(ctx, info, store, p.Handled); err != nil {
+			return nil, err
+		}
+	}
+	var err error
+	if p.From, err = m.planOwner(ctx, from, except(from.Consumers, mv.Consumers), stopped[0].Config, p.Handled); err != nil {
+		return nil, err
+	}
+	// A new subscription has the settings of the former owner.
+	if p.To, err = m.planOwner(ctx, to, union(to.Consumers, mv.Consumers), stopped[len(stopped)-1].Config, p.Handled); err != nil {
+		return nil, err
+	}
+	if len(p.From.Floor.Consumers) == 0 {
+		for _, r := range append(p.From.Floor.Renames, Rename{From: from.Name, At: m.Now()}) {
+			if r.From != to.Name && !slices.ContainsFunc(p.To.Floor.Renames, func(known Rename) bool { return known.From == r.From }) {
+				p.To.Floor.Renames = append(p.To.Floor.Renames, r)
+			}
+		}
+	}
+	return p, m.checkPlanSize(p, from.Name)
+}
+
+// findHandled notes, for each consumer of a stopped durable, which messages it has answered.
+func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]handled) error {
+	d, _ := durableOf(info)
+	a, err := m.assignment(ctx, d.Subscription)
+	if err != nil {
+		return err
+	}
+	stream, err := m.Events(ctx)
+	if err != nil {
+		return err
+	}
+	for _, consumer := range d.Consumers {
+		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
+		// The durable may not have passed yet what an earlier move left to skip.
+		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(stream.CachedInfo().Created) {
+			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
+		}
+		if d.AckPending > 0 { // the server does not tell which ones
+			for _, filter := range m.filtersFor(d.Subscription, consumer) {
+				open, err := m.findUnsettled(ctx, d, filter, store)
+				if err != nil {
+					return err
+				}
+				h.Except = append(h.Except, open...)
+			}
+		}
+		slices.Sort(h.Except)
+		into[consumer] = h
+	}
+	return nil
+}
+
+// filtersFor match the messages of one consumer that a subscription gets.
+func (m *Mesh) filtersFor(subscription, consumer string) []string {
+	return []string{m.Names.ConsumerFilter(consumer), m.Names.ReplaySubject(subscription, consumer, ">")}
+}
+
+func (m *Mesh) findUnsettled(ctx context.Context, d Durable, filter string, store MoveStore) (open []uint64, err error) {
+	const most = 5000 // messages in memory
+	source := read.Source{JS: m.js, Stream: m.Names.EventsStream(), Subject: filter, HeadersOnly: true}
+	for next := d.AckFloor + 1; ; {
+		var batch []Delivered
+		err := source.Between(ctx, next, d.Delivered+1, func(msg *read.Message) bool {
+			if e, err := ParseMessage(msg.Header, msg.Data); err == nil {
+				batch = append(batch, Delivered{e.Source, e.ID, e.Generation, msg.Seq})
+			}
+			next = msg.Seq + 1
+			return len(batch) < most
+		})
+		if err != nil {
+			return nil, fmt.Errorf("mesh: read the messages of %s: %w", d.Subscription, err)
+		}
+		if len(batch) == 0 {
+			return open, nil
+		}
+		found, err := store.Unsettled(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		open = append(open, found...)
+	}
+}
+
+// planOwner places a subscription before the first message that one of its consumers needs.
+func (m *Mesh) planOwner(ctx context.Context, s SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]handled) (plannedOwner, error) {
+	stream, err := m.Events(ctx)
+	if err != nil {
+		return plannedOwner{}, err
+	}
+	info := stream.CachedInfo()
+	f := Floor{
+		Subscription: s.Name, Kind: KindOwner, Consumers: consumers, Ordered: like.Metadata[metaOrdered] == "true",
+		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: m.Now().Add(MaxPause).UTC(),
+	}
+	if s.Floor != nil {
+		f.Renames = s.Floor.Renames
+	}
+	for _, consumer := range consumers {
+		h := done[consumer]
+		if len(h.Except) > 0 {
+			f.Seq = min(f.Seq, h.Except[0]-1)
+		}
+		for _, filter := range m.filtersFor(s.Name, consumer) {
+			switch msg, err := stream.GetMsg(ctx, h.UpTo+1, jetstream.WithGetMsgSubject(filter)); {
+			case err == nil:
+				f.Seq = min(f.Seq, msg.Sequence-1)
+			case !errors.Is(err, jetstream.ErrMsgNotFound):
+				return plannedOwner{}, fmt.Errorf("mesh: look for the next event of consumer %s: %w", consumer, err)
+			}
+		}
+	}
+	return plannedOwner{f, like.AckWait}, nil
+}

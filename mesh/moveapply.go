@@ -1,0 +1,133 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// relaysNotice is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
+// list them when the number differs. A relay that missed the move would publish replays to the former owner for up to a minute.
+const relaysNotice = 2500 * time.Millisecond
+
+func (m *Mesh) checkPlanSize(p *movePlan, from string) error {
+	data, err := json.Marshal(p)
+	if err == nil && len(data) > int(m.nc.MaxPayload())*3/4 {
+		return refuseChange("the list of unsettled events exceeds the server's max_payload: nothing was changed; skip or mend the failing events of %s first", from)
+	}
+	return err
+}
+
+// applyMove replaces the durables by paused ones. Every step may be repeated.
+func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
+	from, to := p.From.Floor.Subscription, p.To.Floor.Subscription
+	if err := m.floors.claim(ctx, KindOwner, to, nil); err != nil {
+		return err
+	}
+	// Claims first: they keep processes of older releases from making the former durable again.
+	for _, consumer := range p.Consumers {
+		_, err := change(ctx, m.floors, ownerKey(consumer), func(c *claim, _ bool) bool {
+			*c = claim{Subscription: to, Kind: KindOwner, At: time.Now()}
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, name := range []string{from, to} {
+		if err := m.deleteDurable(ctx, m.Names.OwnerDurable(name)); err != nil {
+			return err
+		}
+	}
+	if err := pauseFor(ctx, relaysNotice); err != nil {
+		return err
+	}
+	copied, err := m.moveRecords(ctx, from, to, p.From.Floor.Consumers)
+	if err != nil {
+		return err
+	}
+	if err := m.purgeKeys(ctx, "KV_"+m.Names.FailuresBucket(), copied); err != nil {
+		return err
+	}
+	for _, consumer := range p.Consumers {
+		if err := m.redirectReplays(ctx, from, to, consumer, p.Handled[consumer]); err != nil {
+			return err
+		}
+	}
+	if err := m.placeOwner(ctx, p, p.To, p.Consumers, nil); err != nil {
+		return err
+	}
+	return m.placeOwner(ctx, p, p.From, nil, p.Consumers)
+}
+
+// placeOwner gives a subscription its assignment, checkpoint and durable.
+func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
+	name, floor := o.Floor.Subscription, o.Floor
+	_, err := m.assign(ctx, name, func(a *assignment) {
+		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
+		a.Handled = map[string]handled{}
+		for _, consumer := range floor.Consumers {
+			a.Handled[consumer] = p.Handled[consumer]
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if len(floor.Consumers) == 0 {
+		floor.Consumers, floor.RenamedTo, floor.PausedUntil = lost, p.To.Floor.Subscription, time.Time{}
+	}
+	durable := m.Names.OwnerDurable(name)
+	for try := 1; ; try++ { // a process of an older release may make the durable meanwhile, with the consumers of its code
+		if err := m.deleteDurable(ctx, durable); err != nil {
+			return err
+		}
+		if _, err := change(ctx, m.floors, durable, func(f *Floor, _ bool) bool { *f = floor; return true }); err != nil {
+			return err
+		}
+		if floor.RenamedTo != "" {
+			return m.floors.release(ctx, nameKey(name), name)
+		}
+		if _, err := m.makeDurable(ctx, floor, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
+			return err
+		}
+	}
+}
+
+// redirectReplays publishes the open replays of a consumer to its new owner, and deletes all to the former one: messages that nobody
+// takes would keep the stream from being trimmed.
+func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h handled) error {
+	stream, err := m.Events(ctx)
+	if err != nil {
+		return err
+	}
+	filter, next := m.Names.ReplaySubject(from, consumer, ">"), h.UpTo+1
+	if len(h.Except) > 0 {
+		next = h.Except[0]
+	}
+	for {
+		msg, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(filter))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			_, err := m.purgeSubject(ctx, m.Names.EventsStream(), filter)
+			return err
+		}
+		if err != nil {
+			return fmt.Errorf("mesh: read replays of %s: %w", from, err)
+		}
+		next = msg.Sequence + 1
+		e, err := ParseMessage(msg.Header, msg.Data)
+		if err != nil || h.has(msg.Sequence, msg.Time) {
+			continue
+		}
+		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)
+		if err := m.publish(ctx, e.Message(m.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
+			return err
+		}
+		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil { // at once: the command may be repeated after the dedupe window
+			return fmt.Errorf("mesh: delete replay %d of %s: %w", msg.Sequence, from, err)
+		}
+	}
+}

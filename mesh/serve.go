@@ -1,0 +1,184 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
+var errOutdated = errors.New("mesh: the subscription was changed")
+
+// waitLook is how often a subscription that cannot run looks whether it can again, should it miss the notice.
+const waitLook = time.Minute
+
+// serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
+func (m *Mesh) serve(ctx context.Context, slot int, r *runner) error {
+	code := r.sub
+	for started := false; ; {
+		err := m.reach(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			started = true
+			r.runUntilOutdated(ctx)
+		case errors.Is(err, errOutdated):
+		case !started:
+			return err
+		default:
+			logFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
+			m.awaitNotice(ctx, code.Name, 5*time.Second)
+		}
+		sub := m.awaitTurn(ctx, code)
+		if sub == nil {
+			return nil
+		}
+		r = newRunner(m, sub)
+		m.mu.Lock()
+		m.runners[slot] = r
+		m.mu.Unlock()
+	}
+}
+
+// outdate has the runner drain and end.
+func (r *runner) outdate() error {
+	select {
+	case r.outdated <- struct{}{}:
+	default:
+	}
+	return errOutdated
+}
+
+// follows reports whether the runner has the settings that a process takes from its durable.
+func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
+	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[metaOrdered] != "true")
+}
+
+// ackWaitOf is the durable's, unless no process could keep it: then the durable is refused.
+func ackWaitOf(cfg jetstream.ConsumerConfig, s *Subscription) time.Duration {
+	if cfg.AckWait < time.Second || cfg.AckWait > maxWait {
+		return s.AckWait
+	}
+	return cfg.AckWait
+}
+
+// runUntilOutdated returns when ctx ends, or when the runner is outdated and has answered all its messages.
+func (r *runner) runUntilOutdated(ctx context.Context) {
+	running, stop := context.WithCancel(ctx)
+	var watch sync.WaitGroup
+	watch.Go(func() { defer stop(); r.awaitOutdated(running) })
+	r.run(running)
+	stop()
+	watch.Wait()
+	answering, cancel := context.WithTimeout(ctx, r.m.cfg.DrainTimeout)
+	defer cancel()
+	for len(r.snapshot()) > 0 && pauseFor(answering, 10*time.Millisecond) == nil {
+	}
+}
+
+func (r *runner) awaitOutdated(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.outdated:
+			return
+		case <-r.m.notices[r.sub.Name]:
+		}
+		a, err := r.m.assignment(ctx, r.sub.Name)
+		if err == nil && a.Command != "" {
+			err = r.m.report(ctx, r.sub.Name, stopReport{Assignment: a.ID})
+		}
+		if err != nil || a.ID != r.sub.assigned.ID {
+			return // after an error, awaitTurn asks again
+		}
+	}
+}
+
+// awaitTurn waits until the subscription can run, and returns it with the server's settings; nil if ctx ended.
+func (m *Mesh) awaitTurn(ctx context.Context, code *Subscription) *Subscription {
+	log := m.log.With().Str("subscription", code.Name).Logger()
+	for seen := ""; ctx.Err() == nil; m.awaitNotice(ctx, code.Name, waitLook) {
+		var sub *Subscription
+		if !m.persist(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = m.inForce(ctx, code); return err }) {
+			return nil
+		}
+		again := seen == sub.assigned.ID
+		seen = sub.assigned.ID
+		switch command := sub.assigned.Command; {
+		case command != "" && again:
+			log.Warn().Str("command", command).Msg("the subscription waits for an operator's command: if that was interrupted, run it again")
+		case command != "":
+			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
+		case len(sub.consumers()) > 0:
+			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
+				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
+					Str("command", Settings{code.AckWait, &code.Ordered}.command(code.Name)).
+					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
+			}
+			return sub
+		case !again:
+			log.Warn().Strs("consumers", sub.assigned.Lost).Msg("the subscription's consumers were moved to another one: remove it from this service")
+		}
+	}
+	return nil
+}
+
+// inForce is a subscription that has no runner, as the server wants it. A command that waits for it is told that it has stopped.
+func (m *Mesh) inForce(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
+	sub := *code
+	if sub.assigned, err = m.assignment(ctx, sub.Name); err != nil {
+		return nil, err
+	}
+	if sub.assigned.Command != "" {
+		return &sub, m.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
+	}
+	durable := m.Names.durableName(sub.kind(), sub.Name)
+	switch c, err := m.js.Consumer(ctx, m.Names.EventsStream(), durable); {
+	case err == nil:
+		cfg := c.CachedInfo().Config
+		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[metaOrdered] == "true"
+	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
+		return nil, fmt.Errorf("mesh: look up durable %s: %w", durable, err)
+	}
+	return &sub, nil
+}
+
+func (m *Mesh) awaitNotice(ctx context.Context, subscription string, most time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-m.notices[subscription]:
+	case <-time.After(most):
+	}
+}
+
+// A stopReport is a process's answer to a command that stops its subscription.
+type stopReport struct {
+	Assignment string `json:"assignment"`
+	Instance   string `json:"instance"`
+	Stopped    bool   `json:"stopped"` // false: its handlers still run
+}
+
+func reportKey(subscription, instance string) string {
+	return "stopped." + subscription + "." + instance
+}
+
+func (m *Mesh) report(ctx context.Context, subscription string, r stopReport) error {
+	r.Instance = m.cfg.Instance
+	_, err := change(ctx, m.floors, reportKey(subscription, KeyToken(r.Instance)), func(stored *stopReport, _ bool) bool { *stored = r; return true })
+	return err
+}
+
+func pauseFor(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,59 @@
+package mesh
+
+import (
+	"sync"
+	"time"
+)
+
+// A needed names the handler that the next holder of a lease is to have.
+type needed struct {
+	Consumer string `json:"consumer"`
+	Type     string `json:"type"`
+}
+
+// A succession passes the lease of an ordered subscription to a process that handles an event which this one does not.
+type succession struct {
+	r *runner
+
+	mu     sync.Mutex
+	needs  *needed
+	inVain time.Time // when nobody took a lease that was offered: announcements before then are those of killed processes
+}
+
+// offer ends the runner if another process has announced a handler for the event.
+func (s *succession) offer(e *Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := &s.r.m.handlers
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s.needs == nil && h.announced(s.r.sub.Name, e, s.inVain) {
+		s.r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("handing the ordered subscription over to a process that handles this event type")
+		s.needs = &needed{e.Consumer, e.Type}
+		_ = s.r.outdate()
+	}
+}
+
+func (s *succession) offered() *needed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.needs
+}
+
+// mayTake reports whether this process may take a released lease at once. Otherwise it waits until the lease has run out.
+func (s *succession) mayTake(n *needed) bool {
+	if n == nil {
+		return true
+	}
+	_, handles := s.r.sub.handler(&Event{Consumer: n.Consumer, Type: n.Type})
+	return handles
+}
+
+// took notes that this process has followed the given holder.
+func (s *succession) took(before *leaseDocument) {
+	if before != nil && !s.mayTake(before.Needs) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.inVain = s.r.m.Now()
+	}
+}
