@@ -48,9 +48,12 @@ func adopt(t *testing.T, op outbox.Operator, further ...string) outbox.Adoption 
 	return a
 }
 
-// began runs a relay until it works.
+// began runs a relay until it works, also on a copy.
 func began(t *testing.T, env *meshtest.Env) (stop func()) {
 	t.Helper()
+	if _, err := outbox.DefaultSchema.AdoptCopy(t.Context(), env.Pool); err != nil {
+		t.Fatal(err)
+	}
 	r, stop := env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to work", func() bool { return r.Stats().Active })
 	return stop

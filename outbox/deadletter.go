@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/mesh"
@@ -39,6 +40,12 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	s, err := o.Mesh.Subscription(ctx, letter.Subscription)
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
 		s, err = o.Mesh.Subscription(ctx, s.Floor.RenamedTo)
+	}
+	if err == nil && s.Kind == mesh.KindOwner && letter.Consumer != "" && !slices.Contains(s.Consumers, letter.Consumer) { // the consumer was moved
+		var owner string
+		if owner, err = o.owner(ctx, letter.Consumer); owner != "" {
+			s, err = o.Mesh.Subscription(ctx, owner)
+		}
 	}
 	switch {
 	case errors.Is(err, mesh.ErrNoSubscription) || err == nil && s.Durable == nil:

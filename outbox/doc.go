@@ -66,8 +66,8 @@
 //
 // # Two outboxes
 //
-// An outbox is named by an id made at migration, and bound to its database: a copy of the database
-// takes an id of its own, so that no relay settles the rows of another. An event that a publish
+// An outbox is named by an id made at migration, and bound to its database: relays refuse a copy of the database
+// ([ErrCopy]) until it has taken the original's place or an id of its own. An event that a publish
 // finds to be in the stream already, by message id, is verified against the message: it is this
 // very event, or the same action written to another outbox (then the row becomes skipped), or another
 // action under the same key (then it is published under key, consumer and type), or an earlier event of

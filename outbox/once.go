@@ -19,8 +19,8 @@ import (
 //
 // The note says which action was handled: subscription, consumer, event type and idempotency key,
 // or the event's id where it has no key. So the same action that was written to two outboxes has
-// one effect. A subscription that is given another name has handled nothing yet: carry its notes
-// along with [RenameInbox], before it runs under the new one.
+// one effect. A subscription that is given another name has handled nothing yet: [Operator.Move]
+// (jetmesh subs move) takes its notes along.
 // Notes are kept for [RelayConfig].InboxRetention, longer than the events themselves.
 //
 // An error of fn, a panic, a transaction that cannot be committed (since a statement in it failed,

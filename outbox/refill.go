@@ -3,11 +3,13 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -19,6 +21,16 @@ type Refilled struct {
 	Published int // events, this time
 	Duplicate int // events that were published to the subscription moments ago
 	Missing   int // events whose row has no payload any more
+	Forgotten int // notes of the inbox that were deleted
+}
+
+// RefillOptions of [Operator.RefillWith]. Filters that are set must all match.
+type RefillOptions struct {
+	Types                      []string
+	AggregateType, AggregateID string
+	// ForgetNotes deletes the events' notes from Inbox, so that the owner's [Once] handlers have their effect again, with each call.
+	ForgetNotes bool
+	Inbox       Database
 }
 
 // refillBatch bounds the rows that are read, and published, at once; readBytes their payloads.
@@ -31,7 +43,9 @@ const refillRows = `
 select ` + rowColumns + ` from (
 	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows unbounded preceding) - octet_length(r.payload) as before from (
 		select * from {{schema}}.outbox
-		where consumer = $1 and seq > $2 and published_at >= $3 and created_at < $4 and ($7 or status = 'dispatched') order by seq limit $5
+		where consumer = $1 and seq > $2 and published_at >= $3 and created_at < $4 and ($7 or status = 'dispatched')
+			and (coalesce(cardinality($8::text[]), 0) = 0 or event_type = any($8)) and $9 in ('', aggregate_type) and $10 in ('', aggregate_id)
+		order by seq limit $5
 	) r
 ) o where coalesce(o.before, 0) < $6 order by o.seq`
 
@@ -49,6 +63,11 @@ select ` + rowColumns + ` from (
 // When all is published, gaps of the tap within the span are closed for the consumer. After an error
 // Refill may be run again: what was published within the server's dedupe window is not published twice.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time) (Refilled, error) {
+	return o.RefillWith(ctx, subscription, consumer, from, to, RefillOptions{})
+}
+
+// RefillWith is [Operator.Refill] with options. With a filter it closes no gap.
+func (o Operator) RefillWith(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	var done Refilled
 	if err := o.Schema.check(); err != nil {
@@ -67,12 +86,22 @@ func (o Operator) Refill(ctx context.Context, subscription, consumer string, fro
 		return done, fmt.Errorf("outbox: refill %s: it takes the events of %s, not of %s", subscription, strings.Join(s.Consumers, ", "), consumer)
 	}
 	tap := s.Kind == mesh.KindTap
+	inbox, run := opts.Inbox.or(o.database()), "refill"
+	if opts.ForgetNotes {
+		if tap {
+			return done, &mesh.FieldError{Field: "forgetNotes", Reason: fmt.Sprintf("is for owners, and %s is a tap: leave it out", subscription)}
+		}
+		if err := inbox.require(ctx, "inbox", "select", "delete"); err != nil {
+			return done, err
+		}
+		run = uuid.NewString() // an event without its note must not be dropped as a duplicate of an earlier refill
+	}
 	source, err := o.source(ctx)
 	if err != nil {
 		return done, err
 	}
 	for seq := int64(0); ; {
-		rows, err := o.db().Query(ctx, o.Schema.sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap)
+		rows, err := o.db().Query(ctx, o.Schema.sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
 		if err != nil {
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
@@ -81,7 +110,7 @@ func (o Operator) Refill(ctx context.Context, subscription, consumer string, fro
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
 		if len(batch) == 0 {
-			if tap {
+			if tap && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
 				err = o.Mesh.MarkRefilled(ctx, subscription, consumer, from, to)
 			}
 			return done, err
@@ -98,10 +127,34 @@ func (o Operator) Refill(ctx context.Context, subscription, consumer string, fro
 				return done, err
 			}
 		}
-		if err := o.refill(ctx, subscription, batch, &done); err != nil {
+		if opts.ForgetNotes {
+			n, err := inbox.forgetNotes(ctx, subscription, batch)
+			if done.Forgotten += n; err != nil {
+				return done, err
+			}
+		}
+		if err := o.refill(ctx, subscription, run, batch, &done); err != nil {
 			return done, err
 		}
 	}
+}
+
+// Rows that were settled late outlive their neighbours, so the row that is purged next tells.
+const keptSince = `
+select created_at from (
+	select created_at, settled_at from {{schema}}.outbox where consumer = $1 and settled_at is not null order by seq limit 10000
+) oldest order by settled_at, created_at limit 1`
+
+// KeptSince is the time from which on the outbox still has the settled events of a consumer; zero if it has none.
+func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Time, err error) {
+	d := o.database()
+	if err := d.Schema.check(); err != nil {
+		return since, err
+	}
+	if err := d.db().QueryRow(ctx, d.Schema.sql(keptSince), consumer).Scan(&since); err != nil && !errors.Is(err, pgx.ErrNoRows) {
+		return since, fmt.Errorf("outbox: look for the oldest event of %s: %w", consumer, err)
+	}
+	return since, nil
 }
 
 // source is the id of the outbox.
@@ -140,7 +193,7 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 }
 
 // refill publishes a batch and waits until it is stored.
-func (o Operator) refill(ctx context.Context, subscription string, batch []Row, done *Refilled) error {
+func (o Operator) refill(ctx context.Context, subscription, run string, batch []Row, done *Refilled) error {
 	ctx, cancel := context.WithTimeout(ctx, refillTimeout)
 	defer cancel()
 	denied := make(chan error, 1)
@@ -160,7 +213,7 @@ func (o Operator) refill(ctx context.Context, subscription string, batch []Row, 
 			done.Missing++
 			continue
 		}
-		msg := r.Message(o.Mesh.Names.ReplaySubject(subscription, r.Consumer, r.Type), fmt.Sprintf("%s#%s#refill", r.ID, subscription))
+		msg := r.Message(o.Mesh.Names.ReplaySubject(subscription, r.Consumer, r.Type), fmt.Sprintf("%s#%s#%s", r.ID, subscription, run))
 		future, err := o.Mesh.JetStream().PublishMsgAsync(msg)
 		if err != nil {
 			return fmt.Errorf("outbox: refill %s with event %s: %w", subscription, r.ID, err)

@@ -157,7 +157,7 @@ func (r *Relay) Stats() RelayStats {
 
 // Run relays until ctx ends; then it waits for the acks of what it published and returns nil.
 // It waits out faults of Postgres and NATS, and returns an error for what only a person
-// can mend: a schema of another version, a topology that differs, a closed connection. What its NATS user is
+// can mend: a schema of another version, [ErrCopy], a topology that differs, a closed connection. What its NATS user is
 // not permitted to do it logs as an error, tries again, and holds against no row.
 func (r *Relay) Run(ctx context.Context) error {
 	pause := 100 * time.Millisecond
@@ -243,6 +243,11 @@ type session struct {
 // something breaks.
 func (r *Relay) session(ctx context.Context) (err error) {
 	if err := r.validate(ctx); err != nil {
+		return err
+	}
+	if err := r.cfg.Schema.RefuseCopy(ctx, r.db.Pool); errors.Is(err, ErrCopy) {
+		return &fatalError{err}
+	} else if err != nil {
 		return err
 	}
 	l, err := r.takeLease(ctx)

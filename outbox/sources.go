@@ -76,11 +76,7 @@ func (s *session) openSources(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	is := m.sources(1)
-	s.former = is.Former
-	if m.moved && len(is.Original) > 0 {
-		s.log.Warn().Str("original", m.source).Msg("this database is a copy, its outbox takes a new source id; if the original is gone, run `jetmesh outbox adopt`")
-	}
+	s.former = m.sources(1).Former
 	return nil
 }
 

@@ -334,7 +334,7 @@ func (t *takers) update(d mesh.Durable) (same, news, lags bool) {
 		return true, false, false
 	}
 	before := t.durables[d.Name]
-	if before == nil || !before.durable.Created.Equal(d.Created) || !slices.Equal(before.durable.Consumers, d.Consumers) {
+	if before == nil || before.durable.Ordered != d.Ordered || !before.durable.Created.Equal(d.Created) || !slices.Equal(before.durable.Consumers, d.Consumers) {
 		return false, false, false
 	}
 	o, lags := t.newOwner(d)

@@ -11,6 +11,9 @@ import (
 
 // next makes a pass over one saga that is due. It has claimed none if the Stats are zero.
 func (r *Relay) next(ctx context.Context) (Stats, error) {
+	if err := r.cfg.Schema.RefuseCopy(ctx, r.cfg.Pool); err != nil {
+		return Stats{}, err
+	}
 	c, err := r.claim(ctx)
 	if c == nil {
 		return Stats{}, err

@@ -165,7 +165,7 @@ func (s *Stats) add(one Stats) {
 
 // Run works until ctx ends, then lets compensations under way finish, for up to DrainTimeout, and returns nil. A pass that was cut
 // off does not count. A slow saga, or one that fails, holds up none but its worker. Faults of Postgres are waited out; an error is
-// a schema without the tables.
+// a schema without the tables, or [outbox.ErrCopy].
 func (r *Relay) Run(ctx context.Context) error {
 	r.running.Add(1)
 	defer r.running.Add(-1)
@@ -179,6 +179,8 @@ func (r *Relay) Run(ctx context.Context) error {
 				one, err := r.next(ctx)
 				var missing *pgconn.PgError
 				switch {
+				case errors.Is(err, outbox.ErrCopy):
+					cancel(err)
 				case errors.As(err, &missing) && missing.Code == "42P01": // undefined_table
 					cancel(fmt.Errorf("saga: the schema %s lacks the tables of sagas: run `jetmesh migrate up`: %w", r.cfg.Schema, err))
 				case err != nil && ctx.Err() == nil && !away.Swap(true):

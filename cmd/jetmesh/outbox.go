@@ -8,14 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func newOutbox(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "outbox", Short: "Look after an outbox whose database was moved, or is gone", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "outbox", Short: "Look after an outbox whose database was moved or cloned, or is gone", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newOutboxAdopt(s), newOutboxForget(s))
+	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s))
 	return cmd
 }
 
@@ -26,18 +25,12 @@ func newOutboxAdopt(s *settings) *cobra.Command {
 replication. The outbox takes the place of the original. Outcomes on their way to that settle rows here, and its failure
 records and dead letters go with their events.
 
-Best done before a relay starts on the new database, and useful at any time after. It needs the URLs of Postgres, as the
+Relays refuse the new database until then. It also works after serve --adopt-copy. It needs the URLs of Postgres, as the
 schema's owner, and of NATS, as admin. An original whose relay works is refused. To repeat it does no harm.
 
 SOURCE names further ids under which this outbox has published. jetmesh doctor shows them as outboxes.unread.`,
 		RunE: func(cmd *cobra.Command, further []string) error {
-			pool, err := s.pool(cmd.Context(), 1)
-			if err != nil {
-				return err
-			}
-			defer pool.Close()
-			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				op := outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)}
+			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
 				adoption, err := op.Adoption(ctx, further...)
 				if err != nil {
 					return err

@@ -17,6 +17,9 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	original := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	begin := func(env *meshtest.Env) (stop func()) {
 		t.Helper()
+		if _, err := outbox.DefaultSchema.AdoptCopy(t.Context(), env.Pool); err != nil {
+			t.Fatal(err)
+		}
 		relay, stop := env.Relay(outbox.RelayConfig{})
 		meshtest.Await(t, "the relay to work", func() bool { return relay.Stats().Active })
 		return stop

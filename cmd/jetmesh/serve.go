@@ -25,6 +25,7 @@ func newServe(s *settings) *cobra.Command {
 	var cfg outbox.RelayConfig
 	var profileFile string
 	var listen string
+	var adoptCopy bool
 	var roles serveRoles
 	cmd := &cobra.Command{
 		Use:   "serve",
@@ -73,6 +74,9 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			defer pool.Close()
+			if err := s.admitCopy(ctx, pool, &roles, adoptCopy, log); err != nil {
+				return err
+			}
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
 			monitor := newMonitor(pool, s.schema, log)
 			monitor.health.Roles = slices.Collect(maps.Keys(roles.has))
@@ -122,7 +126,8 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags.DurationVar(&cfg.Retention, "retention", 0, "how long settled events and their keys are kept (default 168h)")
 	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long the inbox knows what handlers did; longer than --retention (default 720h)")
 	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a profile of the processor's time to, for go tool pprof")
-	argument(cmd, "cpu-profile")
+	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: publish its waiting events and compensate its running sagas")
+	argument(cmd, "cpu-profile", "adopt-copy")
 	return cmd
 }
 

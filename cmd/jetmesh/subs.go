@@ -25,7 +25,7 @@ func newSubs(s *settings) *cobra.Command {
 		Long: "List and change subscriptions: who takes which events, and how far.\n\n" + exitCodes,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
-		newSubsPause(s), newSubsResume(s))
+		newSubsPause(s), newSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
 	return cmd
 }
 
@@ -184,7 +184,9 @@ func newSubsRemove(s *settings) *cobra.Command {
 		Long: `End a subscription: its name and consumers are free for others.
 
 The checkpoint stays, and a subscription of the same name goes on from there. Events for consumers that have no
-subscription any more wait in the outbox. Failure records and dead letters stay, too, unless you give --forget, also later.`,
+subscription any more wait in the outbox. Failure records and dead letters stay, too, unless you give --forget, also later.
+
+If another subscription is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				sub, err := m.Subscription(ctx, args[0])
@@ -237,7 +239,9 @@ func newSubsRename(s *settings) *cobra.Command {
 		Long: `Give a subscription another name; its place, failures and replays go along.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
-listed under both. Where handlers are made with Once, give --database-url of their database: their inbox goes along.`,
+listed under both. Where handlers are made with Once, give --database-url of their database: their inbox goes along.
+
+For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.RenameSubscription(ctx, args[0], args[1], force); err != nil {
@@ -274,7 +278,9 @@ func newSubsFilter(s *settings) *cobra.Command {
 Stop its processes, change it, and start processes whose code has the new consumers. What is stored of an added
 consumer is not lost: the subscription goes back to the first of it, and what it had handled of its other
 consumers since runs again (the answer counts it). With --keep-place it stays where it is instead, and what was
-published before for an added consumer is skipped.`,
+published before for an added consumer is skipped.
+
+To pass a consumer from one owner to another, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(consumers) == 0 || slices.Contains(consumers, "") {
 				return usageError{errors.New("which consumers? Give --consumers a,b")}
@@ -294,65 +300,4 @@ published before for an added consumer is skipped.`,
 	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "skip what is stored of added consumers from before the subscription's place")
 	argument(cmd, "consumers", "force", "keep-place")
 	return cmd
-}
-
-func newSubsRefill(s *settings) *cobra.Command {
-	var consumer, from, to string
-	var owner bool
-	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription once more, from the outbox", Args: usage(cobra.ExactArgs(1)),
-		Long: `Publish a consumer's events to one subscription once more, from the outbox.
-
-The events are those that were written before --to and published at --from or later. Their rows do not change, and no other
-subscription gets them. For a tap's gap, as jetmesh subs show lists it, give its times.
-
-With --owner the subscription that owns the consumer gets the events that it has handled: for a database that has lost its latest
-transactions, such as a promoted standby or a restored backup. The handler runs for each of them. One made with outbox.Once does
-nothing for those that its database still knows.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			since, err := parseTime("--from", from, time.Time{})
-			if err != nil {
-				return err
-			}
-			until, err := parseTime("--to", to, time.Now())
-			if err != nil {
-				return err
-			}
-			if consumer == "" || since.IsZero() {
-				return usageError{errors.New("which events? Give --consumer and --from")}
-			}
-			pool, err := s.pool(cmd.Context(), 1)
-			if err != nil {
-				return err
-			}
-			defer pool.Close()
-			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				op := outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)}
-				if sub, err := m.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
-					return fmt.Errorf("%s is no tap but owns %s, and its handler would run again for each event: add --owner if it is to", args[0], strings.Join(sub.Consumers, ", "))
-				}
-				done, err := op.Refill(ctx, args[0], consumer, since, until)
-				if err == nil || done != (outbox.Refilled{}) {
-					fmt.Fprintf(cmd.OutOrStdout(), "%d events published to %s, %d were there already, %d have no payload any more\n",
-						done.Published, args[0], done.Duplicate, done.Missing)
-				}
-				return err
-			})
-		}}
-	cmd.Flags().StringVar(&consumer, "consumer", "", "whose events")
-	cmd.Flags().StringVar(&from, "from", "", "RFC 3339 time, as 2026-01-31T08:00:00Z")
-	cmd.Flags().StringVar(&to, "to", "", "RFC 3339 time (default now)")
-	cmd.Flags().BoolVar(&owner, "owner", false, "also if it owns the consumer: its handler runs again for each event")
-	argument(cmd, "consumer", "from", "to", "owner")
-	return cmd
-}
-
-func parseTime(flag, text string, def time.Time) (time.Time, error) {
-	if text == "" {
-		return def, nil
-	}
-	t, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return def, usageError{fmt.Errorf("%s must be an RFC 3339 time like 2026-01-31T08:00:00Z, not %q", flag, text)}
-	}
-	return t, nil
 }

@@ -46,7 +46,7 @@ func asTheAPI(err error) error {
 		return nil
 	case errors.Is(err, mesh.ErrNoSubscription):
 		return operate.NotFound(err.Error())
-	case errors.Is(err, mesh.ErrInUse), errors.As(err, new(*outbox.AdoptionError)):
+	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
 		return operate.Conflict(err.Error())
 	case errors.As(err, new(*mesh.FieldError)):
 		return usageError{err}

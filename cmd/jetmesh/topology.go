@@ -20,7 +20,7 @@ import (
 func newTopology(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "topology", Short: "Make the mesh's streams on a NATS server, and say who may use them", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newTopologyApply(s), newTopologyRestore(s), newTopologyPermissions(s), newTopologyServer(s))
+	cmd.AddCommand(newTopologyApply(s), newTopologyRestore(s), newTopologyCopy(s), newTopologyPermissions(s), newTopologyServer(s))
 	return cmd
 }
 

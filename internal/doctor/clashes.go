@@ -31,3 +31,13 @@ var checkClashes = check{"subscription.programs", func(ctx context.Context, e *e
 	}
 	return findings, nil
 }}
+
+// checkChange looks for a command that has left subscriptions stopped.
+var checkChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
+	command, err := e.m.UnfinishedChange(ctx)
+	if command == "" {
+		return nil, err
+	}
+	return []Finding{ok("`%s` has not finished, and its subscriptions take no events", command).
+		level(Warning, "if the command was interrupted, run it again").fact("command", command)}, nil
+}}

@@ -58,7 +58,7 @@ func copied(st outbox.State, is outbox.Sources) (Finding, bool) {
 	switch {
 	case st.Copied && len(is.Original) > 0:
 		f = ok("this database is a copy: the outbox in it was made in another one, and had a relay there").
-			level(Warning, "if the original is gone, as after pg_upgrade, run `jetmesh outbox adopt` before you start a relay; "+beware)
+			level(Warning, "if the original is gone, as after pg_upgrade, run `jetmesh outbox adopt` before you start a relay; for a clone, `jetmesh outbox detach`. Until then relays refuse it")
 	case st.Copied:
 		f = ok("this database is a copy: the outbox in it was made in another one").level(Warning, beware)
 	case len(is.Original) > 0:

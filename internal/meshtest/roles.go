@@ -1,6 +1,7 @@
 package meshtest
 
 import (
+	"bytes"
 	_ "embed"
 	"sync"
 	"testing"
@@ -40,6 +41,13 @@ func StartRoles(tb testing.TB) *Roles {
 func StartFirstReleaseRoles(tb testing.TB) *Roles {
 	tb.Helper()
 	return startRoles(tb, firstRelease)
+}
+
+// StartRolesWith is StartRoles whose admin may publish to further subjects, written as in nats.conf.
+func StartRolesWith(tb testing.TB, subjects string) *Roles {
+	tb.Helper()
+	const adminsAlone = `"$JS.API.STREAM.NAMES"`
+	return startRoles(tb, bytes.Replace(jetmesh.NATSConf, []byte(adminsAlone), []byte(adminsAlone+", "+subjects), 1))
 }
 
 func startRoles(tb testing.TB, conf []byte) *Roles {

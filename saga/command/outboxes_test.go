@@ -228,6 +228,9 @@ func TestOutboxWithANewSourceIDIsToldOfItsCommands(t *testing.T) {
 	if _, err := db.Pool.Exec(t.Context(), `update mesh.meta set home = 'elsewhere'`); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := outbox.DefaultSchema.AdoptCopy(t.Context(), db.Pool); err != nil {
+		t.Fatal(err)
+	}
 	db.Relay(outbox.RelayConfig{})
 	e.await(id, "known to both", func(c *command.Command) bool { return len(c.Outboxes) == 2 })
 	e.execute(quick(), command.OnRaw("payment", mesh.AnyType, nothing))

@@ -4,11 +4,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -44,10 +46,14 @@ func run() error {
 		return err
 	}
 	release := os.Getenv("RELEASE")
-	m.Handle(outbox.OnceRaw(pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-		_, err := tx.Exec(ctx, `insert into handled (id, written_by, handled_by) values ($1, $2, $3)`, d.ID, string(d.Data), release)
-		return err
-	}))
+	for consumer := range strings.SplitSeq(cmp.Or(os.Getenv("CONSUMERS"), "orders"), ",") {
+		s := outbox.OnceRaw(pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			_, err := tx.Exec(ctx, `insert into handled (id, written_by, handled_by) values ($1, $2, $3)`, d.ID, string(d.Data), release)
+			return err
+		})
+		s.Name = cmp.Or(os.Getenv("SUBSCRIPTION"), consumer)
+		m.Handle(s)
+	}
 	running, end := context.WithCancel(ctx)
 	wrote := make(chan error, 1)
 	go func() { defer end(); wrote <- write(running, pool, release) }()

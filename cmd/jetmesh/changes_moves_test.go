@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga"
+	"jetmesh/saga/command"
+)
+
+// copyDatabase interrupts the traffic and the relay, as Postgres needs it for a copy.
+func (c *changingMesh) copyDatabase() (_ *meshtest.Env, url string) {
+	c.stopTraffic()
+	c.stopRelay()
+	c.write("mail", "order.created", "")
+	clone := c.Copy()
+	return clone, clone.Pool.Config().ConnString()
+}
+
+func TestChangeACloneForTests(t *testing.T) {
+	t.Parallel()
+	for name, physical := range map[string]bool{"dump": false, "snapshot": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newChangingMesh(t)
+			c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
+			c.traffic("mail")
+			c.works("mail")
+			c.number(`insert into mesh.saga (id, name, owner, due_at, trace_id) values (gen_random_uuid(), 'order', 'production', now(), 't') returning 1`)
+			clone, url := c.copyDatabase()
+			c.relay(c.Env, "")
+			c.traffic("mail")
+			if physical {
+				_, err := clone.Pool.Exec(t.Context(), `update mesh.meta set home = mesh.home()`)
+				c.check(err)
+			} else {
+				for _, role := range []string{"relay", "commands", "saga"} {
+					c.jetmesh(exitFailure, "--adopt-copy", "serve", "--roles", role, "--database-url", url)
+				}
+				events, err := outbox.NewRelay(clone.Pool, c.admin, outbox.RelayConfig{Logger: c.Log})
+				c.check(err)
+				if err := events.Run(t.Context()); !errors.Is(err, outbox.ErrCopy) {
+					t.Errorf("the relay of events: %v", err)
+				}
+				sagas, err := saga.NewRelay(saga.RelayConfig{Pool: clone.Pool, Logger: c.Log})
+				c.check(err)
+				if done, err := sagas.RunOnce(t.Context()); !errors.Is(err, outbox.ErrCopy) || !errors.Is(sagas.Run(t.Context()), outbox.ErrCopy) || done.Claimed > 0 {
+					t.Errorf("the relay of sagas: %+v, %v", done, err)
+				}
+			}
+			c.jetmesh(operate.ExitConflict, "may be the original", "outbox", "detach", "--yes")
+			c.jetmesh(exitOK, "1 sagas deleted", "outbox", "detach", "--yes", "--database-url", url)
+			if clone.Count(outbox.StatusSkipped) == 0 || clone.Count(outbox.StatusPending) != 0 {
+				t.Error("the clone still has waiting events")
+			}
+			c.relay(clone, "") // on production's NATS, by mistake: it must not take production's outcomes
+			c.works("mail")
+			c.eachOnce()
+		})
+	}
+}
+
+func TestChangeToAnotherDatabase(t *testing.T) {
+	t.Parallel()
+	for name, serveFirst := range map[string]bool{"adopt": false, "serve --adopt-copy": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newChangingMesh(t)
+			c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
+			c.traffic("mail")
+			c.failing("mail")
+			c.works("mail")
+			c.Env, _ = c.copyDatabase()
+			if serveFirst {
+				var out output
+				stop := c.Run("serve", func(ctx context.Context) error {
+					run(ctx, c.asOperator([]string{"serve", "--roles", "saga", "--adopt-copy"}), &out, io.Discard)
+					return nil
+				})
+				meshtest.Await(t, "serve to be ready", func() bool { return strings.Contains(out.String(), "ready") })
+				stop()
+				c.check(outbox.DefaultSchema.RefuseCopy(t.Context(), c.Pool))
+			}
+			c.jetmesh(exitOK, "its relay", "outbox", "adopt", "--yes")
+			c.relay(c.Env, "")
+			c.traffic("mail")
+			c.works("mail")
+			c.eachOnce()
+		})
+	}
+}
+
+func TestChangeToAnotherSchema(t *testing.T) {
+	c := newChangingMesh(t)
+	c.deploy("old", serviceCode{name: "mail", consumers: "mail", inbox: c.inbox()})
+	c.traffic("mail")
+	c.failing("mail")
+	c.works("old")
+	c.jetmesh(exitOK, "outbox", "migrate", "up", "--schema", "events")
+	c.relay(c.Env, "events")
+	stopOldWriter := c.stopTraffic
+	c.trafficIn("events", "mail")
+	c.works("old")
+	c.jetmesh(exitOK, "mail2 now owns mail", "subs", "move", "mail", "mail2", "--to-inbox-url", "#events", "--outbox-url", "#events")
+	c.deploy("new", serviceCode{name: "mail2", consumers: "mail", inbox: outbox.Database{DB: c.Pool, Schema: "events"}})
+	stopOldWriter()
+	c.works("new")
+	c.eachOnce()
+	if n := c.number(`select count(*) from events.inbox`); n != len(c.written) {
+		t.Errorf("the new inbox knows %d of %d events", n, len(c.written))
+	}
+}
+
+// A failing event, a tap's backlog and commands of both kinds wait, and the writer never stops.
+func TestChangeToAnotherNATS(t *testing.T) {
+	t.Parallel()
+	c, next := changingMeshOn(t, meshtest.StartRolesWith(t, copyRights)), meshtest.StartRolesWith(t, copyRights)
+	counted := func(id string) error {
+		return c.effect("others", mesh.Delivery[numbered]{Event: mesh.Event{ID: id}})
+	}
+	tap := mesh.Tap("search", mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error { return counted("tap " + d.ID) }))
+	commands := func() command.Commands {
+		m, err := mesh.New(c.NC, mesh.Config{Logger: c.Log})
+		c.check(err)
+		return command.Commands{Mesh: m}
+	}
+	code := serviceCode{name: "mail", consumers: "mail"}
+	stop := c.deploy("old", code)
+	_, stopBridge := c.Handle(command.Bridge(commands()))
+	c.traffic("mail")
+	c.failing("mail")
+	c.check(c.admin.Place(t.Context(), tap))
+	large := meshtest.Event("mail") // several chunks of a snapshot
+	noise := make([]byte, 200_000)
+	rand.Read(noise)
+	large.Payload = fmt.Appendf(nil, `{"noise":"%x"}`, noise)
+	c.expectEffect(c.Write(large)[0].Row.ID)
+	refund := command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "1", IdempotencyKey: "refund-1", Payload: []byte(`{}`)}
+	direct, err := commands().Enqueue(t.Context(), refund)
+	c.check(err)
+	var written command.Enqueued
+	refund.IdempotencyKey = "refund-2"
+	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) (err error) { written, err = command.EnqueueTx(t.Context(), tx, refund); return err }))
+	c.AwaitStatus(written.Command.ID, outbox.StatusDispatched)
+	c.works("old")
+
+	copying := []string{"topology", "copy", "--to-nats-url", next.URL(mesh.RoleAdmin)}
+	c.jetmesh(operate.ExitConflict, "stop all handlers", copying...)
+	stop()
+	stopBridge()
+	c.stopRelay()
+	c.jetmesh(operate.ExitDenied, copyRights, "topology", "copy", "--to-nats-url", next.URL(mesh.RoleHandler))
+	c.jetmesh(exitOK, "the copy is complete", copying...)
+	c.jetmesh(exitOK, "the copy is complete", copying...)
+
+	c.connect(next)
+	c.relay(c.Env, "")
+	c.deploy("new", code)
+	c.Handle(tap, command.Bridge(commands()))
+	x := command.NewExecutor(commands().Mesh, command.ExecutorConfig{})
+	x.Handle(command.OnRaw("payment", mesh.AnyType, func(_ context.Context, d command.Delivery[[]byte]) error { return counted(d.ID) }))
+	c.Run("executor", x.Run)
+	c.works("new")
+	c.stopTraffic()
+	for _, id := range c.written {
+		c.expectEffect("tap " + id)
+	}
+	c.expectEffect(direct.Command.ID)
+	c.expectEffect(written.Command.ID)
+	c.eachOnce()
+}

@@ -1,0 +1,156 @@
+//go:build soak
+
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// The relay is of the first release throughout, and so are most processes of the service.
+func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
+	first, this, _ := buildReleases(t)
+	d := &deployment{t: t, db: newSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
+	urls := []string{"--database-url", d.db.url("relay"), "--nats-url", d.nats.URL(mesh.RoleAdmin)}
+	jetmesh := func(code int, want string, args ...string) {
+		t.Helper()
+		if got, out, errs := runCommand(t, append(args, urls...)...); got != code || !strings.Contains(out+errs, want) {
+			t.Fatalf("%v: exit code %d\n%s%s", args, got, out, errs)
+		}
+	}
+	execute(t, "", append([]string{filepath.Join(first.dir, "jetmesh"), "topology", "apply"}, urls...)...)
+	jetmesh(exitOK, "", "migrate", "up")
+	d.db.exec(grantsOfTheFirstRelease)
+	d.db.exec(`create table handled (id uuid primary key, written_by json, handled_by text); grant insert on handled to app`)
+	d.relays[0] = d.startRelay(first)
+	writer := d.startService(first)
+	owner := func(r release, name, consumers string) *deployed {
+		return d.startService(r, "QUIET=1", "SUBSCRIPTION="+name, "CONSUMERS="+consumers)
+	}
+	stock := owner(first, "stock", "stock")
+	d.flow()
+
+	jetmesh(exitOK, "sales now owns orders", "subs", "move", "orders", "sales")
+	old, current := owner(first, "sales", "orders"), owner(this, "sales", "orders")
+	d.flow()
+	jetmesh(exitOK, "stock now owns orders", "subs", "move", "sales", "stock")
+	merged := owner(first, "stock", "orders,stock")
+	d.flow()
+	jetmesh(exitOK, "sales now owns orders", "subs", "move", "stock", "sales", "--consumers", "orders")
+	d.flow()
+	jetmesh(operate.ExitConflict, "an older jetmesh", "subs", "set", "sales", "--ack-wait", "5s", "--wait", "5s")
+	d.flow()
+	d.stop(old)
+	jetmesh(exitOK, "5s", "subs", "set", "sales", "--ack-wait", "5s")
+	d.flow()
+	d.stop(writer)
+	jetmesh(exitOK, "events published", "subs", "refill", "sales", "--owner", "--consumer", "orders", "--from", "1h")
+	meshtest.Await(t, "every event to be dispatched", func() bool {
+		_, out, _ := runCommand(t, append([]string{"subs", "show", "sales"}, urls...)...)
+		return strings.Contains(out, " 0 not delivered, 0 not") && d.count("mesh.outbox where status <> 'dispatched'") == 0
+	})
+	for _, p := range []*deployed{stock, merged, current, d.relays[0]} {
+		d.stop(p)
+	}
+	events, effects, failed := d.count("mesh.outbox"), d.count("handled"), d.count("mesh.outbox where retry_count > 0")
+	if t.Logf("%d events, %d effects, %d failed", events, effects, failed); effects != events || failed > 0 {
+		t.Fail()
+	}
+}
+
+func TestSoakChangeGoesOnAfterSIGKILL(t *testing.T) {
+	c := newChangingMesh(t)
+	path := program(t)
+	c.deploy("old", serviceCode{name: "mail", consumers: "mail"})
+	c.traffic("mail")
+	c.failing("mail")
+	c.works("old")
+	move := []string{"subs", "move", "mail", "mailer", "--no-inbox"}
+	for _, reached := range []func() bool{
+		func() bool { d := c.durable("mail"); return d == nil || d.Paused },
+		func() bool { return c.durable("mail") == nil },
+	} {
+		cmd := exec.CommandContext(t.Context(), path, c.asOperator(move)...)
+		c.check(cmd.Start())
+		meshtest.Await(t, "the command's next stage", reached)
+		c.check(cmd.Process.Kill())
+		_ = cmd.Wait() // it was killed
+	}
+	c.jetmesh(exitOK, "mailer now owns mail", move...)
+	c.deploy("new", serviceCode{name: "mailer", consumers: "mail"})
+	c.eachOnce()
+}
+
+func TestSoakChangesOnTheWayToACluster(t *testing.T) {
+	c, cluster := changingMeshOn(t, meshtest.StartRolesWith(t, copyRights)), natstest.Cluster(t)
+	code := serviceCode{name: "mail", consumers: "mail"}
+	stop := c.deploy("old", code)
+	c.traffic("mail")
+	c.failing("mail")
+	c.works("old")
+	stop()
+	c.stopRelay()
+	c.jetmesh(exitOK, "the copy is complete", "topology", "copy", "--to-nats-url", cluster.URL(), "--to-replicas", "3")
+	cluster.AwaitCurrent()
+	var err error
+	c.NC, err = cluster.Connect()
+	c.check(err)
+	t.Cleanup(c.NC.Close)
+	c.admin, err = mesh.New(c.NC, mesh.Config{Logger: c.Log})
+	c.check(err)
+	c.check(c.admin.VerifyTopology(t.Context(), mesh.Topology{Replicas: 3}))
+	c.Relay(outbox.RelayConfig{})
+	c.deploy("moved", code)
+	c.works("moved")
+	c.jetmesh(exitOK, "is ordered", "subs", "set", "mail", "--ordered", "--nats-url", cluster.URL())
+	c.works("moved")
+	c.jetmesh(exitOK, "mailer now owns mail", "subs", "move", "mail", "mailer", "--no-inbox", "--nats-url", cluster.URL())
+	c.deploy("new", serviceCode{name: "mailer", consumers: "mail"})
+	c.works("new")
+	c.eachOnce()
+}
+
+func TestSoakChangesOfManyEvents(t *testing.T) {
+	const published, stored = 12_000, 100_000
+	c := newChangingMesh(t)
+	timed := func(want string, args ...string) {
+		began := time.Now()
+		c.jetmesh(exitOK, want, args...)
+		t.Log(time.Since(began))
+	}
+	write := func(consumer string, n int) (written []outbox.Written) {
+		for range n / 1000 {
+			written = append(written, c.Write(slices.Repeat([]mesh.Event{meshtest.Event(consumer)}, 1000)...)...)
+		}
+		return written
+	}
+	c.deploy("old", serviceCode{name: "mail", consumers: "mail"})
+	c.failing("mail")
+	for _, w := range write("mail", published) {
+		c.expectEffect(w.Row.ID)
+	}
+	c.AwaitCount(outbox.StatusDispatched, published)
+	c.failing("mail")
+	_, err := c.Pool.Exec(t.Context(), `insert into mesh.inbox select 'mail', 'mail', 'order.created', n, n, now() - interval '1 day' from generate_series(1, $1::int) n`, stored)
+	c.check(err)
+	timed(fmt.Sprint(stored, " inbox notes copied, 2 unsettled"), "subs", "move", "mail", "mailer")
+	stop := c.deploy("new", serviceCode{name: "mailer", consumers: "mail"})
+	c.eachOnce()
+	stop()
+	write("mail", 3000)
+	c.AwaitCount(outbox.StatusDispatching, 3000)
+	timed("3000 events skipped", "subs", "give-up", "mail", "--yes")
+	write("fax", stored)
+	timed(fmt.Sprint(stored, " events skipped"), "subs", "give-up", "fax", "--yes")
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
+
+	"jetmesh/outbox"
+)
+
+func newOutboxDetach(s *settings) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: usage(cobra.NoArgs),
+		Long: `Make a clone safe for tests: drop the original's unfinished work.
+
+It skips unsettled events, ends compensation commands, deletes unfinished sagas and the backup of
+tokens, rules and webhook endpoints, and gives the outbox a new source id. Run it as the schema's
+owner before anything starts on the clone, also on a snapshot, which relays cannot recognise.
+Give the clone a NATS or a --prefix of its own.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			pool, err := s.pool(cmd.Context(), 1)
+			if err != nil {
+				return err
+			}
+			defer pool.Close()
+			if at := pool.Config().ConnConfig; !yes {
+				if err := confirm(cmd, fmt.Sprintf("This cannot be undone. Is database %s at %s:%d a clone?", at.Database, at.Host, at.Port)); err != nil {
+					return err
+				}
+			}
+			done, err := outbox.Schema(s.schema).Detach(cmd.Context(), pool)
+			if err != nil {
+				return asTheAPI(err)
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the clone is detached: %d events skipped, %d commands ended, %d sagas deleted\n", done.Events, done.Commands, done.Sagas)
+			return err
+		}}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	argument(cmd, "yes")
+	return cmd
+}
+
+// admitCopy refuses a copy of a database before any role starts, or adopts it.
+func (s *settings) admitCopy(ctx context.Context, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	switch schema := outbox.Schema(s.schema); {
+	case adopt:
+		adopted, err := schema.AdoptCopy(ctx, pool)
+		if adopted {
+			log.Warn().Msg("this database is a copy, its outbox takes a new source id; if the original is gone, run `jetmesh outbox adopt`")
+		}
+		return err
+	case roles.has[serveRelay] || roles.has[serveCommands] || roles.has[serveSaga]:
+		if err := schema.RefuseCopy(ctx, pool); errors.Is(err, outbox.ErrCopy) { // other errors the roles explain, or wait out
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/outbox"
+)
+
+func newSubsGiveUp(s *settings) *cobra.Command {
+	var u outbox.Unwanted
+	var before operate.Moment
+	var yes, dry bool
+	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: usage(cobra.ExactArgs(1)),
+		Long: `Skip a consumer's unsettled events, and show which types are still written for it.
+
+Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
+end the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u.Consumer, u.Before = args[0], before.Time
+			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+				types, err := op.WrittenTypes(ctx, u)
+				if err != nil {
+					return err
+				}
+				if len(types) == 0 {
+					return operate.NotFound(fmt.Sprintf("this outbox has no event for consumer %.80q: check the name and --database-url", u.Consumer))
+				}
+				waiting := int64(0)
+				table := operate.NewTable(cmd.OutOrStdout(), "TYPE", "EVENTS", "TO SKIP", "LAST WRITTEN")
+				for _, t := range types {
+					waiting += t.ToSkip
+					table.Row(t.Type, fmt.Sprint(t.Events), fmt.Sprint(t.ToSkip), t.LastWritten)
+				}
+				if err := table.Flush(); err != nil || dry || waiting == 0 {
+					return err
+				}
+				if !yes {
+					if err := confirm(cmd, fmt.Sprintf("Skip %d events of consumer %s?", waiting, u.Consumer)); err != nil {
+						return err
+					}
+				}
+				done, err := op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
+				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them in Postgres alone\n", done.Published+done.Unpublished, done.Unpublished)
+				return err
+			})
+		}}
+	cmd.Flags().StringSliceVar(&u.Types, "type", nil, "only events of these types")
+	cmd.Flags().Var(&before, "before", "only events written before: 2026-01-31T08:00:00Z, or 7d ago")
+	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the types")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	argument(cmd, "type", "before", "dry-run", "yes")
+	return cmd
+}

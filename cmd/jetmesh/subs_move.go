@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/spf13/cobra"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// withOperator runs a command on the outbox and the mesh of the settings.
+func (s *settings) withOperator(cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
+	pool, err := s.pool(cmd.Context(), 1)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)})
+	})
+}
+
+// databases opens further databases that flags name, and keeps the errors.
+type databases struct {
+	pools []*pgxpool.Pool
+	err   error
+}
+
+// open takes URL, URL#SCHEMA or #SCHEMA. What is left out stays zero.
+func (all *databases) open(ctx context.Context, s *settings, flag, value string) (d outbox.Database) {
+	other := *s
+	other.databaseURL = value
+	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
+		other.databaseURL, d.Schema = value[:i], outbox.Schema(value[i+1:])
+	}
+	if other.databaseURL == "" {
+		return d
+	}
+	pool, err := other.pool(ctx, 1)
+	if err != nil {
+		all.err = errors.Join(all.err, fmt.Errorf("%s: %w", flag, err))
+		return d
+	}
+	d.DB, all.pools = pool, append(all.pools, pool)
+	return d
+}
+
+func (all *databases) close() {
+	for _, pool := range all.pools {
+		pool.Close()
+	}
+}
+
+func newSubsMove(s *settings) *cobra.Command {
+	var mv mesh.Move
+	var opts outbox.MoveOptions
+	var inbox, toInbox string
+	var outboxes []string
+	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give consumers to another owner: rename, split, merge, or move to another service",
+		Args: usage(cobra.ExactArgs(2)), ValidArgsFunction: completeSubscriptions(s),
+		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
+
+Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
+for running handlers, and takes the place, the failure records and the notes of outbox.Once along.
+The new owner gets every unsettled event, and no other. After an error, run the same command again.
+
+A database is given as URL, URL#SCHEMA or #SCHEMA.`,
+		Example: `  jetmesh subs move mail mailer                          # rename; a merge if mailer exists
+  jetmesh subs move shop billing --consumers invoices    # split
+  jetmesh subs move mail mailer --to-inbox-url "$MAILER_DATABASE_URL"`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			mv.From, mv.To = args[0], args[1]
+			if opts.NoInbox && inbox+toInbox != "" {
+				return usageError{errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out")}
+			}
+			if cmd.Flags().Changed("consumers") && len(mv.Consumers) == 0 {
+				return usageError{errors.New("--consumers is empty: name some, or leave it out to move all")}
+			}
+			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+				var dbs databases
+				defer dbs.close()
+				opts.Inbox, opts.ToInbox = dbs.open(ctx, s, "--inbox-url", inbox), dbs.open(ctx, s, "--to-inbox-url", toInbox)
+				for _, url := range outboxes {
+					opts.Outboxes = append(opts.Outboxes, dbs.open(ctx, s, "--outbox-url", url))
+				}
+				if dbs.err != nil {
+					return dbs.err
+				}
+				done, err := op.Move(ctx, mv, opts)
+				switch consumers := strings.Join(done.Consumers, ", "); {
+				case err != nil:
+				case done.Already:
+					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s owns %s already: nothing to do\n", mv.To, consumers)
+				default:
+					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s now owns %s: %d inbox notes copied, %d unsettled events to be delivered again\n"+
+						"next: deploy the code that handles %[2]s in subscription %[1]s\n", mv.To, consumers, done.Notes, done.Unsettled)
+				}
+				return err
+			})
+		}}
+	flags := cmd.Flags()
+	flags.StringSliceVar(&mv.Consumers, "consumers", nil, "consumers to move, joined by commas (default: all)")
+	flags.StringVar(&inbox, "inbox-url", "", "database of FROM's Once handlers (default: --database-url)")
+	flags.StringVar(&toInbox, "to-inbox-url", "", "database of TO's Once handlers (default: that of FROM)")
+	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers do not use outbox.Once")
+	flags.StringArrayVar(&outboxes, "outbox-url", nil, "a further database that writes events for FROM or TO; repeatable")
+	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
+	argument(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
+	return cmd
+}
+
+func newSubsSet(s *settings) *cobra.Command {
+	var to mesh.Settings
+	var ordered bool
+	var wait time.Duration
+	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
+		Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
+		Long: `Change the AckWait or the order of a subscription while it runs.
+
+Its processes finish their handlers and go on with the new setting. Processes with an older jetmesh
+must have ended. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
+without Ordered and then run the command.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var now []string
+			if to.AckWait != 0 {
+				now = append(now, "has an AckWait of "+to.AckWait.String())
+			}
+			if cmd.Flags().Changed("ordered") {
+				to.Ordered, now = &ordered, append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
+			}
+			if len(now) == 0 {
+				return usageError{errors.New("which setting? Give --ack-wait, --ordered or --ordered=false")}
+			}
+			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				if err := m.SetSubscription(ctx, args[0], to, wait); err != nil {
+					return err
+				}
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "subscription %s %s\n", args[0], strings.Join(now, " and "))
+				return err
+			})
+		}}
+	cmd.Flags().DurationVar(&to.AckWait, "ack-wait", 0, "how long NATS waits for a silent process before it delivers again")
+	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order")
+	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running handlers")
+	argument(cmd, "ack-wait", "ordered", "wait")
+	return cmd
+}

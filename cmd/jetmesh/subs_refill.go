@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func newSubsRefill(s *settings) *cobra.Command {
+	var opts outbox.RefillOptions
+	var consumer, from, to, inbox string
+	var owner bool
+	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription once more, from the outbox", Args: usage(cobra.ExactArgs(1)),
+		Long: `Publish a consumer's events to one subscription once more, from the outbox.
+
+The events are those that were written before --to and published at --from or later. Their rows do
+not change, and no other subscription gets them. Use it to fill a tap's gap (jetmesh subs show has
+the times), or to give a new tap the past.
+
+With --owner the consumer's owner gets the events that it has handled, as after a restored backup.
+A handler made with outbox.Once ignores those that its inbox knows. If it handled them wrongly,
+--forget-notes deletes their notes, and it runs again: once for each time that you run the command.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			since, err := parseTime("--from", from, time.Time{})
+			if err != nil {
+				return err
+			}
+			until, err := parseTime("--to", to, time.Now())
+			if err != nil {
+				return err
+			}
+			if consumer == "" || since.IsZero() {
+				return usageError{errors.New("which events? Give --consumer and --from")}
+			}
+			if inbox != "" && !opts.ForgetNotes {
+				return usageError{errors.New("--inbox-url is for --forget-notes: give that too, or neither")}
+			}
+			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
+					return fmt.Errorf("%s is no tap but owns %s, and its handler would run again for each event: add --owner if it is to", args[0], strings.Join(sub.Consumers, ", "))
+				}
+				var dbs databases
+				defer dbs.close()
+				if opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox); dbs.err != nil {
+					return dbs.err
+				}
+				done, err := op.RefillWith(ctx, args[0], consumer, since, until, opts)
+				if err == nil || done != (outbox.Refilled{}) {
+					printRefilled(cmd.OutOrStdout(), args[0], done, opts)
+				}
+				if err != nil {
+					return err
+				}
+				switch oldest, err := op.KeptSince(ctx, consumer); {
+				case err != nil:
+					return err
+				case oldest.IsZero():
+					fmt.Fprintf(cmd.OutOrStdout(), "this outbox has no settled event of %s\n", consumer)
+				default:
+					fmt.Fprintf(cmd.OutOrStdout(), "this outbox has the events of %s from %s on\n", consumer, oldest.UTC().Format(time.RFC3339))
+				}
+				return nil
+			})
+		}}
+	flags := cmd.Flags()
+	flags.StringVar(&consumer, "consumer", "", "whose events")
+	flags.StringVar(&from, "from", "", "a time like 2026-01-31T08:00:00Z, or how long ago, like 30d")
+	flags.StringVar(&to, "to", "", "likewise (default now)")
+	flags.StringSliceVar(&opts.Types, "type", nil, "only events of these types")
+	flags.StringVar(&opts.AggregateType, "aggregate-type", "", "only events of this type of aggregate")
+	flags.StringVar(&opts.AggregateID, "aggregate-id", "", "only events of this aggregate")
+	flags.BoolVar(&owner, "owner", false, "also if it owns the consumer: its handler runs again for each event")
+	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "with --owner: handlers made with outbox.Once run again, too")
+	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
+	argument(cmd, "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
+	return cmd
+}
+
+func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.RefillOptions) {
+	fmt.Fprintf(w, "%d events published to %s, %d were there already, %d have no payload any more\n", done.Published, name, done.Duplicate, done.Missing)
+	switch {
+	case done.Forgotten > 0:
+		fmt.Fprintf(w, "%d inbox notes deleted\n", done.Forgotten)
+	case opts.ForgetNotes && done.Published > 0:
+		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it by --inbox-url")
+	}
+}
+
+func parseTime(flag, text string, def time.Time) (time.Time, error) {
+	if text == "" {
+		return def, nil
+	}
+	var at operate.Moment
+	if at.Set(text) != nil {
+		return def, usageError{fmt.Errorf("%s must be an RFC 3339 time like 2026-01-31T08:00:00Z, or a duration like 30d, not %q", flag, text)}
+	}
+	return at.Time, nil
+}

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
+)
+
+// copyRights are not in nats.conf: with them a user could put another audit log in place.
+const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`
+
+func newTopologyCopy(s *settings) *cobra.Command {
+	var url, keys, creds, ca string
+	var replicas int
+	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: usage(cobra.NoArgs),
+		Long: `Copy all streams, buckets and durables to another NATS, which has none of them yet.
+
+Stop handlers, executors and jetmesh serve first. Services may go on writing to their outboxes.
+The present NATS is not changed. After an error, run the command again.
+
+For the time of the copy, the admin user of both servers must also be allowed to publish to
+  ` + copyRights,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if url == "" {
+				return usageError{errors.New("where to? Give --to-nats-url, with the admin user of the new NATS")}
+			}
+			target := s.as(mesh.RoleAdmin, url)
+			target.nats.keys, target.nats.creds, target.nats.ca = keys, creds, ca
+			return s.withSubscriptions(cmd, func(_ context.Context, from *mesh.Mesh) error {
+				return target.withMesh(cmd, func(ctx context.Context, to *mesh.Mesh) error {
+					err := from.CopyStreams(ctx, to, replicas, func(info *jetstream.StreamInfo) {
+						fmt.Fprintf(cmd.OutOrStdout(), "copied %-24s %9d messages\n", info.Config.Name, info.State.Msgs)
+					})
+					if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+						return operate.Denied(fmt.Sprintf("NATS denies %s: let the admin user of both servers publish to %s", denied.Subject, copyRights))
+					}
+					if err == nil {
+						_, err = fmt.Fprintln(cmd.OutOrStdout(), "the copy is complete: start all processes with the new URL")
+					}
+					return err
+				})
+			})
+		}}
+	cmd.Flags().StringVar(&url, "to-nats-url", "", "the new NATS, as its admin user")
+	cmd.Flags().StringVar(&keys, "to-nats-keys", "", "as --nats-keys, for the new NATS")
+	cmd.Flags().StringVar(&creds, "to-nats-creds", "", "as --nats-creds, for the new NATS")
+	cmd.Flags().StringVar(&ca, "to-nats-ca", "", "as --nats-ca, for the new NATS")
+	cmd.Flags().IntVar(&replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
+	argument(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas")
+	return cmd
+}

@@ -1,0 +1,99 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/readcommitted"
+)
+
+// ErrCopy ends a relay of events or sagas that finds itself in a copy of a database.
+var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events, commands and sagas belong to its original:\n" +
+	"  - if it replaces the original, as after pg_upgrade or a restore, run `jetmesh outbox adopt`;\n" +
+	"  - if it is a clone for tests, run `jetmesh outbox detach`, which drops that work;\n" +
+	"  - to do that work here as well, start once with `jetmesh serve --adopt-copy`")
+
+// isCopy leaves out copies of a database in which no relay has ever worked, such as a template for tests.
+const isCopy = `home <> {{schema}}.home() and stream_created is not null`
+
+// RefuseCopy returns [ErrCopy] for a restored dump, a database made from another one, or one that went through pg_upgrade or logical
+// replication. It cannot recognise a physical copy, nor any copy for a user who may not read table meta.
+func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
+	if err := s.check(); err != nil {
+		return err
+	}
+	var copied bool
+	err := readcommitted.DB{Pool: pool}.QueryRow(ctx, s.sql(`select `+isCopy+` from {{schema}}.meta`)).Scan(&copied)
+	switch denied := (*pgconn.PgError)(nil); {
+	case copied:
+		return ErrCopy
+	case err == nil, errors.As(err, &denied) && denied.Code == "42501":
+		return nil
+	}
+	return fmt.Errorf("outbox: read table meta: %w", err)
+}
+
+// AdoptCopy lets the relays of a copy work beside its original, under a new source id: they publish the waiting events and compensate
+// the running sagas that were copied. It reports false, and changes nothing, if the database is no copy. See also [Operator.Adopt].
+func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool, err error) {
+	if err := s.check(); err != nil {
+		return false, err
+	}
+	batch := readcommitted.NewBatch()
+	// The trigger that remembers the original expects that a lease was taken before.
+	batch.Queue(s.sql(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where ` + isCopy))
+	batch.Queue(s.sql(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + isCopy)).
+		Exec(func(tag pgconn.CommandTag) error { adopted = tag.RowsAffected() > 0; return nil })
+	if err := (readcommitted.DB{Pool: pool}).Send(ctx, batch); err != nil {
+		return false, fmt.Errorf("outbox: adopt the copy: %w", err)
+	}
+	return adopted, nil
+}
+
+// Detached counts the work that [Schema.Detach] has dropped.
+type Detached struct{ Events, Commands, Sagas int64 }
+
+// ErrRelayWorks refuses to detach a database that may be the original.
+var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it may be the original: check the URL; if it is the clone, stop its relay and try again in 5 s")
+
+// Detach makes a clone, a physical one too, independent of its original, in one transaction. It skips unsettled events, ends
+// compensation commands, deletes unfinished sagas and the backup of tokens, rules and endpoints, and takes a new source id.
+// Never call it on the original.
+func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
+	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
+		return done, err
+	}
+	err = pgx.BeginTxFunc(ctx, pool, readcommitted.Options, func(tx pgx.Tx) error {
+		var works bool
+		err := tx.QueryRow(ctx, s.sql(`select (home = {{schema}}.home() and lease_until > now()) is true from {{schema}}.meta for update`)).Scan(&works)
+		if works {
+			return ErrRelayWorks
+		}
+		run := func(statement string) int64 {
+			var tag pgconn.CommandTag
+			if err == nil {
+				tag, err = tx.Exec(ctx, s.sql(statement))
+			}
+			return tag.RowsAffected()
+		}
+		const unfinished = `{{schema}}.saga where outcome in ('running', 'aborting', 'dead')`
+		run(`set local statement_timeout = 0`)
+		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
+		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + commandsConsumer + `' and not command_ended`)
+		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)
+		done.Sagas = run(`delete from ` + unfinished)
+		run(`delete from {{schema}}.admin_backup`)
+		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null`)
+		run(`update {{schema}}.meta set original_sources = '{}'`) // which a trigger has just noted
+		if err != nil {
+			return fmt.Errorf("outbox: detach the clone: %w", err)
+		}
+		return nil
+	})
+	return done, err
+}

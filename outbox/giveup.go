@@ -1,0 +1,121 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+)
+
+// An Unwanted selects the events of a consumer that is given up.
+type Unwanted struct {
+	Consumer string
+	Types    []string  // default all
+	Before   time.Time // written before; default now
+}
+
+// A WrittenType is an event type of which the outbox has rows for a consumer.
+type WrittenType struct {
+	Type        string    `json:"type"`
+	Events      int64     `json:"events"`
+	ToSkip      int64     `json:"toSkip"` // unsettled, and selected
+	LastWritten time.Time `json:"lastWritten"`
+}
+
+// GivenUp counts what [Operator.GiveUp] has skipped.
+type GivenUp struct {
+	Unpublished int64 `json:"unpublished"`
+	Published   int64 `json:"published"`
+}
+
+const (
+	unsettledRow = `status in ('pending', 'dispatching', 'failed')`
+	unwantedRow  = unsettledRow + ` and (coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and created_at < coalesce($3::timestamptz, 'infinity')`
+	skipRow      = `status = 'skipped', tracked_status = 'skipped', generation = generation + 1, attempt = 0, next_retry_at = null, updated_at = now(), settled_at = now()`
+)
+
+func (u Unwanted) args(more ...any) []any {
+	var before *time.Time
+	if !u.Before.IsZero() {
+		before = &u.Before
+	}
+	return append([]any{u.Consumer, u.Types, before}, more...)
+}
+
+const writtenTypes = `
+select event_type, count(*), count(*) filter (where ` + unwantedRow + `), max(created_at)
+from {{schema}}.outbox where consumer = $1 group by event_type order by max(created_at) desc, event_type`
+
+// WrittenTypes lists all event types of a consumer, the last written first. It reads every row of the consumer.
+func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenType, err error) {
+	d := o.database()
+	if err := d.require(ctx, "outbox", "select"); err != nil {
+		return nil, err
+	}
+	rows, err := d.db().Query(ctx, d.Schema.sql(writtenTypes), u.args()...)
+	if err == nil {
+		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[WrittenType])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, err)
+	}
+	return list, nil
+}
+
+// The relay marks a row up to 5 s after it has published it. So where there is an owner ($6), young rows count as published.
+const skipUnpublished = `
+with looked as materialized (
+	select seq, id, ` + unwantedRow + ` as unwanted from {{schema}}.outbox
+	where consumer between $1 and $1 and seq > $4 and seq <= $5 order by consumer, seq limit 5000 -- by the index outbox_consumer
+), skipped as (
+	update {{schema}}.outbox set ` + skipRow + ` where seq = any(array(
+		select seq from {{schema}}.outbox where seq = any(array(select seq from looked where unwanted))
+			and status = 'pending' and published_at is null and generation = 0 and (not $6 or created_at < now() - interval '1 min')
+		for update skip locked))
+	returning id
+)
+select coalesce(max(seq), $5), (select count(*) from skipped), array(select id::text from looked where unwanted except select id::text from skipped) from looked`
+
+// GiveUp skips the unsettled events of a consumer: unpublished rows in Postgres alone, the others in batches, as [Operator.Skip] does.
+// Events that are written meanwhile stay. It may be run again after an error.
+func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
+	d := o.database()
+	if u.Consumer == "" {
+		return done, &mesh.FieldError{Field: "consumer", Reason: "is missing: name the consumer to give up"}
+	}
+	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
+		return done, err
+	}
+	owner, err := o.owner(ctx, u.Consumer)
+	if err != nil {
+		return done, err
+	}
+	var seq, last int64
+	if err := d.db().QueryRow(ctx, d.Schema.sql(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
+		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
+	}
+	for seq < last && err == nil {
+		var skipped int64
+		var published []string
+		if err := d.db().QueryRow(ctx, d.Schema.sql(skipUnpublished), u.args(seq, last, owner != "")...).Scan(&seq, &skipped, &published); err != nil {
+			return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
+		}
+		done.Unpublished += skipped
+		targets := make([]Target, len(published))
+		for i, id := range published {
+			targets[i] = Target{ID: id, Generation: AnyGeneration}
+		}
+		for _, r := range o.DecideMany(ctx, OpSkip, targets, a) {
+			if r.Err == nil {
+				done.Published++
+			} else if !Refused(r.Err) { // a refused one was settled meanwhile
+				err = cmp.Or(err, r.Err)
+			}
+		}
+	}
+	return done, err
+}

@@ -1,0 +1,128 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/readcommitted"
+)
+
+// A Database is where an outbox, or the inbox of handlers made with [Once], is kept. A zero field is that of the [Operator].
+type Database struct {
+	DB     *pgxpool.Pool
+	Schema Schema
+}
+
+func (o Operator) database() Database { return Database{o.DB, cmp.Or(o.Schema, DefaultSchema)} }
+
+func (d Database) or(other Database) Database {
+	return Database{cmp.Or(d.DB, other.DB), cmp.Or(d.Schema, other.Schema)}
+}
+
+func (d Database) db() readcommitted.DB { return readcommitted.DB{Pool: d.DB} }
+
+func (d Database) name() string {
+	return fmt.Sprintf("schema %s of database %s", d.Schema, d.DB.Config().ConnConfig.Database)
+}
+
+// require checks that a table exists and that the user has rights on it.
+func (d Database) require(ctx context.Context, table string, rights ...string) error {
+	if err := d.Schema.check(); err != nil {
+		return err
+	}
+	for _, right := range rights {
+		var has *bool
+		var user string
+		err := d.db().QueryRow(ctx, `select has_table_privilege(to_regclass($1)::oid, $2), current_user::text`, d.Schema.sql("{{schema}}."+table), right).Scan(&has, &user)
+		switch {
+		case err != nil:
+			return fmt.Errorf("outbox: look at %s: %w", d.name(), err)
+		case has == nil:
+			return fmt.Errorf("outbox: %s has no table %s: check the URL, or run `jetmesh migrate up` there", d.name(), table)
+		case !*has:
+			return fmt.Errorf("outbox: user %s lacks a right in %s: connect as the schema's owner, or `grant %s on %s.%s to %[1]s`", user, d.name(), right, d.Schema, table)
+		}
+	}
+	return nil
+}
+
+const notesBatch = 5000
+
+const readNotes = `
+select event_type, key, event_id, handled_at from {{schema}}.inbox
+where subscription = $1 and consumer = $2 and (event_type, key) > ($3, $4) and handled_at >= $5 order by event_type, key limit $6`
+
+const writeNotes = `
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at)
+select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[]) on conflict do nothing`
+
+// copyNotes copies a consumer's notes since a time to another subscription, and counts the new ones.
+func (d Database) copyNotes(ctx context.Context, into Database, from, to, consumer string, since time.Time) (copied int64, err error) {
+	var eventType, key, id string // of the last note that was read
+	var at time.Time
+	for {
+		var types, keys, ids []string
+		var times []time.Time
+		rows, err := d.db().Query(ctx, d.Schema.sql(readNotes), from, consumer, eventType, key, since, notesBatch)
+		if err == nil {
+			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at}, func() error {
+				types, keys, ids, times = append(types, eventType), append(keys, key), append(ids, id), append(times, at)
+				return nil
+			})
+		}
+		if err != nil {
+			return copied, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
+		}
+		tag, err := into.db().Exec(ctx, into.Schema.sql(writeNotes), to, consumer, types, keys, ids, times)
+		if err != nil {
+			return copied, fmt.Errorf("outbox: write the inbox in %s: %w", into.name(), err)
+		}
+		if copied += tag.RowsAffected(); len(keys) < notesBatch {
+			return copied, nil
+		}
+	}
+}
+
+const inboxWriters = `
+select array(select virtualtransaction from pg_locks
+	where relation = '{{schema}}.inbox'::regclass and mode = 'RowExclusiveLock' and ($1::text[] is null or virtualtransaction = any($1))
+		and database = (select oid from pg_database where datname = current_database()))`
+
+// awaitHandlers waits for the transactions of [Once] handlers that are open now, and blocks none.
+func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
+	var open []string
+	for began := time.Now(); ; {
+		if err := d.db().QueryRow(ctx, d.Schema.sql(inboxWriters), open).Scan(&open); err != nil {
+			return fmt.Errorf("outbox: look for running handlers in %s: %w", d.name(), err)
+		}
+		if len(open) == 0 {
+			return nil
+		}
+		if time.Since(began) > wait {
+			return refuseMove("after %s, %d handlers still have a transaction open in %s: nothing was changed; wait longer", wait, len(open), d.name())
+		}
+		if err := rest(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// forgetNotes lets a subscription's [Once] handlers run again for some events.
+func (d Database) forgetNotes(ctx context.Context, subscription string, rows []Row) (n int, err error) {
+	var subscriptions, consumers, types, keys []string
+	for _, r := range rows {
+		if !purged(r) {
+			subscriptions, consumers = append(subscriptions, subscription), append(consumers, r.Consumer)
+			types, keys = append(types, r.Type), append(keys, inboxKey(&r.Event))
+		}
+	}
+	if err := d.db().QueryRow(ctx, d.Schema.sql(purgeNotes), subscriptions, consumers, types, keys).Scan(&n); err != nil {
+		return 0, fmt.Errorf("outbox: delete inbox notes in %s: %w", d.name(), err)
+	}
+	return n, nil
+}

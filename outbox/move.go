@@ -1,0 +1,169 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"jetmesh/mesh"
+)
+
+// MoveOptions name the databases of [Operator.Move]. The zero value is right where there is only the operator's.
+type MoveOptions struct {
+	Inbox    Database   // of the former owner's [Once] handlers
+	ToInbox  Database   // of the new owner's; default Inbox
+	NoInbox  bool       // the handlers are not made with Once
+	Outboxes []Database // further ones that write events for either subscription
+}
+
+// Moved is what [Operator.Move] did.
+type Moved struct {
+	mesh.Moved
+	Notes int64 // of the inbox, copied by this call
+}
+
+// Move gives consumers to another owner while the mesh runs, see [mesh.Mesh.MoveConsumers], and copies the notes of their [Once]
+// handlers. The notes under the former name stay until their retention ends. Databases and rights are checked before anything stops.
+func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Moved, error) {
+	opts.Inbox = opts.Inbox.or(o.database())
+	opts.ToInbox = opts.ToInbox.or(opts.Inbox)
+	mv.Wait = cmp.Or(mv.Wait, 2*time.Minute)
+	s := &moveStore{MoveOptions: opts, op: o, move: mv, sources: map[string]Database{}, current: map[string]bool{}}
+	done, err := o.Mesh.MoveConsumers(ctx, mv, s)
+	return Moved{done, s.notes}, err
+}
+
+type moveStore struct {
+	MoveOptions
+	op      Operator
+	move    mesh.Move
+	sources map[string]Database // by source id
+	current map[string]bool     // sources whose rows have all outcomes of the stopped handlers
+	since   time.Time           // notes before this time are copied
+	notes   int64
+}
+
+func refuseMove(format string, args ...any) error {
+	return &mesh.ChangeError{Reason: fmt.Sprintf(format, args...)}
+}
+
+// Prepare copies the notes while the subscriptions run, so that they stop only for the latest ones.
+func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []string) error {
+	for _, d := range append([]Database{{}}, s.Outboxes...) {
+		d = d.or(s.op.database())
+		if err := d.require(ctx, "outbox", "select"); err != nil {
+			return err
+		}
+		ids, err := d.Schema.Sources(ctx, d.db())
+		if err != nil {
+			return err
+		}
+		for _, id := range append(ids.Former, ids.Source) {
+			s.sources[id] = d
+		}
+	}
+	if s.NoInbox {
+		return nil
+	}
+	if err := cmp.Or(s.Inbox.require(ctx, "inbox", "select"), s.ToInbox.require(ctx, "inbox", "insert")); err != nil {
+		return err
+	}
+	// A note has the time at which its transaction began, a moment before awaitHandlers can see that.
+	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
+	var noted bool
+	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.sql(look), from.Subscription).Scan(&s.since, &noted); err != nil {
+		return fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
+	}
+	if !noted && from.Answered > 0 {
+		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by --inbox-url, or give --no-inbox if it does not use outbox.Once",
+			from.Subscription, s.Inbox.name())
+	}
+	return s.copyNotes(ctx, consumers, time.Time{})
+}
+
+func (s *moveStore) Stopped(ctx context.Context, consumers []string) error {
+	if s.NoInbox {
+		return nil
+	}
+	return s.copyNotes(ctx, consumers, s.since)
+}
+
+func (s *moveStore) copyNotes(ctx context.Context, consumers []string, since time.Time) error {
+	if err := s.Inbox.awaitHandlers(ctx, s.move.Wait); err != nil {
+		return err
+	}
+	for _, consumer := range consumers {
+		n, err := s.Inbox.copyNotes(ctx, s.ToInbox, s.move.From, s.move.To, consumer, since)
+		if s.notes += n; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A message is still to be handled if its row waits for it: not for a later message, nor for the relay to publish one. A message of a
+// higher generation than its row's is a refill, whose success no row shows.
+const unsettledMessages = `
+select array(
+	select u.stream_seq from unnest($1::uuid[], $2::int[], $3::bigint[]) as u (id, generation, stream_seq) join {{schema}}.outbox o on o.id = u.id
+	where u.generation > o.generation or u.generation = o.generation
+		and (o.status in ('pending', 'dispatching') or o.status = 'failed' and o.next_retry_at is not null)
+		and u.stream_seq >= coalesce(o.stream_seq, 0) + (o.tracked_status is not distinct from 'redeliver')::int)`
+
+func (s *moveStore) Unsettled(ctx context.Context, messages []mesh.Delivered) (open []uint64, err error) {
+	bySource := map[string][]mesh.Delivered{}
+	for _, m := range messages {
+		if m.Source == "" || checkUUID("id", m.EventID) != nil {
+			open = append(open, m.StreamSeq) // no row knows better
+			continue
+		}
+		bySource[m.Source] = append(bySource[m.Source], m)
+	}
+	for source, list := range bySource {
+		d, known := s.sources[source]
+		if !known {
+			return nil, refuseMove("event %s may be unsettled, and comes from another outbox (%s): nothing was changed; name that database by --outbox-url", list[0].EventID, source)
+		}
+		if err := s.awaitOutcomes(ctx, source, d); err != nil {
+			return nil, err
+		}
+		var ids []string
+		var generations []int
+		var seqs, found []uint64
+		for _, m := range list {
+			ids, generations, seqs = append(ids, m.EventID), append(generations, m.Generation), append(seqs, m.StreamSeq)
+		}
+		if err := d.db().QueryRow(ctx, d.Schema.sql(unsettledMessages), ids, generations, seqs).Scan(&found); err != nil {
+			return nil, fmt.Errorf("outbox: look for unsettled events in %s: %w", d.name(), err)
+		}
+		open = append(open, found...)
+	}
+	return open, nil
+}
+
+// awaitOutcomes waits until an outbox's relay has applied the outcomes that are stored now.
+func (s *moveStore) awaitOutcomes(ctx context.Context, source string, d Database) error {
+	if s.current[source] {
+		return nil
+	}
+	names := s.op.Mesh.Names
+	stream, err := s.op.Mesh.JetStream().Stream(ctx, names.OutcomesStream())
+	if err != nil {
+		return fmt.Errorf("outbox: open stream %s: %w", names.OutcomesStream(), err)
+	}
+	for began := time.Now(); time.Since(began) < s.move.Wait; {
+		c, err := stream.Consumer(ctx, names.OutcomesDurable(source))
+		if err != nil {
+			return fmt.Errorf("outbox: look up durable %s: %w", names.OutcomesDurable(source), err)
+		}
+		if info := c.CachedInfo(); info.AckFloor.Stream >= stream.CachedInfo().State.LastSeq || info.NumPending == 0 && info.NumAckPending == 0 {
+			s.current[source] = true
+			return nil
+		}
+		if err := rest(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return refuseMove("the rows in %s lack outcomes: nothing was changed; start its relay, then try again", d.name())
+}
