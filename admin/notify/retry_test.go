@@ -89,6 +89,10 @@ func TestDelivery(t *testing.T) {
 	t.Run("mail waits for the server that can send it", func(t *testing.T) {
 		box := newMailbox(t)
 		r := rule(t, "mailed", mail("ops@example.com"))
+		err := n.Test(t.Context(), r)[0].Err
+		if calm(t, m, n); err == nil || counted(t, n, notify.KindEmail, "failed") != 0 {
+			t.Errorf("a test that nobody can send must fail without raising the alarm metric: %v", err)
+		}
 		for _, id := range []string{"c3", "c4", "c5"} {
 			tell(t, "mailed", id)
 		}

@@ -78,6 +78,8 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 		return false
 	case to == nil:
 		return n.finish(ctx, it, stateFailed, outcomeDropped)
+	case it.isTest() && it.expired(now): // its caller has the error
+		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	case it.expired(now) || n.spent(&it):
 		n.failed(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
@@ -187,7 +189,9 @@ func (n *Notifier) failed(r *Rule, it *notice, err error) {
 // finish notes that it is over. That it was sent must not be forgotten lightly: it would be sent again.
 func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string) bool {
 	kind, attempts := it.Receiver.Kind, it.Attempts
-	n.meter.count(kind, outcome)
+	if !it.isTest() {
+		n.meter.count(kind, outcome)
+	}
 	over := notice{State: state, CreatedAt: it.CreatedAt, DedupeUntil: it.DedupeUntil, Attempts: attempts, key: it.key}
 	if state == stateFailed {
 		over.DedupeUntil = n.m.Now().UTC() // a message that never arrived must not suppress the next

@@ -137,6 +137,7 @@ func (s *survey) events(context.Context) (result, error) {
 				continue
 			}
 			p.Key, p.Name = g.Subscription, "endpoint "+e.Name
+			p.Advice = "ask the endpoint's owner to mend it, then replay or discard the events in the console."
 		} else if s.cfg.Failures.IsTap(g.Subscription) {
 			p.Key, p.Name = g.Subscription, g.Subscription
 		}

@@ -94,6 +94,14 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	expect("No webhook reaches endpoint warehouse", console+"/webhooks/"+e.ID)
 	must(hooks.NewStates(m).Disable(ctx, tap, "default", "operator", "they are moving"))
 	expect("Resolved: webhooks to endpoint warehouse")
+	atHook := exhausted("e0")
+	atHook.Subscription = tap
+	record(t, m, atHook)
+	for line := range strings.Lines(awaitAlert(t, n, c, hook, "endpoint warehouse gave up 1 event")) {
+		if anyUUID.MatchString(line) && !strings.HasPrefix(line, "Console: ") {
+			t.Errorf("an id outside of a link: %s", line)
+		}
+	}
 
 	// The first failure of an event must not hide that it is given up later. This one is of an outbox without an admin server.
 	r := failed("e1")
