@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
 
 	"jetmesh/examples/platform/demo"
 	"jetmesh/internal/drill/workload"
@@ -77,7 +78,7 @@ func startServers(ctx context.Context, dir string, cluster int) (s *servers, err
 	if s.nc, err = mesh.Connect(s.natsURL()); err != nil {
 		return s, err
 	}
-	if s.mesh, err = mesh.New(s.nc, mesh.Config{}); err != nil {
+	if s.mesh, err = mesh.New(s.nc, mesh.Config{Logger: zerolog.Nop()}); err != nil {
 		return s, err
 	}
 	if err = s.mesh.ApplyTopology(ctx, s.topology); err != nil || s.cluster == nil {
