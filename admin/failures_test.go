@@ -201,6 +201,7 @@ func TestBatchesTakeAFailureGroup(t *testing.T) {
 		}
 		if i == 0 {
 			env.AwaitCount(outbox.StatusSkipped, 3)
+			group = `{"filter":{"status":"skipped","fingerprint":"` + bad.Fingerprint + `"}}`
 		}
 	}
 	env.AwaitCount(outbox.StatusFailed, 9)

@@ -320,13 +320,17 @@ func TestTraceTellsAWholeLifeInOrder(t *testing.T) {
 	e.IdempotencyKey, e.TraceID = "shop:order:create:7", "trace-of-7"
 	id := env.Write(e)[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
+	meshtest.Await(t, "the dead letter in the trace", func() bool { // the relay removes it once the event is settled
+		_, _, body := d.ask("GET", base+"/trace/"+id, "")
+		return strings.Contains(string(body), `"dead-letter"`)
+	})
 	w.mended.Store(true)
 	if status, _, body := d.ask("POST", base+"/events/"+id+"/replay", `{"reason":"it is back"}`); status != 200 {
 		t.Fatalf("replay: %d %s", status, body)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	for _, key := range []string{id, "shop:order:create:7", "trace-of-7", "down"} {
-		want := []string{"event pending", "attempt failed", "dead-letter failed", "attempt succeeded", "settled dispatched"}
+		want := []string{"event pending", "attempt failed", "attempt succeeded", "settled dispatched"}
 		var last []byte
 		defer func() {
 			if t.Failed() {
