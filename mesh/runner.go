@@ -23,7 +23,8 @@ type runner struct {
 	began    time.Time
 	consumer jetstream.Consumer
 	past     past
-	order    *order // nil unless the subscription is ordered
+	order    *order   // nil unless the subscription is ordered
+	limiter  *limiter // nil unless it has a Limit
 	meters   subscriptionMeters
 
 	running  sync.WaitGroup  // what was started and is not settled
@@ -61,6 +62,9 @@ func newRunner(m *Mesh, sub *Subscription) *runner {
 		lastBeat: time.Now(),
 		meters:   m.meters.of(sub),
 	}
+	if sub.Limit != (Limit{}) {
+		r.limiter = newLimiter(r)
+	}
 	if sub.Ordered {
 		r.order = newOrder(r)
 		m.decided.tell(sub.Name, r.order.decided)
@@ -80,6 +84,9 @@ func (r *runner) run(ctx context.Context) {
 	watch.Go(func() { r.supervise(watching) })
 	if r.order != nil {
 		watch.Go(func() { r.order.keep(watching, handlers) })
+	}
+	if r.limiter != nil {
+		watch.Go(func() { r.limiter.run(watching, handlers) })
 	}
 	defer watch.Wait()
 	defer stopWatching()
@@ -166,7 +173,7 @@ func (r *runner) take(handlers context.Context, msg *pulled) {
 // startLocked starts handlers in the order of their messages, as far as there are slots.
 func (r *runner) startLocked(handlers context.Context) {
 	r.nextSuspectLocked()
-	for !r.stopped && r.busy < r.sub.Concurrency && len(r.waiting) > 0 {
+	for r.busy < r.slotsLocked() && !r.stopped && len(r.waiting) > 0 {
 		if r.order != nil && (r.order.doubt != nil || !r.order.liveLocked()) {
 			return
 		}

@@ -62,6 +62,8 @@ type Subscription struct {
 	// Concurrency is how many handlers run at once in this process, and how many messages
 	// are fetched ahead; default 16, at most 10,000. Fetched messages are kept alive too.
 	Concurrency int
+	// Limit bounds the handlers of all processes together; default none.
+	Limit Limit
 	// Timeout of one handler run; default 10 min, at most 1000 h.
 	Timeout time.Duration
 	// AckWait is how long the server waits for a sign of life before it delivers again;
@@ -235,6 +237,7 @@ func (s *Subscription) take(other Subscription) error {
 	s.Title = cmp.Or(s.Title, other.Title)
 	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
 	agree(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
+	agree(&errs, s.Name, "limit", &s.Limit, other.Limit)
 	agree(&errs, s.Name, "timeout", &s.Timeout, other.Timeout)
 	agree(&errs, s.Name, "ackWait", &s.AckWait, other.AckWait)
 	agree(&errs, s.Name, "backoff.base", &s.Backoff.Base, other.Backoff.Base)
@@ -277,6 +280,7 @@ func (s *Subscription) complete() error {
 	check(len(s.Title) <= 200 && !hasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	check(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	check(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
+	check(s.Limit.valid(), "limit", "free of negative values, with Per at most 1000h and only beside a Rate", fmt.Sprintf("%+v", s.Limit))
 	check(s.Timeout > 0 && s.Timeout <= maxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	check(s.AckWait >= time.Second && s.AckWait <= maxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	check(s.AwaitHandler > 0 && s.AwaitHandler <= maxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)

@@ -189,6 +189,9 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		if err := remove(ctx, m.floors, m.Names.durableName(s.Kind, name), func(Floor) bool { return false }); err != nil {
 			return done, err
 		}
+		if err := remove(ctx, m.floors, limitKey(name), func(limitState) bool { return false }); err != nil {
+			return done, err
+		}
 		if err := remove(ctx, m.floors, retriesKey(name), func(int) bool { return false }); err != nil {
 			return done, err
 		}

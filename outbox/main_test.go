@@ -20,6 +20,7 @@ const leaseTime = 15 * time.Second
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
 	onceChildMain()
+	limitChildMain()
 	outbox.SetLeaseTime(leaseTime)
 	outbox.SetKeepTimeout(3 * meshtest.Patience) // whoever counts on its end fails
 	outbox.SetTrackInterval(300 * time.Millisecond)

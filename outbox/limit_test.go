@@ -1,0 +1,129 @@
+package outbox_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	osexec "os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func limitedTo(limit mesh.Limit, handle func()) mesh.Subscription {
+	s := mesh.OnRaw("partner", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { handle(); return nil })
+	s.Limit, s.Concurrency = limit, 4
+	return s
+}
+
+func writePartnerEvents(e *meshtest.Env, n int) {
+	events := make([]mesh.Event, n)
+	for i := range events {
+		events[i] = meshtest.Event("partner")
+		events[i].AggregateID = fmt.Sprint(i)
+	}
+	e.Write(events...)
+	e.Relay(outbox.RelayConfig{})
+}
+
+func TestLimitHoldsOverAllProcesses(t *testing.T) {
+	t.Parallel()
+	for _, ordered := range []bool{false, true} {
+		e := meshtest.New(t)
+		var running atomic.Int32
+		full, reached := context.WithCancel(t.Context())
+		s := limitedTo(mesh.Limit{Concurrency: 3, Rate: 500}, func() {
+			defer running.Add(-1)
+			if n := running.Add(1); n == 3 {
+				reached()
+			} else if n > 3 {
+				t.Errorf("ordered %v: %d handlers run at once", ordered, n)
+			}
+			<-full.Done()
+			time.Sleep(20 * time.Millisecond) // the call to the partner
+		})
+		s.Ordered = ordered
+		for i := range 3 {
+			e.Mesh.Instance = fmt.Sprint("process-", i)
+			e.Handle(s)
+		}
+		writePartnerEvents(e, 40)
+		e.AwaitCount(outbox.StatusDispatched, 40)
+		reached()
+	}
+}
+
+func TestLimitOfRateOutlivesItsProcess(t *testing.T) {
+	t.Parallel()
+	e := meshtest.New(t)
+	var calls atomic.Int32
+	s := limitedTo(mesh.Limit{Rate: 1, Per: time.Hour}, func() { calls.Add(1) })
+	m, stop := e.Handle(s)
+	writePartnerEvents(e, 3)
+	e.AwaitCount(outbox.StatusDispatched, 1)
+	stop()
+	e.Handle(s)
+	meshtest.Await(t, "the next process to be refused both events", func() bool {
+		state, _, _, _ := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Get(t.Context(), "limit.partner")
+		return strings.Contains(string(state), `"running":0,"waiting":2`)
+	})
+	if n := calls.Load(); n != 1 {
+		t.Errorf("%d calls within the hour", n)
+	}
+}
+
+// limitChildMain takes the only slot and keeps it until it is killed, or its parent is.
+func limitChildMain() {
+	url := os.Getenv("JETMESH_TEST_LIMIT_CHILD")
+	if url == "" {
+		return
+	}
+	nc, err := mesh.Connect(url)
+	if err != nil {
+		panic(err)
+	}
+	m, err := mesh.New(nc, mesh.Config{})
+	if err != nil {
+		panic(err)
+	}
+	m.Handle(oneSlot(func() { fmt.Println("running"); select {} }))
+	go func() { panic(m.Run(context.Background())) }()
+	io.Copy(io.Discard, os.Stdin)
+	os.Exit(1)
+}
+
+func oneSlot(handle func()) mesh.Subscription {
+	s := limitedTo(mesh.Limit{Concurrency: 1}, handle)
+	s.AckWait = 2 * time.Second
+	return s
+}
+
+func TestLimitSurvivesAKilledProcess(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	e := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	child := osexec.CommandContext(t.Context(), os.Args[0])
+	child.Env = append(os.Environ(), "JETMESH_TEST_LIMIT_CHILD="+server.URL())
+	child.StdinPipe()
+	out, _ := child.StdoutPipe()
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	writePartnerEvents(e, 12)
+	if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	child.Process.Kill()
+	child.Wait()
+	e.Handle(oneSlot(func() {}))
+	e.AwaitCount(outbox.StatusDispatched, 12)
+}
