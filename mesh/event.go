@@ -39,6 +39,9 @@ const NoRetries = -1
 // DefaultContentType is the content type of an event that names none.
 const DefaultContentType = "application/json"
 
+// ErasedContentType marks an event or a command whose payload and headers were erased. It is not replayed or refilled.
+const ErasedContentType = "application/vnd.jetmesh.erased"
+
 // An Event is a fact that a service tells others. The zero value of an optional
 // field means the default that the field names.
 type Event struct {
@@ -75,6 +78,9 @@ type Event struct {
 	MaxRetries int
 	// Time is when it happened; default: when it was written.
 	Time time.Time
+	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and counts
+	// as written then. Years 1970 to 2199. Handlers do not see it.
+	NotBefore time.Time
 
 	// Source is the outbox the event came from, Generation how often an operator
 	// replayed, skipped or marked it. Failures is its retryCount and LastAttempt the number of its last
@@ -116,6 +122,11 @@ func (e *Event) Validate() error {
 		add(fieldErrorf("maxRetries", "must be between 0 and 1000 or NoRetries, not %d", e.MaxRetries))
 	}
 	add(e.checkTime())
+	if !e.NotBefore.IsZero() {
+		if year := e.NotBefore.UTC().Year(); year < 1970 || year > 2199 {
+			add(fieldErrorf("notBefore", "is in the year %d, outside 1970 to 2199", year))
+		}
+	}
 	add(e.checkTraceContext())
 	add(checkHeaders(e.Headers))
 	add(e.checkPayload())

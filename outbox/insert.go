@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,21 +21,53 @@ import (
 // relies on that order when it forgets the number of a transaction that never came.
 //
 // {{input}} is how the events come from a driver, with parameters from $3 on.
-var insert = `
+var insert = insertWith(`
+written as (
+	insert into {{schema}}.outbox (` + writtenColumns + `)
+	select ` + writtenColumns + ` from me, input where ` + allFit + ` order by ord
+	on conflict do nothing
+	returning id, seq, created_at
+)`)
+
+// insertScheduled is insert for a call in which an event has a NotBefore. Other calls do not touch the table of scheduled events,
+// and need no right to it. {{times}} is a JSON list with a time, or "", for each event.
+var insertScheduled = insertWith(`
+timed as materialized (
+	select i.*, nullif(t.at, '')::timestamptz as not_before
+	from me, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord) where ` + allFit + `
+),
+at_once as (
+	insert into {{schema}}.outbox (` + writtenColumns + `)
+	select ` + writtenColumns + ` from timed where not_before is null order by ord
+	on conflict do nothing
+	returning id, seq, created_at, idempotency_key
+),
+later as (
+	insert into {{schema}}.scheduled (not_before, ` + writtenColumns + `)
+	select not_before, ` + writtenColumns + ` from timed t where not_before is not null
+		and not exists (select from {{schema}}.outbox o where o.id = t.id)
+		and not exists (select from {{schema}}.outbox o where o.idempotency_key = t.idempotency_key)
+		and not exists (select from at_once o where o.idempotency_key = t.idempotency_key)
+	order by ord
+	on conflict do nothing
+	returning id, created_at
+),
+written as (select id, seq, created_at from at_once union all select id, 0, created_at from later)`)
+
+const (
+	writtenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
+	allFit         = `(select max(size) from input) <= (select max_payload from meta)`
+)
+
+func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
+
+func insertWith(written string) string {
+	return `
 with me as materialized (select pg_current_xact_id(), ` + survive + `),
 meta as materialized (select max_payload, relay_asleep from {{schema}}.meta),
 input (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, size, occurred_at, ord) as materialized (
 	{{input}}
-),
-written as (
-	insert into {{schema}}.outbox (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at)
-	select i.id, i.consumer, i.event_type, i.aggregate_type, i.aggregate_id, i.idempotency_key, i.payload, i.content_type, i.headers, i.trace_id, i.max_retries, i.occurred_at
-	from me, input i
-	where (select max(size) from input) <= (select max_payload from meta)
-	order by i.ord
-	on conflict do nothing
-	returning id, seq, created_at
-),
+),` + written + `,
 woken as (
 	select pg_notify($1, '') from meta where relay_asleep and $2::boolean and exists (select from written)
 		and current_setting('jetmesh.notify', true) is distinct from 'off'
@@ -42,6 +75,7 @@ woken as (
 select i.ord, w.seq, ` + portableTimes("w.created_at") + `, (select max_payload from meta), (select count(*) from woken)
 from input i left join written w on w.id = i.id
 order by i.ord`
+}
 
 // survive keeps an event from being handled before its transaction is on disk.
 const survive = readcommitted.Durable
@@ -127,7 +161,18 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 	if err != nil {
 		return nil, 0, err
 	}
-	statement := strings.ReplaceAll(s.sql(insert), "{{input}}", input)
+	statement := insert
+	if slices.ContainsFunc(in.events, isScheduled) {
+		times := make([]string, len(in.events))
+		for i, e := range in.events {
+			if isScheduled(e) {
+				times[i] = *timeText(&e.NotBefore)
+			}
+		}
+		args = append(args, jsonText(times))
+		statement = strings.ReplaceAll(insertScheduled, "{{times}}", fmt.Sprint("$", 2+len(args)))
+	}
+	statement = strings.ReplaceAll(s.sql(statement), "{{input}}", input)
 	err = d.query(ctx, statement, append([]any{s.channel(), notify}, args...), func(scan scanner) error {
 		var ord, woken int64
 		var seq *int64
@@ -143,6 +188,9 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 		w := Written{Existed: seq == nil}
 		if !w.Existed {
 			w.Row = Row{Event: in.events[ord-1], Seq: *seq, Status: StatusPending, CreatedAt: *created, UpdatedAt: *created}
+			if isScheduled(w.Row.Event) {
+				w.Row.Status = StatusScheduled
+			}
 			if w.Row.Time.IsZero() {
 				w.Row.Time = *created
 			}
@@ -172,8 +220,12 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 	if len(ids) == 0 {
 		return nil
 	}
+	statement := existing
+	if slices.ContainsFunc(events, isScheduled) {
+		statement += " union all " + strings.ReplaceAll(existing, "{{schema}}.outbox", scheduledRows)
+	}
 	var found []Row
-	err := d.query(ctx, s.sql(existing), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
+	err := d.query(ctx, s.sql(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
 		r, err := scanPortable(scan)
 		found = append(found, r)
 		return err

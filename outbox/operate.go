@@ -245,6 +245,9 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 // check refuses what the state table does not allow. The record decides where it is ahead of
 // the row; dispatched is absorbing wherever it stands.
 func check(op string, row Row, rec *mesh.Record) error {
+	if op == opReplay && row.ContentType == mesh.ErasedContentType {
+		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its payload was erased"}
+	}
 	status := row.Status
 	if rec != nil && rec.Generation >= row.Generation && status != StatusDispatched {
 		switch rec.Status {

@@ -35,6 +35,9 @@ func scanPortable(scan scanner) (Row, error) {
 	if err == nil {
 		r.Payload, err = hex.DecodeString(string(r.Payload))
 	}
+	if err == nil && r.Status == StatusScheduled { // see scheduledRows
+		r.NotBefore, r.NextRetryAt = *r.NextRetryAt, nil
+	}
 	return r, err
 }
 

@@ -242,5 +242,5 @@ func (o Operator) refill(ctx context.Context, subscription, run string, batch []
 // purged reports whether a row has lost its payload: JSON is never empty.
 func purged(r Row) bool {
 	media, _, _ := strings.Cut(r.ContentType, ";")
-	return r.Payload == nil || len(r.Payload) == 0 && strings.HasSuffix(strings.TrimSpace(media), "json")
+	return r.Payload == nil || r.ContentType == mesh.ErasedContentType || len(r.Payload) == 0 && strings.HasSuffix(strings.TrimSpace(media), "json")
 }

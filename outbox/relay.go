@@ -321,6 +321,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	part(&wg, serving, "dead letters", s.deadSweepLoop)
 	part(&wg, serving, "stranded", s.strandedLoop)
 	part(&wg, serving, "memory", s.memoryLoop)
+	part(&wg, serving, "schedule", s.scheduleLoop)
 	part(&wg, serving, "commands", s.commandsLoop)
 	err = s.read(reading)
 	if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {

@@ -377,7 +377,7 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[string]Row, error) {
 	rows, err := db.Query(ctx, s.sql(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
-			o.max_retries, o.status, o.generation, o.retry_count, o.published_at
+			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type
 		from {{schema}}.outbox o where o.id = any($1::uuid[])`), ids)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read events: %w", err)
@@ -386,7 +386,7 @@ func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[str
 	_, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r Row, err error) {
 		var maxRetries *int
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
-			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt)
+			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType)
 		setMaxRetries(&r.Event, maxRetries)
 		found[r.ID] = r
 		return r, err

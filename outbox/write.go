@@ -39,6 +39,8 @@ type Written struct {
 // A key is known for as long as its row is there: a row that is settled is purged after
 // [RelayConfig].Retention, and its key then makes a new event.
 //
+// An event with a NotBefore waits outside the outbox until then, see [ListScheduled], [Reschedule] and [Cancel].
+//
 // The event's trace id is its own, else the context's, else a new one, see [mesh.Event.Trace].
 //
 // Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run

@@ -53,6 +53,9 @@ type Command struct {
 	// MaxRetries is how many failures exhaust the command; default 10, at most 1000. [mesh.NoRetries] and 1 mean one attempt,
 	// and are stored as 1.
 	MaxRetries int `json:"maxRetries"`
+	// NotBefore delays the command: it stays pending until the first sweep after this time, by the NATS server's clock. An
+	// operator's decision ends the delay.
+	NotBefore time.Time `json:"notBefore,omitzero"`
 
 	// What follows is set by this package, not by whoever enqueues.
 
@@ -111,7 +114,7 @@ func (c *Command) event() mesh.Event {
 	return mesh.Event{
 		ID: c.ID, Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
 		IdempotencyKey: c.IdempotencyKey, Payload: c.Payload, ContentType: c.ContentType, Headers: c.Headers,
-		TraceID: c.TraceID, TraceParent: c.TraceParent, TraceState: c.TraceState, MaxRetries: c.MaxRetries,
+		TraceID: c.TraceID, TraceParent: c.TraceParent, TraceState: c.TraceState, MaxRetries: c.MaxRetries, NotBefore: c.NotBefore,
 	}
 }
 
@@ -150,6 +153,7 @@ func prepare(ctx context.Context, c Command) (Command, error) {
 		ID: e.ID, Consumer: e.Consumer, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID,
 		IdempotencyKey: e.IdempotencyKey, Payload: e.Payload, ContentType: e.ContentType, Headers: withOutboxes(e.Headers, nil),
 		TraceID: e.TraceID, TraceParent: e.TraceParent, TraceState: e.TraceState, MaxRetries: max(mesh.MaxRetries(e.MaxRetries), 1),
+		NotBefore: e.NotBefore.UTC(),
 	}, nil
 }
 
@@ -191,6 +195,9 @@ func (c *Command) settled() bool { return c.Status == StatusSucceeded || c.Statu
 func (c *Command) due() time.Time {
 	switch c.Status {
 	case StatusPending:
+		if c.NotBefore.After(c.UpdatedAt) {
+			return c.NotBefore
+		}
 		return c.UpdatedAt
 	case StatusRunning:
 		return c.LeaseUntil

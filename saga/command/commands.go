@@ -63,7 +63,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 					return Enqueued{}, err
 				}
 			}
-			if stored.Status == StatusPending {
+			if stored.Status == StatusPending && !stored.NotBefore.After(now(c.Mesh)) {
 				err = hintError(s.hint(ctx, stored.Consumer, stored.Type, stored.ID))
 			}
 			return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: cmd.differs(&stored)}, err
@@ -84,6 +84,9 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			return Enqueued{}, err
 		}
 		fault("stored")
+		if cmd.NotBefore.After(at) { // no hint yet: an executor of the first release would run it at once
+			return Enqueued{Command: cmd, Revision: revision}, nil
+		}
 		return Enqueued{Command: cmd, Revision: revision}, hintError(s.hint(ctx, cmd.Consumer, cmd.Type, cmd.ID))
 	}
 	return Enqueued{}, fmt.Errorf("command: enqueue %s: %w", cmd.ID, ErrConflict)

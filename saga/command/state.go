@@ -44,9 +44,14 @@ type StateError struct {
 	Op        string // running, succeed, fail, replay or skip
 	CommandID string
 	Status    string // of the command when it was refused
+
+	erased bool
 }
 
 func (e *StateError) Error() string {
+	if e.erased {
+		return fmt.Sprintf("command: cannot %s command %s: its payload was erased", e.Op, e.CommandID)
+	}
 	return fmt.Sprintf("command: cannot %s command %s: it is %s", e.Op, e.CommandID, e.Status)
 }
 
@@ -67,6 +72,10 @@ func (c Command) decide(op string, a Action, now time.Time, k keeping) (Command,
 	if !slices.Contains(allowedFrom[op], c.Status) {
 		return c, &StateError{Op: op, CommandID: c.ID, Status: c.Status}
 	}
+	if op == opReplay && c.ContentType == mesh.ErasedContentType {
+		return c, &StateError{Op: op, CommandID: c.ID, Status: c.Status, erased: true}
+	}
+	c.NotBefore = time.Time{}
 	c.Epoch++
 	c.UpdatedAt, c.DecidedBy, c.Reason, c.DecisionID = now, a.By, a.Reason, a.ID
 	switch op {
@@ -98,7 +107,7 @@ func (c Command) decide(op string, a Action, now time.Time, k keeping) (Command,
 func (c *Command) claimable(now time.Time) (bool, time.Time) {
 	at := c.due()
 	if c.Status == StatusPending {
-		return true, at
+		return !c.NotBefore.After(now), at
 	}
 	return !at.IsZero() && !at.After(now), at
 }

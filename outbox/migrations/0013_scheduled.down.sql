@@ -1,0 +1,9 @@
+do $$
+declare
+    f regprocedure;
+begin
+    for f in select oid from pg_proc where pronamespace = '{{schema}}'::regnamespace and proname = 'schedule' loop
+        execute format('drop function %s', f);
+    end loop;
+end $$;
+drop table if exists {{schema}}.scheduled;

@@ -1,0 +1,121 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+)
+
+// StatusScheduled is the status of an event that waits for its NotBefore. It is not in the outbox yet: [ListScheduled] finds
+// it, [Get] and [List] do not.
+const StatusScheduled = "scheduled"
+
+// ErrNotScheduled says that no event waits under an id or key.
+var ErrNotScheduled = errors.New("outbox: no such scheduled event (it may have been cancelled, or be in the outbox already)")
+
+// scheduledRows has the columns of the outbox, so that one scanner reads both tables. next_retry_at carries NotBefore.
+const scheduledRows = `(select *, 0::bigint as seq, 'scheduled' as status, 0 as generation, 0 as attempt, 0 as retry_count, not_before as next_retry_at,
+	null as error_code, null as error_message, null as locked_by, null::timestamptz as locked_at, null::timestamptz as started_at,
+	null::float8 as duration_ms, null::bigint as stream_seq, null as duplicate_of, created_at as updated_at,
+	null::timestamptz as published_at, null::timestamptz as settled_at from {{schema}}.scheduled)`
+
+// A ScheduledFilter selects scheduled events; fields that are set must all match.
+type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey string }
+
+// ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit and
+// cursor are as for [List]. db may be a transaction.
+func ListScheduled(ctx context.Context, db querier, f ScheduledFilter, limit int, cursor string) (Page, error) {
+	return DefaultSchema.ListScheduled(ctx, db, f, limit, cursor)
+}
+
+// Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its idempotency
+// key. db may be a transaction: the relay leaves the event alone until that ends.
+func Reschedule(ctx context.Context, db querier, idOrKey string, notBefore time.Time) error {
+	return DefaultSchema.Reschedule(ctx, db, idOrKey, notBefore)
+}
+
+// Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The arguments are those of [Reschedule].
+func Cancel(ctx context.Context, db querier, idOrKey string) error {
+	return DefaultSchema.Cancel(ctx, db, idOrKey)
+}
+
+// ListScheduled is [ListScheduled] for this schema.
+func (s Schema) ListScheduled(ctx context.Context, db querier, f ScheduledFilter, limit int, cursor string) (page Page, err error) {
+	if limit = cmp.Or(limit, DefaultLimit); limit < 1 || limit > MaxLimit {
+		return page, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and %d, not %d", MaxLimit, limit)}
+	}
+	if err := checkUUID("id", f.ID); f.ID != "" && err != nil {
+		return page, err
+	}
+	micros, id, _ := strings.Cut(cmp.Or(cursor, "-1_"+uuid.Nil.String()), "_")
+	after, err := strconv.ParseInt(micros, 10, 56)
+	if err != nil || checkUUID("", id) != nil {
+		return page, &mesh.FieldError{Field: "cursor", Reason: "is not from a page of scheduled events"}
+	}
+	where, args := "(not_before, id) > ($2::timestamptz, $3::uuid)", []any{limit + 1, time.UnixMicro(after), id}
+	for _, c := range [][2]string{{"id", f.ID}, {"consumer", f.Consumer}, {"event_type", f.Type}, {"aggregate_type", f.AggregateType},
+		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}} {
+		if c[1] != "" {
+			args = append(args, cleanText(c[1]))
+			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
+		}
+	}
+	page.Items, err = s.queryScheduled(ctx, db, `select `+strings.Replace(portableColumns, "o.payload", "''", 1)+` from `+scheduledRows+
+		` o where `+where+` order by not_before, id limit $1`, args, scanPortable)
+	if len(page.Items) > limit {
+		last := page.Items[limit-1]
+		page.Items, page.NextCursor = page.Items[:limit], fmt.Sprintf("%d_%s", last.NotBefore.UnixMicro(), last.ID)
+	}
+	return page, err
+}
+
+// Reschedule is [Reschedule] for this schema.
+func (s Schema) Reschedule(ctx context.Context, db querier, idOrKey string, notBefore time.Time) error {
+	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
+		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
+	}
+	return s.changeScheduled(ctx, db, `update {{schema}}.scheduled set not_before = $3`, idOrKey, notBefore)
+}
+
+// Cancel is [Cancel] for this schema.
+func (s Schema) Cancel(ctx context.Context, db querier, idOrKey string) error {
+	return s.changeScheduled(ctx, db, `delete from {{schema}}.scheduled`, idOrKey)
+}
+
+// changeScheduled changes one event. If a key equals another event's id, the id counts.
+func (s Schema) changeScheduled(ctx context.Context, db querier, statement, idOrKey string, args ...any) error {
+	var id *string
+	if checkUUID("", idOrKey) == nil {
+		id = &idOrKey
+	}
+	changed, err := s.queryScheduled(ctx, db, statement+` where id = coalesce((select id from {{schema}}.scheduled where id = $1),
+		(select id from {{schema}}.scheduled where idempotency_key = $2)) returning 1`,
+		append([]any{id, cleanText(idOrKey)}, args...), func(scanner) (Row, error) { return Row{}, nil })
+	if err == nil && len(changed) == 0 {
+		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
+	}
+	return err
+}
+
+func (s Schema) queryScheduled(ctx context.Context, db querier, statement string, args []any, scan func(scanner) (Row, error)) (list []Row, err error) {
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	rows, err := withOwnSettings(db).Query(ctx, s.sql(statement), args...)
+	if err == nil {
+		list, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Row, error) { return scan(row.Scan) })
+	}
+	if err != nil {
+		return nil, fmt.Errorf("outbox: scheduled events: %w", s.explainMissing(err))
+	}
+	return list, nil
+}
