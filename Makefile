@@ -92,6 +92,7 @@ setup: postgres ## what the tests run
 	@scripts/prometheus.sh
 	@scripts/chromium.sh
 	@scripts/examples.sh
+	@scripts/receivers.sh
 	@scripts/console.sh -packages
 
 # A Go whose standard library has no known vulnerability that jetmesh reaches; make dist fails if that is no longer so.

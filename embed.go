@@ -8,3 +8,8 @@ import _ "embed"
 //
 //go:embed nats.conf
 var NATSConf []byte
+
+// WebhookGuide is the page for partners who receive webhooks.
+//
+//go:embed docs/receiving-webhooks.md
+var WebhookGuide string

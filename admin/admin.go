@@ -212,7 +212,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	deaths := sagaDeaths{a.Service.Sagas, a.Service.Notifier, newBucket(a.cfg.Mesh), a.log}
 	taps := endpointTaps{a.service, a.log}
 	parts := []func(context.Context) error{
-		a.Service.Tokens.Run, a.Service.Failures.Run, a.Service.CommandView.Run, a.Service.Jobs.Run, a.Service.Notifier.Run, deaths.run, taps.run, a.reconcile, a.service.lookout.run, a.service.rates.run, a.Service.Backup.Run, a.refusals.run,
+		a.Service.Tokens.Run, a.Service.Failures.Run, a.Service.CommandView.Run, a.Service.Jobs.Run, a.Service.Notifier.Run, deaths.run, taps.run, taps.refillQueues, a.reconcile, a.service.lookout.run, a.service.rates.run, a.Service.Backup.Run, a.refusals.run,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -61,5 +61,8 @@ func (s *service) getMe(ctx context.Context, _ in[none, none]) (out, error) {
 	if who.token != nil {
 		me.Permissions, me.ExpiresAt = who.token.Permissions, who.token.ExpiresAt
 	}
+	if t := tenantOf(ctx); t != nil {
+		me = client.Me{Name: me.Name, Permissions: me.Permissions, ExpiresAt: me.ExpiresAt, Tenant: t.Name}
+	}
 	return out{Body: me}, nil
 }

@@ -50,3 +50,6 @@ func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses
 	defer a.refusals.mu.Unlock()
 	return len(a.refusals.by), err
 }
+
+// LookAtEndpoints does now what an admin server does every 15 seconds.
+func (a *Admin) LookAtEndpoints(ctx context.Context) { _ = (&endpointTaps{a.service, a.log}).look(ctx) }

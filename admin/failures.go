@@ -153,16 +153,18 @@ func (s *service) heldGroups(consumer string, records []client.FailureGroup) (gr
 	}
 	for i := range seen.endpoints {
 		e := &seen.endpoints[i]
-		tap := taps[e.Subscription]
-		if e.Enabled || tap == nil || consumer != "" && !slices.Contains(tap.Consumers, consumer) {
+		if e.Enabled || consumer != "" && !slices.Contains(e.Consumers, consumer) {
 			continue
 		}
-		held := int(tap.Lag()) - retried[e.Subscription]
+		held := e.Waiting - retried[e.Subscription]
+		if tap := taps[e.Subscription]; tap != nil && !e.Queued {
+			held += int(tap.Lag())
+		}
 		if held <= 0 {
 			continue
 		}
 		groups = append(groups, client.FailureGroup{
-			Subscription: e.Subscription, Consumer: strings.Join(tap.Consumers, ","), Status: statusHeld, ErrorCode: webhook.CodeDisabled,
+			Subscription: e.Subscription, Consumer: strings.Join(e.Consumers, ","), Status: statusHeld, ErrorCode: webhook.CodeDisabled,
 			Error: "endpoint " + e.Name + " is disabled: " + cmp.Or(e.EnabledReason, "no reason was given"),
 			Total: held, Retryable: held, Postponed: held, FirstSeenAt: e.EnabledChangedAt.UTC(), LastSeenAt: seen.at,
 		})

@@ -62,6 +62,8 @@ func (j *Jobs) do(ctx context.Context, doc job, targets []target) []error {
 	kind := jobKinds[client.JobKind(doc.Kind)]
 	a := outbox.Action{By: doc.By, Reason: doc.Reason, ID: doc.ID, ResetRetries: doc.ResetRetries, ErrorCode: doc.ErrorCode, ErrorMessage: doc.ErrorMessage}
 	switch {
+	case doc.Kind == string(client.ReplayWebhooks):
+		return j.redeliver(ctx, doc, targets, a)
 	case kind.event != "":
 		list := make([]outbox.Target, len(places))
 		for i, at := range places {
@@ -86,7 +88,7 @@ func (j *Jobs) do(ctx context.Context, doc job, targets []target) []error {
 			if kind.letter == discardLetter {
 				errs[places[i]] = j.bucket.Mesh.DiscardDeadLetter(ctx, t.Seq)
 			} else {
-				errs[places[i]] = j.replayDead(ctx, t, a)
+				errs[places[i]] = j.unlessHopeless(ctx, doc, t, j.replayDead(ctx, t, a))
 			}
 			return nil
 		})
@@ -124,6 +126,7 @@ func (j *Jobs) replayDead(ctx context.Context, t target, a outbox.Action) error 
 func (s *service) refusals(ctx context.Context, of string, targets []target) ([]error, error) {
 	errs := make([]error, len(targets))
 	switch kind := jobKinds[client.JobKind(of)]; {
+	case of == string(client.ReplayWebhooks): // takes an event in any state
 	case kind.event != "":
 		list := make([]outbox.Target, len(targets))
 		for i, t := range targets {

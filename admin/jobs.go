@@ -89,6 +89,7 @@ type job struct {
 	State        string    `json:"state"`
 	By           string    `json:"by,omitempty"`
 	TokenID      string    `json:"tokenId,omitempty"` // that asked for it: the job ends when it is revoked
+	Tenant       string    `json:"tenant,omitempty"`  // of that token
 	Reason       string    `json:"reason,omitempty"`
 	ResetRetries bool      `json:"resetRetries,omitempty"`
 	ErrorCode    string    `json:"errorCode,omitempty"` // of what is marked failed

@@ -182,7 +182,7 @@ func (l *lookout) askNATS(ctx context.Context, seen *sight) (err error) {
 	if seen.processes, err = l.s.Mesh.Processes(ctx); err != nil {
 		return err
 	}
-	list, err := l.s.listWebhookEndpoints(ctx, in[none, none]{})
+	list, err := l.s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})
 	if err != nil {
 		return err
 	}

@@ -1297,6 +1297,8 @@ paths:
       tags: [webhook-endpoints]
       summary: "Every webhook endpoint that an operator made, the oldest first, and those of the settings that were disabled or fail"
       x-permission: outbox:webhook-endpoint:view
+      parameters:
+        - {$ref: '#/components/parameters/Tenant'}
       responses:
         '200':
           description: "All of them"
@@ -1541,6 +1543,145 @@ paths:
         '409': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/webhook-endpoints/{id}/replay:
+    post:
+      operationId: replayToWebhookEndpoint
+      tags: [webhook-endpoints]
+      summary: "Send it the events of a time range again, or only those that it has given up; a job does it"
+      x-permission: outbox:webhook-endpoint:update
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/WebhookReplay'}}}
+      responses:
+        '200':
+          description: "With dryRun: what would be sent; nothing was done"
+          content: {application/json: {schema: {$ref: '#/components/schemas/BatchPreview'}}}
+        '202':
+          description: "The job is at work; its address is in Location"
+          content: {application/json: {schema: {$ref: '#/components/schemas/Job'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/webhook-endpoints/{id}/stats:
+    get:
+      operationId: getWebhookStats
+      tags: [webhook-endpoints]
+      summary: "Success rate and latency of its latest requests, at most 1000"
+      x-permission: outbox:webhook-endpoint:view
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+      responses:
+        '200':
+          description: "The figures"
+          content: {application/json: {schema: {$ref: '#/components/schemas/WebhookStats'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/webhook-deliveries:
+    get:
+      operationId: searchWebhookDeliveries
+      tags: [webhook-endpoints]
+      summary: "Search the requests to all endpoints, newest first. A page may be short or empty though it has a nextCursor"
+      x-permission: outbox:webhook-endpoint:view
+      parameters:
+        - {$ref: '#/components/parameters/DeliveryEndpoint'}
+        - {$ref: '#/components/parameters/DeliveryOutcome'}
+        - {$ref: '#/components/parameters/DeliveryStatus'}
+        - {$ref: '#/components/parameters/DeliveryEvent'}
+        - {$ref: '#/components/parameters/DeliveryType'}
+        - {$ref: '#/components/parameters/DeliveryFrom'}
+        - {$ref: '#/components/parameters/DeliveryTo'}
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/WebhookAttemptPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/webhook-event-types:
+    get:
+      operationId: listWebhookEventTypes
+      tags: [webhook-endpoints]
+      summary: "The catalogue of event types, by name"
+      x-permission: outbox:webhook-endpoint:view
+      responses:
+        '200':
+          description: "All of them"
+          content: {application/json: {schema: {$ref: '#/components/schemas/WebhookEventTypeList'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/webhook-event-types/{id}:
+    put:
+      operationId: putWebhookEventType
+      tags: [webhook-endpoints]
+      summary: "Add the event type of that name to the catalogue, or replace it"
+      x-permission: outbox:webhook-endpoint:update
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/WebhookEventTypeInput'}}}
+      responses:
+        '200':
+          description: "The type"
+          content: {application/json: {schema: {$ref: '#/components/schemas/WebhookEventType'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+    delete:
+      operationId: deleteWebhookEventType
+      tags: [webhook-endpoints]
+      summary: "Remove an event type from the catalogue; its events are still sent"
+      x-permission: outbox:webhook-endpoint:update
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      responses:
+        '200':
+          description: "What it was"
+          content: {application/json: {schema: {$ref: '#/components/schemas/WebhookEventType'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/webhook-asyncapi:
+    get:
+      operationId: getWebhookAsyncAPI
+      tags: [webhook-endpoints]
+      summary: "The catalogue as an AsyncAPI 3.0 document"
+      x-permission: outbox:webhook-endpoint:view
+      responses:
+        '200':
+          description: "The document"
+          content: {application/json: {schema: {$ref: '#/components/schemas/AsyncAPI'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/audit:
     get:
       operationId: listAudit
@@ -1588,6 +1729,14 @@ components:
       description: What went wrong and what to do
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
   parameters:
+    Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
+    DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
+    DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
+    DeliveryStatus: {name: status, in: query, description: 'of the answer', schema: {type: integer, minimum: 100, maximum: 999}}
+    DeliveryEvent: {name: eventId, in: query, schema: {type: string, minLength: 1, maxLength: 64}}
+    DeliveryType: {name: eventType, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
+    DeliveryFrom: {name: from, in: query, description: 'started at this time or later', schema: {type: string, format: date-time}}
+    DeliveryTo: {name: to, in: query, description: 'started before this time', schema: {type: string, format: date-time}}
     Id: {name: id, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 128}}
     Seq: {name: seq, in: path, required: true, schema: {type: integer, format: int64, minimum: 1}}
     Name: {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9_-]+$'}}
@@ -2167,7 +2316,7 @@ components:
       required: [id, kind, state, total, done, replayed, refusedCount, createdAt, updatedAt]
       properties:
         id: {type: string}
-        kind: {type: string, enum: [replay-events, replay-commands, replay-dead-letters, skip-events, fail-events, dispatch-events, skip-commands, fail-commands, succeed-commands, discard-dead-letters]}
+        kind: {type: string, enum: [replay-events, replay-commands, replay-dead-letters, skip-events, fail-events, dispatch-events, skip-commands, fail-commands, succeed-commands, discard-dead-letters, replay-webhooks]}
         state: {type: string, enum: [running, succeeded, cancelled, paused]}
         total: {type: integer}
         done: {type: integer}
@@ -2297,6 +2446,7 @@ components:
         name: {type: string}
         permissions: {type: array, items: {type: string}}
         expiresAt: {type: string, format: date-time, description: 'absent: never'}
+        tenant: {type: string, description: 'of a token that manages this tenant''s webhook endpoints and nothing else'}
         mesh: {type: string, description: its prefix}
         version: {type: string}
         consoleUrl: {type: string}
@@ -2399,6 +2549,31 @@ components:
         ratePerSecond: {type: integer, minimum: 1, maximum: 1000000, description: 'of each process (default: no bound)'}
         maxRetries: {type: integer, minimum: 1, maximum: 1000, description: 'default: 300'}
         disableAfterSeconds: {type: integer, minimum: -1, maximum: 31536000, description: 'of nothing but failures, at least 60; -1: never (default: 432000)'}
+        tenant: {type: string, minLength: 1, maxLength: 128, description: 'it gets only events whose header tenant has this value; cannot be changed'}
+        ordered: {type: boolean, description: 'the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed'}
+        match: {type: object, maxProperties: 10, description: 'headers that an event must have. An update without it keeps it; {} removes it', additionalProperties: {type: string, maxLength: 256}, x-go-type-skip-optional-pointer: false}
+        batchSize: {type: integer, minimum: 1, maximum: 100, description: 'above 1 the body is a JSON array of up to so many events. An update without it keeps it'}
+        transform: {type: string, maxLength: 4096, description: 'a CEL expression over event and data, whose value is sent; null sends nothing. An update without it keeps it; "" removes it', x-go-type-skip-optional-pointer: false}
+        tls: {$ref: '#/components/schemas/WebhookTLS', x-go-type-skip-optional-pointer: false}
+        oauth: {$ref: '#/components/schemas/WebhookOAuth', x-go-type-skip-optional-pointer: false}
+    WebhookTLS:
+      type: object
+      additionalProperties: false
+      description: 'PEM. An update without it keeps it; {} removes it'
+      properties:
+        ca: {type: string, maxLength: 16384, description: 'trusted beside the system''s roots'}
+        certificate: {type: string, maxLength: 16384, description: 'the client certificate'}
+        key: {type: string, maxLength: 8192, description: 'of the client certificate; never shown'}
+    WebhookOAuth:
+      type: object
+      additionalProperties: false
+      description: 'Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them'
+      properties:
+        tokenUrl: {type: string, maxLength: 2048, description: 'shown without its path'}
+        clientId: {type: string, maxLength: 512}
+        clientSecret: {type: string, maxLength: 1024, description: 'never shown'}
+        scopes: {type: array, maxItems: 20, items: {type: string, minLength: 1, maxLength: 256}}
+        audience: {type: string, maxLength: 512}
     WebhookEndpoint:
       type: object
       required: [id, name, url, consumers, eventTypes, subscription, configured, enabled, signingEnabled]
@@ -2433,6 +2608,62 @@ components:
         createdAt: {type: string, format: date-time}
         updatedAt: {type: string, format: date-time}
         updatedBy: {type: string}
+        pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
+        queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
+        waiting: {type: integer, description: 'events in its queue'}
+        tenant: {type: string}
+        ordered: {type: boolean}
+        match: {type: object, additionalProperties: {type: string}}
+        batchSize: {type: integer}
+        transform: {type: string}
+        tls: {$ref: '#/components/schemas/WebhookTLS', x-go-type-skip-optional-pointer: false}
+        oauth: {$ref: '#/components/schemas/WebhookOAuth', x-go-type-skip-optional-pointer: false}
+    WebhookReplay:
+      type: object
+      additionalProperties: false
+      required: [from]
+      properties:
+        from: {type: string, format: date-time, description: 'events that were written at this time or later; with failedOnly, that were given up then'}
+        to: {type: string, format: date-time, description: 'and before this one (default: now)'}
+        failedOnly: {type: boolean, description: 'only its dead letters'}
+        preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun: the job takes just the set that it has shown'}
+        dryRun: {type: boolean, default: false}
+        reason: {type: string, maxLength: 1024}
+        perSecond: {type: integer, minimum: 1, maximum: 100000}
+    WebhookStats:
+      type: object
+      required: [attempts, succeeded, successRate, p50Ms, p95Ms, p99Ms]
+      properties:
+        attempts: {type: integer}
+        succeeded: {type: integer}
+        successRate: {type: number, description: '0 to 1; 0 without attempts'}
+        since: {type: string, format: date-time, description: 'of the oldest attempt that counts'}
+        p50Ms: {type: number}
+        p95Ms: {type: number}
+        p99Ms: {type: number}
+    WebhookEventTypeInput:
+      type: object
+      additionalProperties: false
+      required: [description]
+      properties:
+        description: {type: string, minLength: 1, maxLength: 8192, description: Markdown}
+        schema: {type: object, description: 'JSON Schema of the payload, without outside references'}
+        example: {description: 'a payload that matches the schema'}
+        deprecated: {type: boolean}
+    WebhookEventType:
+      type: object
+      required: [name, description]
+      properties:
+        name: {type: string}
+        description: {type: string}
+        schema: {type: object}
+        example: {description: a payload}
+        deprecated: {type: boolean}
+    WebhookEventTypeList:
+      type: object
+      required: [items]
+      properties: {items: {type: array, items: {$ref: '#/components/schemas/WebhookEventType'}}}
+    AsyncAPI: {type: object}
     WebhookEndpointList:
       type: object
       required: [items]
@@ -2471,6 +2702,8 @@ components:
         durationMs: {type: number}
         status: {type: integer, description: 'absent: no answer'}
         answer: {type: string, description: 'its beginning, without secrets'}
+        endpointId: {type: string}
+        requestHeaders: {type: object, description: 'all that were sent; configured values are hidden and signatures cut short', additionalProperties: {type: string}}
         location: {type: string, description: 'where a redirect points, without its query'}
         succeeded: {type: boolean}
         errorCode: {type: string}

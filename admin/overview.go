@@ -111,10 +111,14 @@ func (s *service) relayCauses(o *client.Overview, seen *sight) {
 // eventCauses are the failure groups of events that fail now. What merely waits for an endpoint is told once, by the endpoint.
 func (s *service) eventCauses(o *client.Overview, seen *sight) {
 	groups, _ := s.recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
+	away := map[string]bool{}
+	for i := range seen.endpoints {
+		if e := &seen.endpoints[i]; !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero() {
+			away[e.Subscription] = true
+		}
+	}
 	groups = slices.DeleteFunc(groups, func(g client.FailureGroup) bool {
-		return g.Exhausted == 0 && slices.ContainsFunc(seen.endpoints, func(e client.WebhookEndpoint) bool {
-			return e.Subscription == g.Subscription && (!e.Enabled || !e.FailingSince.IsZero())
-		})
+		return g.Exhausted == 0 && away[g.Subscription]
 	})
 	for i := range seen.failures {
 		if seen.failures[i].Status == outbox.StatusFailed {
@@ -204,6 +208,9 @@ func (s *service) webhookCauses(o *client.Overview, seen *sight) {
 		case !e.Enabled:
 			c.Code, c.Error = client.EndpointDisabled, e.EnabledReason
 			c.Text, c.Since, c.NeedsPerson = fmt.Sprintf("The endpoint %s is disabled: %s.", e.Name, cmp.Or(e.EnabledReason, "no reason was given")), e.EnabledChangedAt, e.EnabledChangedBy == "jetmesh"
+		case !e.PausedUntil.IsZero():
+			c.Code, c.Since = client.EndpointFailing, e.FailingSince
+			c.Text = fmt.Sprintf("The endpoint %s has asked for a pause until %s.", e.Name, e.PausedUntil.UTC().Format(time.RFC3339))
 		case !e.FailingSince.IsZero():
 			c.Code = client.EndpointFailing
 			c.Text, c.Since = fmt.Sprintf("The endpoint %s takes no webhooks. They are retried.", e.Name), e.FailingSince

@@ -114,7 +114,7 @@ func problemOf(err error) *problem {
 		return problemf(404, codeNotFound, plain(err))
 	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse):
 		return problemf(409, codeConflict, plain(err))
-	case errors.Is(err, command.ErrFull):
+	case errors.Is(err, command.ErrFull), errors.Is(err, mesh.ErrQueueFull):
 		return problemf(503, codeUnavailable, plain(err)).header(fiber.HeaderRetryAfter, "60")
 	}
 	if p := invalid(err); p != nil {

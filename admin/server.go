@@ -182,6 +182,9 @@ func (x *exchange) authenticate(ctx context.Context) *problem {
 	if user := x.c.Get(x.a.cfg.ProxyUserHeader); x.a.cfg.ProxyUserHeader != "" && user != "" && x.fromProxy() {
 		x.actor.Name = clip(user, 128)
 	}
+	if token.Tenant != nil {
+		return x.authorizeTenant(ctx)
+	}
 	if token.May(x.op.permission) {
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/mesh"
@@ -33,7 +34,7 @@ func (s *service) listSubscriptions(ctx context.Context, _ in[none, none]) (out,
 
 // getSubscription answers the operation.
 func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, error) {
-	state, err := s.Mesh.Subscription(ctx, r.Name)
+	state, err := s.Mesh.Destination(ctx, r.Name)
 	if err != nil {
 		return out{}, err
 	}
@@ -42,6 +43,9 @@ func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, e
 		return out{}, err
 	}
 	sub := runBy(subscriptionOf(&state, s.Failures.Parked()), runners(processes))
+	if state.Queue != nil {
+		sub.Lag = s.waitingIn(ctx, r.Name)[r.Name]
+	}
 	if state.Durable != nil && state.Durable.Ordered {
 		blocked, err := s.Mesh.Blocked(ctx, r.Name)
 		if err != nil {
@@ -108,6 +112,11 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 	}
 	if s.Floor != nil {
 		to.Floor = int64(s.Floor.Seq)
+	}
+	if q := s.Queue; q != nil {
+		if to.Exists, to.Paused = true, q.PausedUntil.After(time.Now()); to.Paused {
+			to.PausedUntil = q.PausedUntil
+		}
 	}
 	if d := s.Durable; d != nil {
 		to.Exists, to.Lag, to.AckPending, to.Floor = true, int(d.Pending), d.AckPending, int64(d.AckFloor)

@@ -34,6 +34,7 @@ type Token struct {
 	ExpiresAt   time.Time `json:"expiresAt,omitzero"` // zero: never
 	RevokedAt   time.Time `json:"revokedAt,omitzero"`
 	LastUsedAt  time.Time `json:"lastUsedAt,omitzero"` // to the minute; zero: never
+	Tenant      *Tenant   `json:"tenant,omitempty"`    // nil: it is an operator's
 	SecretHash  string    `json:"secretHash,omitempty"`
 }
 
@@ -102,9 +103,6 @@ var (
 // Create stores a new token and returns its text, which is shown once and kept nowhere. name is 1 to 128 characters;
 // permissions are at least one of those of the API, or "*"; lifetime 0 means for ever.
 func (t *Tokens) Create(ctx context.Context, name string, permissions []string, lifetime time.Duration) (Token, string, error) {
-	if name == "" || len(name) > 128 || strings.ToValidUTF8(name, "") != name || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }) {
-		return Token{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
-	}
 	all, err := Permissions()
 	if err != nil {
 		return Token{}, "", err
@@ -117,14 +115,19 @@ func (t *Tokens) Create(ctx context.Context, name string, permissions []string, 
 			return Token{}, "", &mesh.FieldError{Field: "permission", Reason: fmt.Sprintf("%.80q is none: there are %s, and *", p, strings.Join(all, ", "))}
 		}
 	}
+	return t.create(ctx, Token{Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions)))}, lifetime)
+}
+
+func (t *Tokens) create(ctx context.Context, token Token, lifetime time.Duration) (Token, string, error) {
+	name := token.Name
+	if name == "" || len(name) > 128 || strings.ToValidUTF8(name, "") != name || strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r == 0x7f }) {
+		return Token{}, "", &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 bytes of text in one line"}
+	}
 	if lifetime < 0 {
 		return Token{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
 	}
 	secret := rand.Text()
-	token := Token{
-		ID: strings.ToLower(rand.Text()[:10]), Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions))),
-		CreatedAt: t.now().UTC().Truncate(time.Second), SecretHash: hashSecret(secret),
-	}
+	token.ID, token.CreatedAt, token.SecretHash = strings.ToLower(rand.Text()[:10]), t.now().UTC().Truncate(time.Second), hashSecret(secret)
 	if lifetime > 0 {
 		token.ExpiresAt = token.CreatedAt.Add(lifetime)
 	}

@@ -19,12 +19,14 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	all, err := t.s.Endpoints.List(ctx)
+	all, err := t.s.Endpoints.Current(ctx)
 	if problem := t.lacks(err, "webhook endpoints"); problem != nil || err != nil {
 		return problem
 	}
-	list := slices.DeleteFunc(all, func(e endpoints.Endpoint) bool {
-		return !slices.ContainsFunc(rows, func(r outbox.Row) bool { return slices.Contains(e.Consumers, r.Consumer) })
+	list := slices.DeleteFunc(all, func(e *endpoints.Endpoint) bool {
+		return !slices.ContainsFunc(rows, func(r outbox.Row) bool {
+			return slices.Contains(e.Consumers, r.Consumer) && (len(all) <= traceLogs || e.Wants(&r.Event))
+		})
 	})
 	if len(list) > traceLogs {
 		t.lack(fmt.Sprintf("webhook deliveries to all but the latest %d endpoints", traceLogs))
@@ -35,7 +37,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 		ids[rows[i].ID] = true
 	}
 	err = each(len(list), func(i int) error {
-		e := &list[i]
+		e := list[i]
 		return t.attempts(ctx, e.ID, ids, func(a *endpoints.Attempt, it *traceItem) {
 			it.Kind, it.Subscription = client.TraceItemsKindWebhookDelivery, endpoints.SubscriptionOf(e.ID)
 			it.Summary = fmt.Sprintf("attempt %d at webhook endpoint %s %s%s", a.Number, e.Name, it.Status, because(a.ErrorCode, a.Error))

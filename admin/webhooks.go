@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,8 +12,6 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
-	"jetmesh/saga/command"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -37,6 +34,9 @@ func (s *service) endpoint(ctx context.Context, id string) (e endpoints.Endpoint
 			return e, st, "", err
 		}
 		subscription, key = endpoints.SubscriptionOf(id), endpoints.StateKey
+	}
+	if !tenantOf(ctx).sees(&e) {
+		return endpoints.Endpoint{}, st, "", fmt.Errorf("%w: %.80s", endpoints.ErrNotFound, id)
 	}
 	if st, err = s.EndpointStates.Get(ctx, subscription, key); err != nil {
 		return e, st, "", err
@@ -73,41 +73,53 @@ func (s *service) madeAt(ctx context.Context, id, ifMatch string) (endpoints.End
 }
 
 // listWebhookEndpoints answers the operation.
-func (s *service) listWebhookEndpoints(ctx context.Context, _ in[none, none]) (out, error) {
-	list, err := s.Endpoints.List(ctx)
+func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+	list, err := s.visibleEndpoints(ctx)
 	if err != nil {
 		return out{}, err
 	}
-	states, err := s.EndpointStates.All(ctx)
+	known, err := s.EndpointStates.All(ctx)
 	if err != nil {
 		return out{}, err
 	}
-	answer := client.WebhookEndpointList{Items: []client.WebhookEndpoint{}}
-	for i := range list {
-		var st webhook.State
-		if at := slices.IndexFunc(states, func(k webhook.Known) bool { return k.Subscription == endpoints.SubscriptionOf(list[i].ID) }); at >= 0 {
-			st = states[at].State
-		}
-		answer.Items = append(answer.Items, endpointOf(&list[i], &st))
-	}
-	for _, k := range states {
-		if _, made := endpoints.IDOf(k.Subscription); !made {
-			answer.Items = append(answer.Items, configuredOf(k.Subscription, k.Endpoint, &k.State))
+	states := map[string]webhook.State{}
+	var configured []client.WebhookEndpoint
+	for _, k := range known {
+		if id, made := endpoints.IDOf(k.Subscription); made {
+			states[id] = k.State
+		} else if tenantOf(ctx) == nil && r.Params.Tenant == "" {
+			configured = append(configured, configuredOf(k.Subscription, k.Endpoint, &k.State))
 		}
 	}
-	return out{Body: answer}, nil
+	var waiting map[string]int
+	if slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
+		waiting = s.waitingIn(ctx, "*")
+	}
+	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
+	items := make([]client.WebhookEndpoint, len(list), len(list)+len(configured))
+	for i, e := range list {
+		items[i] = endpointOf(e, new(states[e.ID]))
+		items[i].Waiting = waiting[items[i].Subscription]
+	}
+	return out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
+}
+
+// waitingIn counts the events of one queue, or of all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
+func (s *service) waitingIn(ctx context.Context, queue string) map[string]int {
+	depths, err := s.Mesh.QueueDepths(ctx, queue)
+	if err != nil {
+		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
+	}
+	return depths.Waiting
 }
 
 // createWebhookEndpoint answers the operation.
 func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateWebhookEndpointParams, client.WebhookEndpointInput]) (out, error) {
-	e := endpointFrom(r.Body)
+	e := endpointFrom(r.Body, endpoints.Endpoint{})
 	if err := sends(ctx, e.Consumers); err != nil {
 		return out{}, err
 	}
-	if r.Body.Owner == command.BridgeConsumer {
-		return out{}, endpointFields(&mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"})
-	}
-	if err := endpoints.CheckReach(ctx, &e, s.WebhookClient); err != nil {
+	if err := s.admitEndpoint(ctx, &e, new(endpoints.Endpoint)); err != nil {
 		return out{}, endpointFields(err)
 	}
 	e, err := s.Endpoints.Create(ctx, e, actorOf(ctx).Name)
@@ -128,7 +140,11 @@ func (s *service) getWebhookEndpoint(ctx context.Context, r in[none, none]) (out
 	if err != nil {
 		return out{}, err
 	}
-	return out{ETag: etag(version), Body: shownEndpoint(r.Id, &e, &st)}, nil
+	shown := shownEndpoint(r.Id, &e, &st)
+	if shown.Queued {
+		shown.Waiting = s.waitingIn(ctx, shown.Subscription)[shown.Subscription]
+	}
+	return out{ETag: etag(version), Body: shown}, nil
 }
 
 // updateWebhookEndpoint answers the operation.
@@ -140,12 +156,12 @@ func (s *service) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateW
 	if err != nil {
 		return out{}, err
 	}
-	e := endpointFrom(r.Body)
+	e := endpointFrom(r.Body, old.Shown())
 	e.ID, e.Revision = r.Id, old.Revision
 	if len(e.Consumers) == 0 {
 		e.Consumers = old.Consumers
 	}
-	if err := endpoints.CheckReach(ctx, &e, s.WebhookClient); err != nil {
+	if err := s.admitEndpoint(ctx, &e, &old); err != nil {
 		return out{}, endpointFields(err)
 	}
 	if e, err = s.Endpoints.Update(ctx, e, actorOf(ctx).Name); err != nil {
@@ -236,54 +252,4 @@ func (s *service) pingWebhookEndpoint(ctx context.Context, r in[client.PingWebho
 		return out{}, endpointFields(err)
 	}
 	return out{Body: webhookAttemptOf(&a)}, nil
-}
-
-// listWebhookDeliveries answers the operation.
-func (s *service) listWebhookDeliveries(ctx context.Context, r in[client.ListWebhookDeliveriesParams, none]) (out, error) {
-	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
-		return out{}, err
-	}
-	limit, before := cmp.Or(r.Params.Limit, 50), uint64(0)
-	if r.Params.Cursor != "" {
-		var err error
-		if before, err = strconv.ParseUint(r.Params.Cursor, 10, 64); err != nil || before == 0 {
-			return out{}, errCursor
-		}
-	}
-	list, err := endpoints.Attempts{Mesh: s.Mesh}.List(ctx, r.Id, limit+1, before)
-	if err != nil {
-		return out{}, err
-	}
-	answer := client.WebhookAttemptPage{Items: []client.WebhookAttempt{}}
-	for i := range list[:min(len(list), limit)] {
-		answer.Items = append(answer.Items, webhookAttemptOf(&list[i]))
-	}
-	if len(list) > limit {
-		answer.NextCursor = strconv.FormatUint(list[limit-1].Seq, 10)
-	}
-	return out{Body: answer}, nil
-}
-
-// redeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
-func (s *service) redeliverToWebhookEndpoint(ctx context.Context, r in[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (out, error) {
-	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
-		return out{}, err
-	}
-	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: actorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
-	dead, err := s.Failures.DeadLettersOf(ctx, r.Body.EventId)
-	if err != nil {
-		return out{}, err
-	}
-	if err := s.Operator.Redeliver(ctx, tap, r.Body.EventId, action); err != nil {
-		return out{}, err
-	}
-	for _, letter := range dead {
-		if letter.Subscription != tap {
-			continue
-		}
-		if err := s.Mesh.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
-			return out{}, err
-		}
-	}
-	return out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
 }

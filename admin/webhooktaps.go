@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -49,7 +51,11 @@ func (t *endpointTaps) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list, err := t.s.Endpoints.List(ctx) // after the taps: one that is made meanwhile is not taken for a removed one's
+	queues, err := t.s.Mesh.Queues(ctx)
+	if err != nil {
+		return err
+	}
+	list, err := t.s.Endpoints.Current(ctx) // after the taps: one that is made meanwhile is not taken for a removed one's
 	if err != nil {
 		return err
 	}
@@ -63,7 +69,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 			taps[st.Subscription] = new(mesh.SubscriptionState)
 		}
 	}
-	for _, name := range t.s.Failures.Subscriptions() { // a request may have failed after its endpoint was removed
+	for _, name := range slices.AppendSeq(t.s.Failures.Subscriptions(), maps.Keys(queues)) { // a request may have failed after its endpoint was removed
 		if taps[name] == nil {
 			taps[name] = new(mesh.SubscriptionState)
 		}
@@ -73,30 +79,57 @@ func (t *endpointTaps) look(ctx context.Context) error {
 			t.log.Debug().Err(err).Str("subscription", tap).Msg("look after the tap of a webhook endpoint")
 		}
 	}
-	for i := range list {
-		name := endpoints.SubscriptionOf(list[i].ID)
+	movable, err := t.movable(ctx, list)
+	note(err, "")
+	routed := map[string]bool{}
+	for _, e := range list {
+		name := endpoints.SubscriptionOf(e.ID)
 		tap := taps[name]
 		delete(taps, name)
+		_, hasQueue := queues[name]
+		placed := (hasQueue || !e.Queued()) && (!e.HasDurable() || tap != nil && tap.Durable != nil)
+		for _, consumer := range e.Consumers {
+			if router := endpoints.RouterOf(consumer); e.Queued() && !routed[router] {
+				routed[router] = true
+				placed = placed && taps[router] != nil && taps[router].Durable != nil
+			}
+		}
 		switch {
-		case tap == nil || tap.Durable == nil:
-			note(t.s.Endpoints.Place(ctx, &list[i]), name)
-		case !disabled[name]:
+		case !placed:
+			note(t.s.Endpoints.Place(ctx, e), name)
+		case e.Queued():
+			note(t.finishMove(ctx, e, tap), name)
+		case disabled[name]:
+		case movable(tap):
+			note(t.s.Endpoints.Move(ctx, *e), name)
+		default:
 			note(t.refill(ctx, tap), name)
 		}
 	}
-	for name := range taps {
-		if _, ok := endpoints.IDOf(name); ok {
-			note(t.remove(ctx, name), name)
+	for name, tap := range taps {
+		_, hasQueue := queues[name]
+		switch _, ofEndpoint := endpoints.IDOf(name); {
+		case ofEndpoint:
+			note(t.remove(ctx, name, hasQueue), name)
+		case routed[name]:
+			note(t.refill(ctx, tap), name)
+		case endpoints.IsRouter(tap):
+			note(t.s.Mesh.RemoveSubscription(ctx, name, mesh.RemoveOptions{Forget: true}), name)
 		}
 	}
 	return ctx.Err()
 }
 
 // remove deletes a tap with its failures and the log of its requests. It is refused while a process runs the tap; then the next look does it.
-func (t *endpointTaps) remove(ctx context.Context, tap string) error {
+func (t *endpointTaps) remove(ctx context.Context, tap string, queued bool) error {
 	id, _ := endpoints.IDOf(tap)
 	if _, err := t.s.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // a list may lack one; its place would be lost
 		return err
+	}
+	if queued {
+		if err := t.s.Mesh.RemoveQueue(ctx, tap); err != nil {
+			return err
+		}
 	}
 	done, err := t.s.Mesh.EndSubscription(ctx, tap, mesh.RemoveOptions{Forget: true})
 	if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {

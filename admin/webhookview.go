@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"time"
 
 	"jetmesh/admin/client"
@@ -8,15 +9,27 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-func endpointFrom(b *client.WebhookEndpointInput) endpoints.Endpoint {
+// endpointFrom takes from old the settings that a client of the first release cannot send back.
+func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoints.Endpoint {
 	e := endpoints.Endpoint{
-		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries,
+		Name: b.Name, Consumers: b.Consumers, Types: b.EventTypes, MaxRetries: b.MaxRetries, Tenant: b.Tenant, Ordered: b.Ordered,
+		Match: *cmp.Or(b.Match, &old.Match), Batch: cmp.Or(b.BatchSize, old.Batch), Transform: *cmp.Or(b.Transform, &old.Transform),
 		Settings: webhook.Endpoint{
 			URL: b.Url, Signing: b.SigningEnabled, Scheme: string(b.SignatureScheme), Method: string(b.Method), ContentType: b.ContentType, Headers: b.Headers,
 			SuccessMin: b.SuccessStatusMin, SuccessMax: b.SuccessStatusMax, RetryClientErrors: b.RetryClientErrors,
 			RequestTimeout: time.Duration(b.RequestTimeoutSeconds) * time.Second, Concurrency: b.Concurrency, Rate: float64(b.RatePerSecond),
 			DisableAfter: time.Duration(b.DisableAfterSeconds) * time.Second,
 		},
+	}
+	if t := b.Tls; t == nil {
+		e.Settings.TLS = old.Settings.TLS
+	} else if *t != (client.WebhookTLS{}) {
+		e.Settings.TLS = &webhook.TLS{CA: t.Ca, Certificate: t.Certificate, Key: t.Key}
+	}
+	if o := b.Oauth; o == nil {
+		e.Settings.OAuth = old.Settings.OAuth
+	} else if o.TokenUrl+o.ClientId+o.ClientSecret+o.Audience != "" || len(o.Scopes) > 0 {
+		e.Settings.OAuth = &webhook.OAuth{TokenURL: o.TokenUrl, ClientID: o.ClientId, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Audience: o.Audience}
 	}
 	if b.Owner != "" {
 		e.Owner, e.Consumers = true, append(e.Consumers, b.Owner)
@@ -60,6 +73,13 @@ func endpointOf(made *endpoints.Endpoint, st *webhook.State) client.WebhookEndpo
 		SuccessStatusMin: c.SuccessMin, SuccessStatusMax: c.SuccessMax, RetryClientErrors: c.RetryClientErrors, RequestTimeoutSeconds: int(c.RequestTimeout / time.Second),
 		Concurrency: c.Concurrency, RatePerSecond: int(c.Rate), MaxRetries: e.MaxRetries, DisableAfterSeconds: int(c.DisableAfter / time.Second),
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, UpdatedBy: e.UpdatedBy,
+		Queued: e.Queued(), Tenant: e.Tenant, Ordered: e.Ordered, Match: e.Match, BatchSize: e.Batch, Transform: e.Transform,
+	}
+	if t := c.TLS; t != nil {
+		to.Tls = &client.WebhookTLS{Ca: t.CA, Certificate: t.Certificate, Key: t.Key}
+	}
+	if o := c.OAuth; o != nil {
+		to.Oauth = &client.WebhookOAuth{TokenUrl: o.TokenURL, ClientId: o.ClientID, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Audience: o.Audience}
 	}
 	if e.Owner {
 		to.Owner = e.Consumers[0]
@@ -84,6 +104,9 @@ func configuredOf(subscription, key string, st *webhook.State) client.WebhookEnd
 
 func withState(to client.WebhookEndpoint, st *webhook.State) client.WebhookEndpoint {
 	to.Enabled, to.EnabledReason, to.EnabledChangedBy, to.EnabledChangedAt, to.FailingSince = !st.Disabled, st.Reason, st.ChangedBy, st.ChangedAt, st.FailingSince
+	if st.PausedUntil.After(time.Now()) {
+		to.PausedUntil = st.PausedUntil
+	}
 	return to
 }
 
@@ -92,5 +115,6 @@ func webhookAttemptOf(a *endpoints.Attempt) client.WebhookAttempt {
 	return client.WebhookAttempt{
 		EventId: a.EventID, EventType: a.EventType, Attempt: a.Number, StartedAt: a.StartedAt, ConnectedMs: ms(a.Connected), FirstByteMs: ms(a.FirstByte),
 		DurationMs: ms(a.Duration), Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Succeeded, ErrorCode: a.ErrorCode, Error: a.Error,
+		EndpointId: a.Endpoint, RequestHeaders: cmp.Or(a.Request, new(endpoints.Request)).Headers,
 	}
 }

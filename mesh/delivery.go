@@ -113,7 +113,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		d.reject(ctx, err)
 		return false
 	}
-	if d.skips() {
+	if d.skips() || d.queued() {
 		d.finish(ctx, settled{answer: d.msg.Ack})
 		return false
 	}
@@ -150,7 +150,7 @@ func (d *delivery) call(handlers context.Context) {
 	Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Delivery[[]byte]{
 			Event: d.event, Data: d.event.Payload, Subscription: d.r.sub.Name,
-			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, note: &d.note, stopping: d.r.stopping,
+			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, note: &d.note, stopping: d.r.stopping, publishedAt: d.publishedAt(),
 		})
 	})
 }

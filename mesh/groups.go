@@ -34,7 +34,7 @@ func (v *View) GroupsBeside(f RecordFilter, own []string) ([]*FailureGroup, Fres
 	defer v.mu.Unlock()
 	tells := map[origin]bool{}
 	for from := range v.origins {
-		if tap := v.taps[from.subscription]; tap && !f.OwnersOnly || !tap && !slices.Contains(own, from.source) {
+		if tap := v.isTapLocked(from.subscription); tap && !f.OwnersOnly || !tap && !slices.Contains(own, from.source) {
 			tells[from] = true
 		}
 	}

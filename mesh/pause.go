@@ -35,7 +35,7 @@ func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (Subscriptio
 	return m.setPause(ctx, name, time.Time{})
 }
 
-func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	s, err := m.Subscription(ctx, name)
 	if err != nil {
 		return s, err

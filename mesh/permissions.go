@@ -165,5 +165,6 @@ func (n Names) Permissions(r Role) Permissions {
 	default:
 		return Permissions{}
 	}
+	add(n.webhookStreamRights(r)...)
 	return Permissions{Publish: publish, Subscribe: []string{n.InboxPrefix(r) + ".>"}}
 }

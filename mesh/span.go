@@ -19,23 +19,23 @@ func (d *delivery) startSpan(ctx context.Context) context.Context {
 	if tracer == nil {
 		return ctx
 	}
-	return d.openSpan(ctx, tracer)
+	ctx, d.span = d.r.m.openSpan(ctx, tracer, &d.event, d.r.sub.Name, d.attempt, d.meta.NumDelivered > 1)
+	return ctx
 }
 
-func (d *delivery) openSpan(ctx context.Context, tracer trace.Tracer) context.Context {
+func (m *Mesh) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
 	options := []trace.SpanStartOption{
 		trace.WithSpanKind(trace.SpanKindConsumer),
-		trace.WithAttributes(d.event.SpanAttributes()...),
+		trace.WithAttributes(e.SpanAttributes()...),
 		trace.WithAttributes(
 			semconv.MessagingOperationName("process"), semconv.MessagingOperationTypeProcess,
-			semconv.MessagingDestinationSubscriptionName(d.r.sub.Name), semconv.MessagingConsumerGroupName(d.r.sub.Name),
-			semconv.MessagingClientID(d.r.m.cfg.Instance),
-			attribute.Int("jetmesh.attempt", d.attempt), attribute.Bool("jetmesh.redelivered", d.meta.NumDelivered > 1),
+			semconv.MessagingDestinationSubscriptionName(subscription), semconv.MessagingConsumerGroupName(subscription),
+			semconv.MessagingClientID(m.cfg.Instance),
+			attribute.Int("jetmesh.attempt", attempt), attribute.Bool("jetmesh.redelivered", redelivered),
 		),
 	}
-	writer, _ := d.event.SpanContext()
-	ctx, d.span = spans.Origin{Writer: writer, TraceID: d.event.TraceID, ID: d.event.ID}.Start(ctx, tracer, "process "+d.event.Consumer, options...)
-	return ctx
+	writer, _ := e.SpanContext()
+	return spans.Origin{Writer: writer, TraceID: e.TraceID, ID: e.ID}.Start(ctx, tracer, "process "+e.Consumer, options...)
 }
 
 // ran notes that the handler has returned, at whatever time.

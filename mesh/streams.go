@@ -160,5 +160,9 @@ func (m *Mesh) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 			errs = append(errs, fmt.Errorf("mesh: look up stream %s: %w", cfg.Name, err))
 		}
 	}
+	if m.role(RoleAdmin) == RoleAdmin {
+		optional, err := m.optionalStreams(ctx)
+		list, errs = append(list, optional...), append(errs, err)
+	}
 	return list, errors.Join(errs...)
 }

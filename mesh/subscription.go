@@ -26,6 +26,8 @@ type Delivery[T any] struct {
 	note     *string // of the attempt
 	stopping <-chan struct{}
 	payloads *Payloads // by which a typed handler decodes; nil: as encoding/json does
+
+	publishedAt time.Time
 }
 
 // Stopping is closed when the process takes no more events and waits for its handlers: one that only waits for something returns then,
@@ -86,6 +88,7 @@ type Subscription struct {
 	Payloads Payloads
 
 	tap    bool
+	until  time.Time
 	typed  bool // its handler decodes by Payloads
 	routes map[route]Handler
 	errs   []error
@@ -119,7 +122,7 @@ func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T])
 		return OnRaw(consumer, eventType, nil)
 	}
 	s := OnRaw(consumer, eventType, func(ctx context.Context, raw Delivery[[]byte]) error {
-		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, stopping: raw.stopping}
+		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, stopping: raw.stopping, publishedAt: raw.publishedAt}
 		if err := raw.payloads.decode(&raw.Event, raw.Data, &d.Data); err != nil {
 			return Undecodable(d.Data, err)
 		}
@@ -234,7 +237,7 @@ func (s *Subscription) take(other Subscription) error {
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
 		errs = append(errs, fieldErrorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
-	s.Title = cmp.Or(s.Title, other.Title)
+	s.Title, s.until = cmp.Or(s.Title, other.Title), cmp.Or(s.until, other.until)
 	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
 	agree(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
 	agree(&errs, s.Name, "limit", &s.Limit, other.Limit)

@@ -19,8 +19,9 @@ type SubscriptionState struct {
 	Name      string   `json:"name"`
 	Kind      string   `json:"kind"` // KindOwner or KindTap
 	Consumers []string `json:"consumers"`
-	Durable   *Durable `json:"durable"` // nil when it was removed or renamed, or nobody made it yet
-	Floor     *Floor   `json:"floor"`   // nil when nothing was checkpointed yet
+	Durable   *Durable `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
+	Floor     *Floor   `json:"floor"`           // nil when nothing was checkpointed yet
+	Queue     *Queue   `json:"queue,omitempty"` // in place of a durable, see [Mesh.Destination]
 }
 
 // Lag is the number of messages that wait for the subscription, 0 without a durable.

@@ -257,7 +257,7 @@ func (v *View) List(f RecordFilter, limit int, cursor string) (page []Record, ne
 	defer v.mu.Unlock()
 	var found []*viewed
 	for _, r := range v.records {
-		if r.revision < below && f.matches(&r.Record) && !(f.OwnersOnly && v.taps[r.Subscription]) {
+		if r.revision < below && f.matches(&r.Record) && !(f.OwnersOnly && v.isTapLocked(r.Subscription)) {
 			found = append(found, r)
 		}
 	}
@@ -283,5 +283,10 @@ func (v *View) Freshness() Freshness {
 func (v *View) IsTap(subscription string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.taps[subscription]
+	return v.isTapLocked(subscription)
+}
+
+func (v *View) isTapLocked(subscription string) bool {
+	tap, durable := v.taps[subscription]
+	return tap || !durable && strings.HasPrefix(subscription, QueuePrefix)
 }

@@ -37,7 +37,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	refuse := func(status, reason string) (DeadReplay, error) {
 		return DeadReplay{}, &StateError{Op: opReplay, EventID: letter.ID, Status: status, Reason: reason}
 	}
-	s, err := o.Mesh.Subscription(ctx, letter.Subscription)
+	s, err := o.Mesh.Destination(ctx, letter.Subscription)
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
 		s, err = o.Mesh.Subscription(ctx, s.Floor.RenamedTo)
 	}
@@ -48,7 +48,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 	}
 	switch {
-	case errors.Is(err, mesh.ErrNoSubscription) || err == nil && s.Durable == nil:
+	case errors.Is(err, mesh.ErrNoSubscription) || err == nil && !s.Exists():
 		return refuse("", fmt.Sprintf("subscription %s, which gave it up, is no more: start it, or discard the dead letter", letter.Subscription))
 	case err != nil:
 		return DeadReplay{}, err
@@ -101,7 +101,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		next.Generation = max(next.Generation, row.Generation) + 1
 		next.Starts, next.UpdatedAt = 0, now
 		apply(opReplay, next, a)
-		switch err := o.Mesh.Decide(ctx, next, revision); {
+		switch err := o.Mesh.DecideAt(ctx, &s, next, revision); {
 		case errors.Is(err, mesh.ErrConflict):
 			return refuse(mesh.RecordReplaying, "")
 		case err != nil:
@@ -123,7 +123,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	}
 	// The relay, which finds the row, publishes under the same message id: the stream keeps one of the two.
 	id := fmt.Sprintf("%s#%s#%d", e.ID, s.Name, e.Generation)
-	if _, err := o.Mesh.JetStream().PublishMsg(ctx, e.Message(o.Mesh.Names.ReplaySubject(s.Name, e.Consumer, e.Type), id)); err != nil {
+	if _, err := o.Mesh.JetStream().PublishMsg(ctx, e.Message(o.Mesh.Names.ReplayTo(&s, &e), id)); err != nil {
 		return DeadReplay{}, fmt.Errorf("outbox: replay dead letter %d: %w", seq, err)
 	}
 	done := DeadReplay{EventID: e.ID, Subscription: s.Name, Generation: e.Generation}

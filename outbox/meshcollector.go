@@ -3,11 +3,14 @@ package outbox
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/mesh"
 )
 
 // The streams' state is asked for when a scrape wants it, at most so often and for at most so long.
@@ -63,13 +66,25 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
 	}
 	streams, letters := c.look()
+	var queued uint64 // dead letters of webhook endpoints that have no durable: there may be thousands of these
+	for name, n := range letters {
+		if strings.HasPrefix(name, mesh.QueuePrefix) {
+			queued += n
+		}
+	}
 	for _, d := range c.relay.subscriptions.all() {
 		gauge(c.pending, float64(d.Pending), d.Subscription, d.Kind)
 		gauge(c.ackPending, float64(d.AckPending), d.Subscription, d.Kind)
 		gauge(c.idle, time.Since(d.active).Seconds(), d.Subscription, d.Kind)
+		if strings.HasPrefix(d.Subscription, mesh.QueuePrefix) {
+			queued -= letters[d.Subscription]
+		}
 		if letters != nil {
 			gauge(c.dead, float64(letters[d.Subscription]), d.Subscription, d.Kind)
 		}
+	}
+	if queued > 0 {
+		gauge(c.dead, float64(queued), "(queues)", mesh.KindTap)
 	}
 	for _, s := range streams {
 		gauge(c.streamMessages, float64(s.State.Msgs), s.Config.Name)

@@ -28,11 +28,11 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
-	s, err := o.Mesh.Subscription(ctx, tap)
+	s, err := o.Mesh.Destination(ctx, tap)
 	switch {
 	case err != nil:
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
-	case s.Kind != mesh.KindTap || s.Durable == nil || !slices.Contains(s.Consumers, row.Consumer):
+	case s.Kind != mesh.KindTap || !s.Exists() || !slices.Contains(s.Consumers, row.Consumer):
 		return refuse("", fmt.Sprintf("%s is no tap on the events of %s", tap, row.Consumer))
 	case purged(row):
 		return refuse("", "its payload was purged")
@@ -54,21 +54,24 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		EventID: id, Subscription: tap, Source: source, Consumer: row.Consumer, EventType: row.Type, AggregateType: row.AggregateType, AggregateID: row.AggregateID,
 		IdempotencyKey: row.IdempotencyKey, TraceID: row.TraceID, MaxRetries: retries, CreatedAt: now,
 	}
+	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // by a job that was interrupted: the record makes a second message harmless
 	if rec != nil {
-		if rec.Status == mesh.RecordReplaying && now.Sub(rec.UpdatedAt) < deadAgain {
+		if !resumed && rec.Status == mesh.RecordReplaying && now.Sub(rec.UpdatedAt) < deadAgain {
 			return refuse(rec.Status, "")
 		}
 		*next = *rec
 	}
-	next.Generation++
-	next.Starts, next.UpdatedAt = 0, now
-	apply(opReplay, next, a)
-	if err := o.Mesh.Decide(ctx, next, revision); err != nil {
-		return err
+	if !resumed {
+		next.Generation++
+		next.Starts, next.UpdatedAt = 0, now
+		apply(opReplay, next, a)
+		if err := o.Mesh.DecideAt(ctx, &s, next, revision); err != nil {
+			return err
+		}
 	}
 	e := row.Event
 	e.Source, e.Generation, e.Failures, e.LastAttempt = source, next.Generation, 0, 0
-	msg := e.Message(o.Mesh.Names.ReplaySubject(tap, e.Consumer, e.Type), fmt.Sprintf("%s#%s#%d", id, tap, e.Generation))
+	msg := e.Message(o.Mesh.Names.ReplayTo(&s, &e), fmt.Sprintf("%s#%s#%d", id, tap, e.Generation))
 	if _, err := o.Mesh.JetStream().PublishMsg(ctx, msg); err != nil {
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 	}

@@ -76,11 +76,11 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if !from.Before(to) {
 		return done, fmt.Errorf("outbox: refill from %s to %s: the span is empty", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	s, err := o.Mesh.Subscription(ctx, subscription)
+	s, err := o.Mesh.Destination(ctx, subscription)
 	switch {
 	case err != nil:
 		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
-	case s.Durable == nil:
+	case !s.Exists():
 		return done, fmt.Errorf("outbox: refill %s: it has no durable: start a process that runs it", subscription)
 	case !slices.Contains(s.Consumers, consumer):
 		return done, fmt.Errorf("outbox: refill %s: it takes the events of %s, not of %s", subscription, strings.Join(s.Consumers, ", "), consumer)
@@ -133,7 +133,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 				return done, err
 			}
 		}
-		if err := o.refill(ctx, subscription, run, batch, &done); err != nil {
+		if err := o.refill(ctx, &s, run, batch, &done); err != nil {
 			return done, err
 		}
 	}
@@ -193,7 +193,8 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 }
 
 // refill publishes a batch and waits until it is stored.
-func (o Operator) refill(ctx context.Context, subscription, run string, batch []Row, done *Refilled) error {
+func (o Operator) refill(ctx context.Context, to *mesh.SubscriptionState, run string, batch []Row, done *Refilled) error {
+	subscription := to.Name
 	ctx, cancel := context.WithTimeout(ctx, refillTimeout)
 	defer cancel()
 	denied := make(chan error, 1)
@@ -213,7 +214,7 @@ func (o Operator) refill(ctx context.Context, subscription, run string, batch []
 			done.Missing++
 			continue
 		}
-		msg := r.Message(o.Mesh.Names.ReplaySubject(subscription, r.Consumer, r.Type), fmt.Sprintf("%s#%s#%s", r.ID, subscription, run))
+		msg := r.Message(o.Mesh.Names.ReplayTo(to, &r.Event), fmt.Sprintf("%s#%s#%s", r.ID, subscription, run))
 		future, err := o.Mesh.JetStream().PublishMsgAsync(msg)
 		if err != nil {
 			return fmt.Errorf("outbox: refill %s with event %s: %w", subscription, r.ID, err)

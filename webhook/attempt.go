@@ -29,6 +29,8 @@ const (
 	CodeNetwork     = "webhook_network"     // no answer, or half of one
 	CodeTimeout     = "webhook_timeout"     // the answer had not ended in time
 	CodeRefused     = "webhook_refused"     // URL, address or header is not allowed
+	CodeOAuth       = "webhook_oauth"       // no access token could be got
+	CodeTransform   = "webhook_transform"   // the endpoint's transformation failed on the event
 	CodeNoEndpoint  = "webhook_no_endpoint" // none for the event
 	CodeDisabled    = "webhook_disabled"    // no attempt: the endpoint is disabled
 	CodeUnavailable = "webhook_unavailable" // no attempt: the endpoint fails all the time, or has asked for a pause
@@ -53,7 +55,16 @@ type Attempt struct {
 	Location string // where a redirect points, without its query and without secrets
 	Err      error  // nil: success. A [mesh.PermanentError] says that another attempt is in vain
 
-	retryAfter time.Duration // as the answer asked for
+	retryAfter time.Duration      // as the answer asked for
+	request    *map[string]string // a pointer keeps attempts comparable
+}
+
+// RequestHeaders are all headers that were sent, without the values of configured ones and with signatures cut short.
+func (a *Attempt) RequestHeaders() map[string]string {
+	if a.request == nil {
+		return nil
+	}
+	return *a.request
 }
 
 const (
@@ -99,6 +110,20 @@ func failure(code, format string, args ...any) error {
 // send makes one attempt. The timeouts end it, whatever the receiver does.
 func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt {
 	a := &Attempt{Endpoint: d.key, Host: d.url.Scheme + "://" + d.url.Host, EventID: e.ID, Type: e.Type, Number: number, StartedAt: time.Now()}
+	if d.tokens != nil {
+		token, err := d.tokens.get(ctx)
+		if err != nil {
+			a.Duration, a.Err = time.Since(a.StartedAt), failure(CodeOAuth, "%s (%s) got no OAuth token: %s", d.key, a.Host, d.clean([]byte(err.Error())))
+			return a
+		}
+		d = new(*d)
+		d.Headers, d.hides = joinHeaders(d.Headers, map[string]string{"Authorization": "Bearer " + token}), nil
+		defer func() {
+			if a.Status == http.StatusUnauthorized {
+				d.tokens.reject(token)
+			}
+		}()
+	}
 	header, err := d.exchange(ctx, e, a)
 	a.Duration = time.Since(a.StartedAt)
 	if err == nil {
@@ -130,6 +155,7 @@ func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (htt
 	if err != nil {
 		return nil, err
 	}
+	a.request = new(d.shownRequest(req.Header))
 	answer, err := d.client.Do(req)
 	if err == nil {
 		defer answer.Body.Close()
@@ -183,7 +209,7 @@ func (d *delivery) judge(a *Attempt, header http.Header) error {
 		return err
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly, status < 400, status >= 500:
 		return err
-	case *d.RetryClientErrors:
+	case *d.RetryClientErrors, status == http.StatusUnauthorized && d.tokens != nil: // the next attempt has a new token
 		return err
 	}
 	return mesh.Permanent(err)
@@ -270,6 +296,9 @@ func (d *delivery) sensitive() []string {
 	for _, s := range d.Secrets {
 		add(s.Value, 1)
 		add(strings.TrimPrefix(s.Value, secretPrefix), 1)
+	}
+	if d.OAuth != nil {
+		add(d.OAuth.ClientSecret, 1)
 	}
 	for _, value := range d.Headers {
 		add(value, 8)

@@ -69,6 +69,7 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 		d.URL = text
 		u, err := parseURL(text)
 		if f.refuse(headerEndpoint, err); err == nil && (base.url == nil || originOf(u) != originOf(base.url)) {
+			f.check(d.TLS == nil && d.OAuth == nil, headerEndpoint, "names another host, but the endpoint has credentials for its own")
 			d.Headers = nil // they may hold a password, which is for the endpoint's own host
 			l = h.foreign(u, &d.Endpoint)
 		}

@@ -171,6 +171,16 @@ func (c *Client) Check(ctx context.Context, rawURL string) error {
 	return nil
 }
 
+// Exempts reports whether a URL is let through only because its host is one of AllowedHosts.
+func (c *Client) Exempts(rawURL string) bool {
+	u, err := url.Parse(rawURL)
+	if err != nil {
+		return false
+	}
+	host, _ := canonicalHost(u.Hostname())
+	return !c.guard.private && c.guard.trusted[host]
+}
+
 // cleanError takes out of an error what the request held of secrets: net/http quotes what a receiver says, and that may be what it was sent.
 func cleanError(req *http.Request, err error) error {
 	d := delivery{url: req.URL, Endpoint: Endpoint{Headers: map[string]string{}}}

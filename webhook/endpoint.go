@@ -30,6 +30,10 @@ type Endpoint struct {
 	ContentType string            // default: the event's own, which is application/json unless it says otherwise
 	Headers     map[string]string // further ones. They are sent to the URL's own origin alone, not to another that an event or a named endpoint has
 
+	// TLS and OAuth are for this endpoint's own origin: named endpoints do not inherit them, and an event cannot send them elsewhere.
+	TLS   *TLS   `json:",omitempty"`
+	OAuth *OAuth `json:",omitempty"`
+
 	SuccessMin, SuccessMax int // status codes that mean success; default 200 to 299
 	// RetryClientErrors is whether an answer of 4xx is tried again like one of 5xx; if not, the event is a dead letter at once. Default
 	// true: receivers are misconfigured, and mended. 408, 425 and 429 are always tried again, 410 never.
@@ -148,6 +152,9 @@ func (e *Endpoint) check(f *faults) {
 	f.check(e.Rate >= 0 && e.Rate <= 1e6, "rate", "must be 0 to 1,000,000 requests a second, not %g", e.Rate)
 	f.check(e.DisableAfter < 0 || e.DisableAfter >= leastDisableAfter, "disableAfter", "must be at least 1m, or negative for never, not %s", e.DisableAfter)
 	f.check(slices.Contains([]string{SchemeMesh, SchemeStandard, SchemeBoth}, e.Scheme), "scheme", "must be sha256, standard or both, not %.20q", e.Scheme)
+	if e.OAuth != nil {
+		e.OAuth.check(f, e.Headers)
+	}
 	if *e.Signing && e.URL != "" {
 		f.refuse("secrets", checkSecrets(e.Secrets, e.Scheme))
 	}

@@ -19,6 +19,7 @@ import (
 type lane struct {
 	subscription, key string
 	disableAfter      time.Duration
+	lookEvery         time.Duration
 	states            *States // nil: the state is this process's alone
 	log               zerolog.Logger
 	meters            meters
@@ -36,6 +37,7 @@ type lane struct {
 	answered time.Time     // when the latest one ended
 	next     time.Time     // when the event comes again that was put off last
 	failing  time.Time     // nothing but failures in this process since then
+	failures int           // since then
 	worked   time.Time     // its latest success
 	state    State
 	known    bool      // the state was read
@@ -54,14 +56,18 @@ const (
 	moment = 250 * time.Millisecond
 )
 
-// rememberAfter is how long an endpoint fails before other processes are told.
+// An endpoint is stored as failing after failingAfter failures in a row, but not within calmFor after it recovered: one that fails half
+// of its requests would change its state all the time.
+const failingAfter, calmFor = 3, 10 * time.Second
+
+// rememberAfter is how long an endpoint with fewer failures fails before that is stored.
 var rememberAfter = time.Minute
 
 func newLane(subscription, key string, e *Endpoint, states *States, metrics *Metrics, log zerolog.Logger) *lane {
 	l := &lane{
 		subscription: subscription, key: key, disableAfter: e.DisableAfter, states: states, log: log.With().Str("subscription", subscription).Str("endpoint", key).Logger(),
-		meters: meters{metrics, subscription, key, !*e.Enabled},
-		slots:  make(chan struct{}, e.Concurrency), queue: make(chan struct{}, 2*e.Concurrency), limit: rate.NewLimiter(rate.Inf, 0),
+		meters: meters{Metrics: metrics, subscription: subscription, endpoint: key, off: !*e.Enabled}, lookEvery: lookEvery,
+		slots: make(chan struct{}, e.Concurrency), queue: make(chan struct{}, 2*e.Concurrency), limit: rate.NewLimiter(rate.Inf, 0),
 	}
 	if e.Rate > 0 {
 		l.limit = rate.NewLimiter(rate.Limit(e.Rate), max(int(e.Rate), 1))
@@ -93,7 +99,7 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 		return nil, putOff(spread(lookDisabled), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
 	}
 	if pause := l.asked(); pause > 0 {
-		return nil, putOff(pause+rand.N(leastPutOff), CodeUnavailable, "endpoint %s has asked for a pause", l.key)
+		return nil, putOff(pause+rand.N(leastPutOff), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
 	}
 	if l.breaker.State() == gobreaker.StateOpen {
 		return nil, l.away()
@@ -179,7 +185,7 @@ func spread(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 func (l *lane) asked() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return time.Until(l.quiet)
+	return max(time.Until(l.quiet), l.state.PausedUntil.Sub(l.now()))
 }
 
 // turn is when an event comes again for which there was no room: one after the other, as fast as the endpoint answers.
@@ -208,13 +214,23 @@ func (l *lane) note(ctx context.Context, a *Attempt, err error) {
 	if until := time.Now().Add(a.retryAfter); a.retryAfter > 0 && until.After(l.quiet) {
 		l.quiet = until
 	}
-	if a.Err == nil {
-		l.failing, l.worked = time.Time{}, time.Now()
+	if l.failures++; a.Err == nil {
+		l.failing, l.failures, l.worked = time.Time{}, 0, time.Now()
 	} else if l.failing.IsZero() {
 		l.failing = time.Now() // never before the success
 	}
 	failing, worked, state := l.failing, l.worked, l.state
+	often := l.failures >= failingAfter && time.Since(state.WorkedAt) > calmFor
 	l.mu.Unlock()
+	if until := l.now().Add(a.retryAfter).UTC(); a.retryAfter > time.Second && until.Sub(state.PausedUntil) > time.Second {
+		l.change(ctx, func(st *State) bool {
+			longer := !st.Disabled && until.Sub(st.PausedUntil) > time.Second
+			if longer {
+				st.PausedUntil = until
+			}
+			return longer
+		})
+	}
 	known := state.failsSince(worked)
 	switch {
 	case a.Err == nil && !state.FailingSince.IsZero():
@@ -223,8 +239,11 @@ func (l *lane) note(ctx context.Context, a *Attempt, err error) {
 	case coded(a.Err, CodeGone) && l.shared == nil: // of a host that events name, one URL may be gone and the next not
 		began := l.now().Add(-time.Since(a.StartedAt))
 		l.disable(ctx, "it answered 410 Gone", func(st *State) bool { return began.After(st.ChangedAt) }) // else somebody has enabled it since
-	case !known && time.Since(failing) >= rememberAfter:
-		l.change(ctx, func(st *State) bool { return st.fail(failing, worked) })
+	case !known && (often || time.Since(failing) >= rememberAfter):
+		news := false
+		if l.change(ctx, func(st *State) bool { news = st.fail(failing, worked); return news }) && news {
+			l.log.Warn().Err(a.Err).Msg("webhook endpoint fails every request")
+		}
 	case known && l.expired(&state):
 		l.disable(ctx, "nothing but failures since "+state.FailingSince.Format(time.RFC3339), l.expired)
 	}
@@ -262,7 +281,7 @@ func (l *lane) change(ctx context.Context, fn func(*State) bool) bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if fn(&l.state) && l.shared == nil {
-			l.meters.setDisabled(l.state.Disabled)
+			l.meters.setState(l.state)
 		}
 		return true
 	}
@@ -273,8 +292,8 @@ func (l *lane) change(ctx context.Context, fn func(*State) bool) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state, l.looked = st, time.Now()
-	l.meters.setDisabled(st.Disabled)
+	l.looked = time.Now()
+	l.takeLocked(st)
 	return true
 }
 
@@ -288,7 +307,7 @@ func (l *lane) look(ctx context.Context) (st State, known bool) {
 		return l.state, true
 	}
 	if l.known && !l.state.Disabled {
-		fresh = fresh.Add(-lookEvery)
+		fresh = fresh.Add(-l.lookEvery)
 	} else {
 		l.mu.Unlock()
 		l.reading.Lock()
@@ -311,9 +330,17 @@ func (l *lane) look(ctx context.Context) (st State, known bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.state, l.known = read, true
-	l.meters.setDisabled(read.Disabled)
+	l.takeLocked(read)
 	return read, true
+}
+
+// takeLocked takes over a stored state. An operator's enable ends a pause.
+func (l *lane) takeLocked(st State) {
+	if st.ChangedAt.After(l.state.ChangedAt) {
+		l.quiet = time.Time{}
+	}
+	l.state, l.known = st, true
+	l.meters.setState(st)
 }
 
 func coded(err error, code string) bool {

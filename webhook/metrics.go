@@ -3,6 +3,7 @@ package webhook
 import (
 	"errors"
 	"strings"
+	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -10,9 +11,12 @@ import (
 // Metrics count what endpoints do, of all subscriptions that they are given to. They are a [prometheus.Collector]: register them once. Labels
 // are subscriptions and the keys of their endpoints; events make none, and those of a subscription are gone when it ends. A scrape asks nobody.
 type Metrics struct {
-	attempts, postponed *prometheus.CounterVec
-	seconds             *prometheus.HistogramVec
-	disabled            *prometheus.GaugeVec
+	attempts, postponed       *prometheus.CounterVec
+	seconds                   *prometheus.HistogramVec
+	disabled, failing, paused *prometheus.GaugeVec
+
+	mu       sync.Mutex
+	labelled map[string]bool // the queues that have counters of their own
 }
 
 // NewMetrics makes some for [Config] and [TapConfig].
@@ -34,11 +38,18 @@ func NewMetrics() *Metrics {
 		disabled: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "jetmesh_webhook_endpoint_disabled", Help: "1 if the endpoint is disabled and its events wait, as this process knows; 0 if not.",
 		}, labels),
+		failing: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "jetmesh_webhook_endpoint_failing", Help: "1 while every request to the endpoint fails; absent otherwise.",
+		}, labels),
+		paused: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "jetmesh_webhook_endpoint_paused_until_seconds", Help: "Unix time of the end of the latest pause that the endpoint asked for by Retry-After.",
+		}, labels),
+		labelled: map[string]bool{},
 	}
 }
 
 func (m *Metrics) all() []*prometheus.MetricVec {
-	return []*prometheus.MetricVec{m.attempts.MetricVec, m.postponed.MetricVec, m.seconds.MetricVec, m.disabled.MetricVec}
+	return []*prometheus.MetricVec{m.attempts.MetricVec, m.postponed.MetricVec, m.seconds.MetricVec, m.disabled.MetricVec, m.failing.MetricVec, m.paused.MetricVec}
 }
 
 // Describe implements [prometheus.Collector].
@@ -61,11 +72,36 @@ func (m *Metrics) SetDisabled(tap string, disabled bool) {
 		m.forget(tap)
 		return
 	}
-	meters{Metrics: m, subscription: tap, endpoint: defaultKey}.setDisabled(true)
+	meters{Metrics: m, subscription: tap, endpoint: defaultKey}.setState(State{Disabled: true})
+}
+
+// SetState tells of the endpoint of a [Sender], which exists only while there is something to send. A healthy one has no such series.
+func (m *Metrics) SetState(queue string, st State) {
+	meters{Metrics: m, subscription: queue, endpoint: defaultKey}.setState(st)
+	if !st.Disabled {
+		m.disabled.DeleteLabelValues(queue, defaultKey)
+	}
+}
+
+// The first mostLabelled queues that send something have counters of their own, and all others share those of otherQueues. Each costs some
+// 25 series.
+const mostLabelled, otherQueues = 200, "(other)"
+
+func (m *Metrics) labelOf(queue string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.labelled[queue] && len(m.labelled) >= mostLabelled {
+		return otherQueues
+	}
+	m.labelled[queue] = true
+	return queue
 }
 
 // forget drops what was counted for a subscription that has ended.
 func (m *Metrics) forget(subscription string) {
+	m.mu.Lock()
+	delete(m.labelled, subscription)
+	m.mu.Unlock()
 	for _, v := range m.all() {
 		v.DeletePartialMatch(prometheus.Labels{"subscription": subscription})
 	}
@@ -76,6 +112,7 @@ type meters struct {
 	*Metrics
 	subscription, endpoint string
 	off                    bool // by its settings
+	stateless              bool // its state is told by [Metrics.SetState]
 }
 
 // byEvents labels all hosts that events name. No endpoint's key has parentheses.
@@ -109,9 +146,19 @@ func (m meters) waits(err error) {
 	}
 }
 
-func (m meters) setDisabled(disabled bool) {
+func (m meters) setState(st State) {
+	if m.stateless {
+		return
+	}
+	for gauge, value := range map[*prometheus.GaugeVec]int64{m.failing: min(st.FailingSince.Unix(), 1), m.paused: st.PausedUntil.Unix()} {
+		if value > 0 {
+			gauge.WithLabelValues(m.subscription, m.endpoint).Set(float64(value))
+		} else { // the zero time
+			gauge.DeleteLabelValues(m.subscription, m.endpoint)
+		}
+	}
 	value := 0.0
-	if disabled || m.off {
+	if st.Disabled || m.off {
 		value = 1
 	}
 	m.disabled.WithLabelValues(m.subscription, m.endpoint).Set(value)

@@ -21,6 +21,7 @@ type delivery struct {
 	key    string // of the endpoint
 	url    *url.URL
 	client *Client
+	tokens *tokens  // nil without OAuth
 	hides  []string // what sensitive returns; nil: not known yet
 
 	owner    bool // the receiver is the event's handler, see [Owner]
@@ -76,6 +77,26 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 		h.Set(headerStandardID, e.ID)
 	}
 	return req, nil
+}
+
+// shownRequest are a request's headers for the delivery log. Configured values may be passwords, and a signature lets its reader repeat
+// the request.
+func (d *delivery) shownRequest(h http.Header) map[string]string {
+	shown := make(map[string]string, len(h))
+	for name, values := range h {
+		shown[name] = values[0]
+	}
+	for name := range d.Headers {
+		shown[http.CanonicalHeaderKey(name)] = hidden
+	}
+	if text := shown[HeaderSignature]; text != "" {
+		signatures := strings.Fields(text)
+		for i, s := range signatures {
+			signatures[i] = s[:15] + hidden // enough to compare with the receiver's
+		}
+		shown[HeaderSignature] = strings.Join(signatures, " ")
+	}
+	return shown
 }
 
 // passTrace sends the W3C trace context of this attempt's span, else that of the event's writer. Only an owner gets the tracestate,

@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/read"
 	"jetmesh/mesh"
 )
 
@@ -22,6 +24,7 @@ type State struct {
 	ChangedBy    string    `json:"changedBy,omitempty"`
 	ChangedAt    time.Time `json:"changedAt,omitzero"`    // when it was disabled or enabled
 	FailingSince time.Time `json:"failingSince,omitzero"` // nothing but failures since then; zero: it works
+	PausedUntil  time.Time `json:"pausedUntil,omitzero"`  // the receiver asked by Retry-After for no requests until then
 }
 
 // failsSince reports whether failures are known that no later success ended. One may have been missed: NATS was away when it was to be stored.
@@ -100,7 +103,7 @@ func (s States) Disable(ctx context.Context, subscription, endpoint, by, reason 
 
 func (s States) set(ctx context.Context, subscription, endpoint string, to State) (State, error) {
 	return s.change(ctx, subscription, endpoint, func(st *State) bool {
-		if st.Disabled == to.Disabled && st.FailingSince.IsZero() {
+		if st.Disabled == to.Disabled && st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) {
 			return false
 		}
 		*st, st.ChangedAt = to, s.m.Now().UTC()
@@ -155,6 +158,41 @@ func (s States) All(ctx context.Context) ([]Known, error) {
 // connection as [States.All].
 func (s States) Watch(ctx context.Context, fn func()) error {
 	return s.documents().Watch(ctx, "endpoint.>", fn)
+}
+
+// Follow calls take with every state and every later change, until ctx ends; a state that was removed comes as the zero State. It calls
+// current whenever it has read all. It needs the same connection as [States.All].
+func (s States) Follow(ctx context.Context, take func(Known), current func()) {
+	d := s.documents()
+	prefix := d.Subject("endpoint.")
+	known, stale := map[string]bool{}, map[string]bool{}
+	tell := func(key string, st State) {
+		subscription, endpoint, _ := strings.Cut(key, ".")
+		take(Known{subscription, endpoint, st})
+	}
+	read.Source{JS: s.m.JetStream(), Stream: d.Stream(), Subject: prefix + ">"}.Follow(ctx, read.Follower{
+		Failed: func(err error) { s.m.Logger().Debug().Err(err).Msg("follow the states of webhook endpoints") },
+		Begin:  func() { stale = maps.Clone(known) },
+		Take: func(msg *read.Message) {
+			var st State
+			key := strings.TrimPrefix(msg.Subject, prefix)
+			delete(stale, key)
+			if known[key] = true; msg.Deleted() {
+				delete(known, key)
+			} else if json.Unmarshal(msg.Data, &st) != nil {
+				st = State{Disabled: true} // All and Get report it
+			}
+			tell(key, st)
+		},
+		Current: func(read.Moment) {
+			for key := range stale { // lost with the bucket
+				delete(known, key)
+				tell(key, State{})
+			}
+			clear(stale)
+			current()
+		},
+	})
 }
 
 // Forget removes the state of an endpoint that is no more.

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -40,6 +41,8 @@ type Config struct {
 	Observe func(*Attempt)
 	Metrics *Metrics // default: none
 	Logger  zerolog.Logger
+
+	shared *Client // of a [Sender]
 }
 
 const (
@@ -56,6 +59,8 @@ type handler struct {
 	cfg       Config
 	states    *States
 	endpoints map[string]*route
+	transform func(context.Context, *mesh.Event) ([]byte, error) // may be nil
+	batcher   *batcher                                           // may be nil
 
 	mu        sync.Mutex
 	strange   map[string]*lane // of hosts that events name
@@ -134,7 +139,13 @@ func (h *handler) add(f *faults, key string, e Endpoint) {
 	e.check(f)
 	client := h.cfg.Client
 	client.ConnectTimeout, client.AllowPrivateNetworks, client.AllowedHosts = e.ConnectTimeout, !*e.BlockPrivateNetworks, append(slices.Clip(client.AllowedHosts), e.AllowedHosts...)
-	c, err := NewClient(client)
+	c, err := h.cfg.shared, error(nil)
+	if e.TLS != nil {
+		c, client.TLSConfig = nil, e.TLS.config(client.TLSConfig, f)
+	}
+	if c == nil {
+		c, err = NewClient(client)
+	}
 	if len(f.errs) == before && err != nil {
 		f.errs = append(f.errs, fmt.Errorf("endpoint %s: %w", key, err))
 	}
@@ -142,7 +153,13 @@ func (h *handler) add(f *faults, key string, e Endpoint) {
 		return
 	}
 	r := &route{delivery: delivery{Endpoint: e, key: key, client: c}, lane: newLane(h.cfg.Name, key, &e, h.states, h.cfg.Metrics, h.cfg.Logger)}
-	r.lane.meters.setDisabled(false)
+	if e.OAuth != nil {
+		r.tokens = newTokens(e.OAuth, c, e.RequestTimeout)
+	}
+	if h.cfg.shared != nil {
+		r.lane.meters.subscription, r.lane.meters.stateless = h.cfg.Metrics.labelOf(h.cfg.Name), true
+	}
+	r.lane.meters.setState(State{})
 	r.lane.meters.begin()
 	if e.URL != "" {
 		r.url, _ = url.Parse(e.URL)
@@ -192,7 +209,27 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		l.meters.waits(err)
 		return err
 	}
-	a, err := l.try(ctx, func() *Attempt { return to.send(ctx, &d.Event, d.Attempt) })
+	if h.transform != nil {
+		body, err := h.transform(ctx, &d.Event)
+		if err != nil {
+			return h.untransformed(&d, err)
+		}
+		if body == nil {
+			d.Note("not sent: the transformation returned null")
+			return nil
+		}
+		d.Payload, d.ContentType = body, mesh.DefaultContentType
+	}
+	send := func(e *mesh.Event) (*Attempt, error) {
+		return l.try(ctx, func() *Attempt { return to.send(ctx, e, d.Attempt) })
+	}
+	var a *Attempt
+	var err error
+	if h.batcher != nil {
+		a, err = h.batcher.add(ctx, &d.Event, d.Attempt, send)
+	} else {
+		a, err = send(&d.Event)
+	}
 	if err != nil {
 		l.meters.waits(err)
 		return err
@@ -208,6 +245,18 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		return mesh.RetryAfter(max(a.retryAfter, h.cfg.Backoff.Delay(d.Attempt)), a.Err)
 	}
 	return a.Err
+}
+
+// untransformed logs a failed transformation as an attempt. It would fail again, unless it only ran out of time.
+func (h *handler) untransformed(d *mesh.Delivery[[]byte], cause error) error {
+	err := failure(CodeTransform, "the transformation failed: %.200s", cause)
+	if !errors.Is(cause, context.DeadlineExceeded) {
+		err = mesh.Permanent(err)
+	}
+	if h.cfg.Observe != nil {
+		h.cfg.Observe(&Attempt{Endpoint: defaultKey, EventID: d.ID, Type: d.Type, Number: d.Attempt, StartedAt: time.Now(), Err: err})
+	}
+	return err
 }
 
 // close ends connections and metrics that nobody uses any more.

@@ -21,6 +21,12 @@ type TapConfig struct {
 	Endpoint  Endpoint
 	Start     mesh.Start // where it begins when it is new; default: with the oldest event of the stream
 
+	Match   func(*mesh.Event) bool // chooses among the events of Types; default: all
+	Ordered bool                   // see [mesh.Subscription]
+	Batch   int                    // events in one request at most, up to 100, see [BatchType]; default: each is a request of its own
+	// Transform returns the JSON that is sent in place of an event's payload, or nil to send nothing. An error makes a dead letter.
+	Transform func(context.Context, *mesh.Event) ([]byte, error)
+
 	Client     ClientConfig // see [Config]
 	MaxRetries int          // see [Config]
 	Backoff    mesh.Backoff // see [mesh.Subscription]
@@ -37,10 +43,10 @@ type TapConfig struct {
 // The headers by which events choose and change their own endpoint do not count here. While the endpoint is disabled or away its events wait
 // in the stream, as long as that keeps them; what it missed, the outbox's Operator.Refill brings.
 func Tap(cfg TapConfig) []mesh.Subscription {
-	h, err := cfg.handler(false)
+	h, err := cfg.handler(false, nil)
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
 		s := mesh.Tap(cfg.Name, mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-			if !matches(cfg.Types, d.Type) {
+			if !MatchesType(cfg.Types, d.Type) || cfg.Match != nil && !cfg.Match(&d.Event) {
 				return nil
 			}
 			return h.patiently(ctx, d)
@@ -51,10 +57,10 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 }
 
 // handler makes the handler of the one endpoint.
-func (cfg *TapConfig) handler(owner bool) (*handler, error) {
+func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	h, err := newHandler(Config{
 		Name: cfg.Name, Endpoint: cfg.Endpoint, Client: cfg.Client, Backoff: cfg.Backoff, Mesh: cfg.Mesh, Observe: cfg.Observe, Metrics: cfg.Metrics, Logger: cfg.Logger,
-		RefuseOverrides: true,
+		RefuseOverrides: true, shared: shared,
 	})
 	if err != nil {
 		return nil, err
@@ -62,7 +68,13 @@ func (cfg *TapConfig) handler(owner bool) (*handler, error) {
 	if cfg.Endpoint.URL == "" {
 		return nil, &mesh.FieldError{Field: "url", Reason: "is missing"}
 	}
-	h.endpoints[defaultKey].owner = owner
+	if cfg.Batch < 0 || cfg.Batch > mostBatch {
+		return nil, &mesh.FieldError{Field: "batch", Reason: "must be 0 to 100"}
+	}
+	if cfg.Batch > 1 {
+		h.batcher = &batcher{size: cfg.Batch}
+	}
+	h.endpoints[defaultKey].owner, h.transform = owner, cfg.Transform
 	return h, nil
 }
 
@@ -76,14 +88,16 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 		if err != nil {
 			return append(list, s.Invalid(err))
 		}
-		s.Backoff, s.Start, s.Concurrency = cfg.Backoff, cfg.Start, h.endpoints[defaultKey].Concurrency
+		s.Backoff, s.Start, s.Ordered = cfg.Backoff, cfg.Start, cfg.Ordered
+		s.Concurrency = min(h.endpoints[defaultKey].Concurrency*max(cfg.Batch, 1), 10_000)
 		list = append(list, s)
 	}
 	list[0] = list[0].AtEnd(h.close)
 	return list
 }
 
-func matches(types []string, eventType string) bool {
+// MatchesType reports whether an event type is among types, in which order.* stands for all that begin so. No types match all.
+func MatchesType(types []string, eventType string) bool {
 	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
 		begin, more := strings.CutSuffix(t, "*")
 		return t == eventType || more && strings.HasPrefix(eventType, begin)
@@ -100,7 +114,7 @@ func (h *handler) patiently(ctx context.Context, d mesh.Delivery[[]byte]) error 
 		if !errors.As(err, &postponed) {
 			return err
 		}
-		wait := postponed.Delay
+		wait := min(postponed.Delay, time.Minute) // an operator may end a pause
 		if deadline, ok := ctx.Deadline(); ok {
 			wait = min(wait, time.Until(deadline)-time.Second) // a handler that outlives its time has failed
 		}

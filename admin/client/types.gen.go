@@ -212,6 +212,7 @@ const (
 	ReplayCommands     JobKind = "replay-commands"
 	ReplayDeadLetters  JobKind = "replay-dead-letters"
 	ReplayEvents       JobKind = "replay-events"
+	ReplayWebhooks     JobKind = "replay-webhooks"
 	SkipCommands       JobKind = "skip-commands"
 	SkipEvents         JobKind = "skip-events"
 	SucceedCommands    JobKind = "succeed-commands"
@@ -233,6 +234,8 @@ func (e JobKind) Valid() bool {
 	case ReplayDeadLetters:
 		return true
 	case ReplayEvents:
+		return true
+	case ReplayWebhooks:
 		return true
 	case SkipCommands:
 		return true
@@ -627,6 +630,9 @@ func (e ListEventsParamsSort) Valid() bool {
 type Action struct {
 	Reason string `json:"reason,omitempty,omitzero"`
 }
+
+// AsyncAPI defines model for AsyncAPI.
+type AsyncAPI = map[string]interface{}
 
 // Attempt defines model for Attempt.
 type Attempt struct {
@@ -1371,6 +1377,9 @@ type Me struct {
 	// RunbookUrl for a failure, with {consumer} and {eventType} in their places
 	RunbookUrl string `json:"runbookUrl,omitempty,omitzero"`
 
+	// Tenant of a token that manages this tenant's webhook endpoints and nothing else
+	Tenant string `json:"tenant,omitempty,omitzero"`
+
 	// TraceUrl of a trace, with {traceId} in its place
 	TraceUrl string `json:"traceUrl,omitempty,omitzero"`
 	Version  string `json:"version"`
@@ -1773,6 +1782,7 @@ type WebhookAttempt struct {
 	// ConnectedMs until there was a connection
 	ConnectedMs float32 `json:"connectedMs,omitempty,omitzero"`
 	DurationMs  float32 `json:"durationMs"`
+	EndpointId  string  `json:"endpointId,omitempty,omitzero"`
 	Error       string  `json:"error,omitempty,omitzero"`
 	ErrorCode   string  `json:"errorCode,omitempty,omitzero"`
 	EventId     string  `json:"eventId"`
@@ -1782,8 +1792,11 @@ type WebhookAttempt struct {
 	FirstByteMs float32 `json:"firstByteMs,omitempty,omitzero"`
 
 	// Location where a redirect points, without its query
-	Location  string    `json:"location,omitempty,omitzero"`
-	StartedAt time.Time `json:"startedAt"`
+	Location string `json:"location,omitempty,omitzero"`
+
+	// RequestHeaders all that were sent; configured values are hidden and signatures cut short
+	RequestHeaders map[string]string `json:"requestHeaders,omitempty,omitzero"`
+	StartedAt      time.Time         `json:"startedAt"`
 
 	// Status absent: no answer
 	Status    int  `json:"status,omitempty,omitzero"`
@@ -1798,6 +1811,7 @@ type WebhookAttemptPage struct {
 
 // WebhookEndpoint defines model for WebhookEndpoint.
 type WebhookEndpoint struct {
+	BatchSize   int `json:"batchSize,omitempty,omitzero"`
 	Concurrency int `json:"concurrency,omitempty,omitzero"`
 
 	// Configured it stands in the settings of a process, and can be enabled and disabled here alone
@@ -1820,15 +1834,26 @@ type WebhookEndpoint struct {
 	FailingSince time.Time         `json:"failingSince,omitempty,omitzero"`
 	Headers      map[string]string `json:"headers,omitempty,omitzero"`
 	Id           string            `json:"id"`
+	Match        map[string]string `json:"match,omitempty,omitzero"`
 	MaxRetries   int               `json:"maxRetries,omitempty,omitzero"`
 	Method       string            `json:"method,omitempty,omitzero"`
 	Name         string            `json:"name"`
 
+	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
+	Oauth   *WebhookOAuth `json:"oauth,omitempty"`
+	Ordered bool          `json:"ordered,omitempty,omitzero"`
+
 	// Owner the consumer whose handler it is
-	Owner                 string `json:"owner,omitempty,omitzero"`
-	RatePerSecond         int    `json:"ratePerSecond,omitempty,omitzero"`
-	RequestTimeoutSeconds int    `json:"requestTimeoutSeconds,omitempty,omitzero"`
-	RetryClientErrors     *bool  `json:"retryClientErrors,omitempty"`
+	Owner string `json:"owner,omitempty,omitzero"`
+
+	// PausedUntil the receiver asked by Retry-After for no requests until then
+	PausedUntil time.Time `json:"pausedUntil,omitempty,omitzero"`
+
+	// Queued its events wait in a queue, which is not listed among the subscriptions
+	Queued                bool  `json:"queued,omitempty,omitzero"`
+	RatePerSecond         int   `json:"ratePerSecond,omitempty,omitzero"`
+	RequestTimeoutSeconds int   `json:"requestTimeoutSeconds,omitempty,omitzero"`
+	RetryClientErrors     *bool `json:"retryClientErrors,omitempty"`
 
 	// Secrets that sign, the newest first
 	Secrets []struct {
@@ -1839,18 +1864,29 @@ type WebhookEndpoint struct {
 	SigningEnabled  bool   `json:"signingEnabled"`
 
 	// Subscription under which failures, dead letters and lag of it are found
-	Subscription     string    `json:"subscription"`
-	SuccessStatusMax int       `json:"successStatusMax,omitempty,omitzero"`
-	SuccessStatusMin int       `json:"successStatusMin,omitempty,omitzero"`
-	UpdatedAt        time.Time `json:"updatedAt,omitempty,omitzero"`
-	UpdatedBy        string    `json:"updatedBy,omitempty,omitzero"`
+	Subscription     string `json:"subscription"`
+	SuccessStatusMax int    `json:"successStatusMax,omitempty,omitzero"`
+	SuccessStatusMin int    `json:"successStatusMin,omitempty,omitzero"`
+	Tenant           string `json:"tenant,omitempty,omitzero"`
+
+	// Tls PEM. An update without it keeps it; {} removes it
+	Tls       *WebhookTLS `json:"tls,omitempty"`
+	Transform string      `json:"transform,omitempty,omitzero"`
+	UpdatedAt time.Time   `json:"updatedAt,omitempty,omitzero"`
+	UpdatedBy string      `json:"updatedBy,omitempty,omitzero"`
 
 	// Url its host; empty if configured
 	Url string `json:"url"`
+
+	// Waiting events in its queue
+	Waiting int `json:"waiting,omitempty,omitzero"`
 }
 
 // WebhookEndpointInput defines model for WebhookEndpointInput.
 type WebhookEndpointInput struct {
+	// BatchSize above 1 the body is a JSON array of up to so many events. An update without it keeps it
+	BatchSize int `json:"batchSize,omitempty,omitzero"`
+
 	// Concurrency requests at once, of each process (default: 16)
 	Concurrency int `json:"concurrency,omitempty,omitzero"`
 
@@ -1869,12 +1905,21 @@ type WebhookEndpointInput struct {
 	// Headers sent with each request; their values are not shown
 	Headers map[string]string `json:"headers,omitempty,omitzero"`
 
+	// Match headers that an event must have. An update without it keeps it; {} removes it
+	Match *map[string]string `json:"match,omitempty"`
+
 	// MaxRetries default: 300
 	MaxRetries int `json:"maxRetries,omitempty,omitzero"`
 
 	// Method default: POST
 	Method WebhookEndpointInputMethod `json:"method,omitempty,omitzero"`
 	Name   string                     `json:"name"`
+
+	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
+	Oauth *WebhookOAuth `json:"oauth,omitempty"`
+
+	// Ordered the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed
+	Ordered bool `json:"ordered,omitempty,omitzero"`
 
 	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 are dead letters, the rest is retried (maxRetries defaults to 10). It cannot be changed
 	Owner string `json:"owner,omitempty,omitzero"`
@@ -1901,6 +1946,15 @@ type WebhookEndpointInput struct {
 	// SuccessStatusMin default: 200
 	SuccessStatusMin int `json:"successStatusMin,omitempty,omitzero"`
 
+	// Tenant it gets only events whose header tenant has this value; cannot be changed
+	Tenant string `json:"tenant,omitempty,omitzero"`
+
+	// Tls PEM. An update without it keeps it; {} removes it
+	Tls *WebhookTLS `json:"tls,omitempty"`
+
+	// Transform a CEL expression over event and data, whose value is sent; null sends nothing. An update without it keeps it; "" removes it
+	Transform *string `json:"transform,omitempty"`
+
 	// Url http or https; shown without its path
 	Url string `json:"url"`
 }
@@ -1914,6 +1968,49 @@ type WebhookEndpointInputSignatureScheme string
 // WebhookEndpointList defines model for WebhookEndpointList.
 type WebhookEndpointList struct {
 	Items []WebhookEndpoint `json:"items"`
+}
+
+// WebhookEventType defines model for WebhookEventType.
+type WebhookEventType struct {
+	Deprecated  bool   `json:"deprecated,omitempty,omitzero"`
+	Description string `json:"description"`
+
+	// Example a payload
+	Example interface{}            `json:"example,omitempty,omitzero"`
+	Name    string                 `json:"name"`
+	Schema  map[string]interface{} `json:"schema,omitempty,omitzero"`
+}
+
+// WebhookEventTypeInput defines model for WebhookEventTypeInput.
+type WebhookEventTypeInput struct {
+	Deprecated bool `json:"deprecated,omitempty,omitzero"`
+
+	// Description Markdown
+	Description string `json:"description"`
+
+	// Example a payload that matches the schema
+	Example interface{} `json:"example,omitempty,omitzero"`
+
+	// Schema JSON Schema of the payload, without outside references
+	Schema map[string]interface{} `json:"schema,omitempty,omitzero"`
+}
+
+// WebhookEventTypeList defines model for WebhookEventTypeList.
+type WebhookEventTypeList struct {
+	Items []WebhookEventType `json:"items"`
+}
+
+// WebhookOAuth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
+type WebhookOAuth struct {
+	Audience string `json:"audience,omitempty,omitzero"`
+	ClientId string `json:"clientId,omitempty,omitzero"`
+
+	// ClientSecret never shown
+	ClientSecret string   `json:"clientSecret,omitempty,omitzero"`
+	Scopes       []string `json:"scopes,omitempty,omitzero"`
+
+	// TokenUrl shown without its path
+	TokenUrl string `json:"tokenUrl,omitempty,omitzero"`
 }
 
 // WebhookRedelivered defines model for WebhookRedelivered.
@@ -1930,12 +2027,58 @@ type WebhookRedelivery struct {
 	Reason  string `json:"reason,omitempty,omitzero"`
 }
 
+// WebhookReplay defines model for WebhookReplay.
+type WebhookReplay struct {
+	DryRun bool `json:"dryRun,omitempty,omitzero"`
+
+	// FailedOnly only its dead letters
+	FailedOnly bool `json:"failedOnly,omitempty,omitzero"`
+
+	// From events that were written at this time or later; with failedOnly, that were given up then
+	From      time.Time `json:"from"`
+	PerSecond int       `json:"perSecond,omitempty,omitzero"`
+
+	// Preview of a dryRun: the job takes just the set that it has shown
+	Preview string `json:"preview,omitempty,omitzero"`
+	Reason  string `json:"reason,omitempty,omitzero"`
+
+	// To and before this one (default: now)
+	To time.Time `json:"to,omitempty,omitzero"`
+}
+
 // WebhookRotation defines model for WebhookRotation.
 type WebhookRotation struct {
 	// OverlapSeconds for which the old one signs, too (default: 86400)
 	OverlapSeconds int    `json:"overlapSeconds,omitempty,omitzero"`
 	Reason         string `json:"reason,omitempty,omitzero"`
 	Secret         string `json:"secret,omitempty,omitzero"`
+}
+
+// WebhookStats defines model for WebhookStats.
+type WebhookStats struct {
+	Attempts int     `json:"attempts"`
+	P50Ms    float32 `json:"p50Ms"`
+	P95Ms    float32 `json:"p95Ms"`
+	P99Ms    float32 `json:"p99Ms"`
+
+	// Since of the oldest attempt that counts
+	Since     time.Time `json:"since,omitempty,omitzero"`
+	Succeeded int       `json:"succeeded"`
+
+	// SuccessRate 0 to 1; 0 without attempts
+	SuccessRate float32 `json:"successRate"`
+}
+
+// WebhookTLS PEM. An update without it keeps it; {} removes it
+type WebhookTLS struct {
+	// Ca trusted beside the system's roots
+	Ca string `json:"ca,omitempty,omitzero"`
+
+	// Certificate the client certificate
+	Certificate string `json:"certificate,omitempty,omitzero"`
+
+	// Key of the client certificate; never shown
+	Key string `json:"key,omitempty,omitzero"`
 }
 
 // Actor defines model for Actor.
@@ -1967,6 +2110,27 @@ type CreatedTo = time.Time
 
 // Cursor defines model for Cursor.
 type Cursor = string
+
+// DeliveryEndpoint defines model for DeliveryEndpoint.
+type DeliveryEndpoint = string
+
+// DeliveryEvent defines model for DeliveryEvent.
+type DeliveryEvent = string
+
+// DeliveryFrom defines model for DeliveryFrom.
+type DeliveryFrom = time.Time
+
+// DeliveryOutcome defines model for DeliveryOutcome.
+type DeliveryOutcome = string
+
+// DeliveryStatus defines model for DeliveryStatus.
+type DeliveryStatus = int
+
+// DeliveryTo defines model for DeliveryTo.
+type DeliveryTo = time.Time
+
+// DeliveryType defines model for DeliveryType.
+type DeliveryType = string
 
 // ErrorCodes defines model for ErrorCodes.
 type ErrorCodes = []string
@@ -2036,6 +2200,9 @@ type SubscriptionName = string
 
 // Target defines model for Target.
 type Target = string
+
+// Tenant defines model for Tenant.
+type Tenant = string
 
 // TraceId defines model for TraceId.
 type TraceId = string
@@ -2438,6 +2605,35 @@ type ResumeSubscriptionParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// SearchWebhookDeliveriesParams defines parameters for SearchWebhookDeliveries.
+type SearchWebhookDeliveriesParams struct {
+	EndpointId DeliveryEndpoint `form:"endpointId,omitempty" json:"endpointId,omitempty,omitzero"`
+
+	// Outcome failed searches the log of failures, which reaches further back
+	Outcome DeliveryOutcome `form:"outcome,omitempty" json:"outcome,omitempty,omitzero"`
+
+	// Status of the answer
+	Status    DeliveryStatus `form:"status,omitempty" json:"status,omitempty,omitzero"`
+	EventId   DeliveryEvent  `form:"eventId,omitempty" json:"eventId,omitempty,omitzero"`
+	EventType DeliveryType   `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+
+	// From started at this time or later
+	From DeliveryFrom `form:"from,omitempty" json:"from,omitempty,omitzero"`
+
+	// To started before this time
+	To    DeliveryTo `form:"to,omitempty" json:"to,omitempty,omitzero"`
+	Limit Limit      `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor Cursor `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
+}
+
+// ListWebhookEndpointsParams defines parameters for ListWebhookEndpoints.
+type ListWebhookEndpointsParams struct {
+	// Tenant only the endpoints of this tenant
+	Tenant Tenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
+}
+
 // CreateWebhookEndpointParams defines parameters for CreateWebhookEndpoint.
 type CreateWebhookEndpointParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
@@ -2500,11 +2696,29 @@ type RedeliverToWebhookEndpointParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// ReplayToWebhookEndpointParams defines parameters for ReplayToWebhookEndpoint.
+type ReplayToWebhookEndpointParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // RotateWebhookSecretParams defines parameters for RotateWebhookSecret.
 type RotateWebhookSecretParams struct {
 	// IfMatch Do it only if the record still has this ETag
 	IfMatch IfMatch `json:"If-Match,omitempty,omitzero"`
 
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// DeleteWebhookEventTypeParams defines parameters for DeleteWebhookEventType.
+type DeleteWebhookEventTypeParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// PutWebhookEventTypeParams defines parameters for PutWebhookEventType.
+type PutWebhookEventTypeParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
@@ -2626,5 +2840,11 @@ type PingWebhookEndpointJSONRequestBody = Action
 // RedeliverToWebhookEndpointJSONRequestBody defines body for RedeliverToWebhookEndpoint for application/json ContentType.
 type RedeliverToWebhookEndpointJSONRequestBody = WebhookRedelivery
 
+// ReplayToWebhookEndpointJSONRequestBody defines body for ReplayToWebhookEndpoint for application/json ContentType.
+type ReplayToWebhookEndpointJSONRequestBody = WebhookReplay
+
 // RotateWebhookSecretJSONRequestBody defines body for RotateWebhookSecret for application/json ContentType.
 type RotateWebhookSecretJSONRequestBody = WebhookRotation
+
+// PutWebhookEventTypeJSONRequestBody defines body for PutWebhookEventType for application/json ContentType.
+type PutWebhookEventTypeJSONRequestBody = WebhookEventTypeInput

@@ -10,8 +10,8 @@ const endpoints = "webhook-endpoints"
 
 // ListWebhookEndpoints returns every endpoint that an operator made, the oldest first, and those of the settings of a
 // process that were disabled or fail.
-func (c *Client) ListWebhookEndpoints(ctx context.Context) (WebhookEndpointList, error) {
-	return get[WebhookEndpointList](ctx, c, nil, endpoints)
+func (c *Client) ListWebhookEndpoints(ctx context.Context, p ...ListWebhookEndpointsParams) (WebhookEndpointList, error) {
+	return get[WebhookEndpointList](ctx, c, p, endpoints)
 }
 
 // GetWebhookEndpoint returns an endpoint, without its secret.
@@ -68,4 +68,47 @@ func (c *Client) WebhookDeliveries(ctx context.Context, id string, p ...ListWebh
 // RedeliverToWebhookEndpoint sends an endpoint an event once more, whatever became of it there. Nobody else is sent it.
 func (c *Client) RedeliverToWebhookEndpoint(ctx context.Context, id string, r WebhookRedelivery, p ...RedeliverToWebhookEndpointParams) (WebhookRedelivered, error) {
 	return post[WebhookRedelivered](ctx, c, r, p, endpoints, id, "redeliver")
+}
+
+// ReplayToWebhookEndpoint starts a job that sends an endpoint the events of a time range again, or its dead letters. See [Client.Wait].
+func (c *Client) ReplayToWebhookEndpoint(ctx context.Context, id string, r WebhookReplay, p ...ReplayToWebhookEndpointParams) (Job, error) {
+	return batch(ctx, c, r, r.DryRun, p, endpoints, id, "replay")
+}
+
+// PreviewReplayToWebhookEndpoint counts what [Client.ReplayToWebhookEndpoint] would send, and changes nothing.
+func (c *Client) PreviewReplayToWebhookEndpoint(ctx context.Context, id string, r WebhookReplay) (BatchPreview, error) {
+	r.DryRun = true
+	return preview(ctx, c, r, endpoints, id, "replay")
+}
+
+// GetWebhookStats returns the success rate and latency of an endpoint's latest requests.
+func (c *Client) GetWebhookStats(ctx context.Context, id string) (WebhookStats, error) {
+	return get[WebhookStats](ctx, c, nil, endpoints, id, "stats")
+}
+
+// SearchWebhookDeliveries returns a page of the requests to all endpoints, newest first. It may be empty though more follow.
+func (c *Client) SearchWebhookDeliveries(ctx context.Context, p ...SearchWebhookDeliveriesParams) (WebhookAttemptPage, error) {
+	return get[WebhookAttemptPage](ctx, c, p, "webhook-deliveries")
+}
+
+const eventTypes = "webhook-event-types"
+
+// ListWebhookEventTypes returns the catalogue of event types.
+func (c *Client) ListWebhookEventTypes(ctx context.Context) (WebhookEventTypeList, error) {
+	return get[WebhookEventTypeList](ctx, c, nil, eventTypes)
+}
+
+// PutWebhookEventType adds a type to the catalogue, or replaces it.
+func (c *Client) PutWebhookEventType(ctx context.Context, name string, t WebhookEventTypeInput, p ...PutWebhookEventTypeParams) (WebhookEventType, error) {
+	return call[WebhookEventType](ctx, c, http.MethodPut, t, p, []string{eventTypes, name})
+}
+
+// DeleteWebhookEventType removes a type from the catalogue.
+func (c *Client) DeleteWebhookEventType(ctx context.Context, name string, p ...DeleteWebhookEventTypeParams) (WebhookEventType, error) {
+	return call[WebhookEventType](ctx, c, http.MethodDelete, nil, p, []string{eventTypes, name})
+}
+
+// GetWebhookAsyncAPI returns the catalogue as an AsyncAPI 3.0 document.
+func (c *Client) GetWebhookAsyncAPI(ctx context.Context) (AsyncAPI, error) {
+	return get[AsyncAPI](ctx, c, nil, "webhook-asyncapi")
 }

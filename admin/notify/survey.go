@@ -271,7 +271,7 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 			Advice: "start the service that runs the subscription. If it is gone for good:\njetmesh subs rm " + d.Subscription,
 			Cause:  Cause{Text: counted(int(d.Lag()), "event") + " in the stream", Count: int(d.Lag()), Since: since, Link: s.link(nil, "subscriptions", d.Subscription)},
 		}
-		if _, isHook := endpoints.IDOf(d.Subscription); isHook {
+		if _, isHook := endpoints.IDOf(d.Subscription); isHook || len(d.Consumers) == 1 && d.Subscription == endpoints.RouterOf(d.Consumers[0]) {
 			if d.Pending == 0 {
 				continue // only retries are left, which may be hours away
 			}

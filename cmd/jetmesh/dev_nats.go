@@ -105,5 +105,9 @@ func (d *dev) applyTopology(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return m.ApplyTopology(ctx, mesh.Topology{})
+	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil {
+		return err
+	}
+	_, err = m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
+	return err
 }

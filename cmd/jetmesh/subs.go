@@ -119,6 +119,10 @@ func oldestGap(f *mesh.Floor) *mesh.Gap {
 // stateOf says in a word what becomes of a subscription.
 func stateOf(s mesh.SubscriptionState) string {
 	switch {
+	case s.Queue != nil && s.Queue.PausedUntil.After(time.Now()):
+		return "paused until " + s.Queue.PausedUntil.UTC().Format(time.RFC3339)
+	case s.Queue != nil:
+		return "a queue: see jetmesh webhooks show"
 	case s.Durable == nil && s.Floor.RenamedTo != "":
 		return "renamed to " + s.Floor.RenamedTo
 	case s.Durable == nil:
@@ -135,7 +139,7 @@ func stateOf(s mesh.SubscriptionState) string {
 func newSubsShow(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
 	return s.subsRead(cmd, showAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
-		sub, err := m.Subscription(ctx, args[0])
+		sub, err := m.Destination(ctx, args[0])
 		if err != nil {
 			return err
 		}

@@ -68,6 +68,7 @@ func (s *settings) changeTokens(cmd *cobra.Command, fn func(context.Context, *ad
 func newTokenCreate(s *settings) *cobra.Command {
 	var name string
 	var permissions []string
+	var tenant admin.Tenant
 	var lifetime time.Duration
 	var o format
 	cmd := &cobra.Command{
@@ -88,14 +89,27 @@ Each is for one kind of work, and some of that reaches further:
   outbox:event:create              makes handlers do whatever an event makes them do
   outbox:audit:view                reads who did what to all kinds of records
 
-None for events reaches compensation commands. Whoever begins a job may see, pause and cancel it.`,
+None for events reaches compensation commands. Whoever begins a job may see, pause and cancel it.
+
+With --tenant the token is for a customer: it manages that tenant's webhook endpoints and sees their
+deliveries, and nothing else. It takes no --permission.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lifetime == 0 && cmd.Flags().Changed("expires-in") {
 				return usageError{errors.New("--expires-in must be more than 0; leave it out for a token that never expires")}
 			}
-			return s.changeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
-				token, text, err := tokens.Create(ctx, name, permissions, lifetime)
+			forTenant := cmd.Flags().Changed("tenant")
+			if forTenant && len(permissions) > 0 || !forTenant && len(tenant.Consumers) > 0 {
+				return usageError{errors.New("give either --permission, or --tenant and its --consumer")}
+			}
+			return s.changeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) (err error) {
+				var token admin.Token
+				var text string
+				if forTenant {
+					token, text, err = tokens.CreateForTenant(ctx, name, tenant, lifetime)
+				} else {
+					token, text, err = tokens.Create(ctx, name, permissions, lifetime)
+				}
 				if err != nil {
 					return asUsage(err)
 				}
@@ -115,7 +129,9 @@ None for events reaches compensation commands. Whoever begins a job may see, pau
 	flags.StringArrayVar(&permissions, "permission", nil, "what it may do, again for each; * for everything")
 	flags.DurationVar(&lifetime, "expires-in", 0, "how long it is good (default: until it is revoked)")
 	o.register(cmd)
-	argument(cmd, "name", "permission", "expires-in")
+	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")
+	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "whose events the tenant's endpoints may get; may be repeated (default webhook)")
+	argument(cmd, "tenant", "consumer", "name", "permission", "expires-in")
 	return cmd
 }
 
@@ -134,6 +150,9 @@ func newTokenList(s *settings) *cobra.Command {
 				}
 				table := operate.NewTable(cmd.OutOrStdout(), "ID", "NAME", "STATE", "CREATED", "EXPIRES", "LAST USED", "PERMISSIONS")
 				for _, t := range list {
+					if t.Tenant != nil {
+						t.Permissions = []string{"tenant:" + t.Tenant.Name}
+					}
 					table.Row(t.ID, t.Name, t.State(time.Now()), day(t.CreatedAt), day(t.ExpiresAt), day(t.LastUsedAt), strings.Join(t.Permissions, ","))
 				}
 				return table.Flush()

@@ -26,7 +26,8 @@ func newTopology(s *settings) *cobra.Command {
 
 func newTopologyApply(s *settings) *cobra.Command {
 	var t mesh.Topology
-	var change bool
+	var hooks mesh.WebhookStreams
+	var change, queues bool
 	var sizes map[string]int64
 	cmd := &cobra.Command{
 		Use:   "apply",
@@ -53,6 +54,11 @@ Relay and handlers only look whether the streams are there.`,
 				} else if states, err = m.ChangeStreams(ctx, t, sizes); errors.As(err, new(*mesh.FieldError)) {
 					return usageError{err}
 				}
+				if err == nil && queues {
+					var optional []mesh.StreamState
+					optional, err = m.ApplyWebhookStreams(ctx, hooks)
+					states = append(states, optional...)
+				}
 				for _, st := range states {
 					switch {
 					case st.Err != nil:
@@ -73,6 +79,10 @@ Relay and handlers only look whether the streams are there.`,
 	registerTopology(cmd.Flags(), &t)
 	cmd.Flags().BoolVar(&change, "change", false, "alter the replicas and sizes of streams that exist")
 	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
+	cmd.Flags().BoolVar(&queues, "webhook-queues", true, "make the streams for many webhook endpoints, which the first release cannot deliver from")
+	cmd.Flags().Int64Var(&hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
+	cmd.Flags().Int64Var(&hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
+	cmd.Flags().Int64Var(&hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
 	argument(cmd, "change", "size")
 	return cmd
 }

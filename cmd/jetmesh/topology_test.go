@@ -21,7 +21,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		return strings.Split(strings.TrimSpace(stdout.String()), "\n"), stderr.String(), code
 	}
 	all := func(state string) []string {
-		lines := []string{"MESH_EVENTS", "MESH_DEAD", "MESH_OUTCOMES", "KV_mesh-failures", "KV_mesh-floors", "MESH_COMMANDS", "KV_mesh-commands", "KV_mesh-admin", "MESH_AUDIT", "KV_mesh-rules", "MESH_NOTIFICATIONS", "KV_mesh-webhooks", "MESH_WEBHOOK_ATTEMPTS"}
+		lines := []string{"MESH_EVENTS", "MESH_DEAD", "MESH_OUTCOMES", "KV_mesh-failures", "KV_mesh-floors", "MESH_COMMANDS", "KV_mesh-commands", "KV_mesh-admin", "MESH_AUDIT", "KV_mesh-rules", "MESH_NOTIFICATIONS", "KV_mesh-webhooks", "MESH_WEBHOOK_ATTEMPTS", "MESH_HOOKS", "MESH_WEBHOOK_FAILURES"}
 		for i := range lines {
 			lines[i] = state + " " + lines[i]
 		}

@@ -35,7 +35,8 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 				return c.DisableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.DisableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 			}},
 	}
-	commands := []*cobra.Command{newShow(s, ofWebhooks, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s), newWebhooksRedeliver(s)}
+	commands := []*cobra.Command{newShow(s, ofWebhooks, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s), newWebhooksRedeliver(s),
+		newWebhooksStats(s), newWebhooksReplay(s, false), newWebhooksReplay(s, true)}
 	for _, a := range actions {
 		a.flags.hasIfMatch = true
 		commands = append(commands, newAction(s, ofWebhooks, a))
@@ -49,7 +50,7 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 			return ids, err
 		})
 	}
-	cmd := s.group("webhooks", "See and change the endpoints that events are delivered to by HTTP", append(commands, newWebhooksList(s), newWebhooksCreate(s))...)
+	cmd := s.group("webhooks", "See and change the endpoints that events are delivered to by HTTP", append(commands, newWebhooksList(s), newWebhooksCreate(s), newWebhooksTypes(s), newWebhooksGuide(s))...)
 	completeNames(s, cmd)
 	return cmd
 }
@@ -57,8 +58,12 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 func newWebhooksList(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, the oldest first", Args: usage(cobra.NoArgs),
 		Long: `List all endpoints, the oldest first. Those of the settings of a process are there when they were disabled or fail.`}
+	var p client.ListWebhookEndpointsParams
+	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only those of this tenant")
+	argument(cmd, "tenant")
 	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
-		return one(c, c.ListWebhookEndpoints, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
+		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
+		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
 			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS")
 			t.Piped("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE")
 			for _, e := range a.Value.Items {
@@ -82,6 +87,10 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	}
 	t.Field("enabled", enabled)
 	t.Field("failing since", e.FailingSince)
+	t.Field("paused until", e.PausedUntil)
+	if e.Queued {
+		t.Field("waiting", operate.Count(e.Waiting, "event", "events"))
+	}
 	t.Field("subscription", e.Subscription)
 	if e.Configured {
 		t.Field("settings", "of a process")
@@ -91,6 +100,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("consumers", strings.Join(e.Consumers, ", "))
 	t.Field("owner of", e.Owner)
 	t.Field("types", cmp.Or(strings.Join(e.EventTypes, ", "), "all"))
+	showWebhookOptions(t, &e)
 	t.Field("signing", yesNo(e.SigningEnabled))
 	t.Field("signature scheme", e.SignatureScheme)
 	for _, secret := range e.Secrets {
@@ -144,7 +154,7 @@ func newWebhooksPing(s *settings) *cobra.Command {
 			if c.json {
 				err = operate.PrintJSON(c.out, answer.Body)
 			} else if a.Succeeded {
-				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(id), a.Status, took(a), operate.Printable(cmp.Or(a.Answer, "nothing")))
+				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(id), a.Status, took(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
 			}
 			if err == nil && !a.Succeeded {
 				err = operate.Failed("it is not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
@@ -153,40 +163,6 @@ func newWebhooksPing(s *settings) *cobra.Command {
 		})
 	})
 	flags.register(cmd)
-	return cmd
-}
-
-func took(a client.WebhookAttempt) string {
-	return time.Duration(float64(a.DurationMs) * float64(time.Millisecond)).Round(time.Millisecond).String()
-}
-
-func newWebhooksDeliveries(s *settings) *cobra.Command {
-	var p paging
-	cmd := &cobra.Command{Use: "deliveries ID", Short: "List the latest requests to an endpoint, newest first: 1000 of the last 7 days", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		ids, err := ofWebhooks.ids(cmd, args)
-		if err != nil {
-			return err
-		}
-		return listing[client.WebhookAttempt]{
-			many: "deliveries",
-			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListWebhookDeliveries(ctx, ids[0], client.ListWebhookDeliveriesParams{Limit: p.limit, Cursor: p.cursor})
-			},
-			header: []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"},
-			row: func(a client.WebhookAttempt) []any {
-				status, text := fmt.Sprint(a.Status), a.Answer
-				if a.Status == 0 {
-					status, text = "-", a.Error
-				}
-				if a.Location != "" {
-					text = "redirect to " + a.Location
-				}
-				return []any{a.StartedAt, a.EventId, a.EventType, a.Attempt, status, took(a), operate.Clip(text, 80)}
-			},
-		}.run(c, p)
-	})
-	p.register(cmd)
 	return cmd
 }
 

@@ -25,6 +25,7 @@ type hookFlags struct {
 	headers, removeHeaders       []string
 	signing, retryClientErrors   bool
 	requestTimeout, disableAfter time.Duration
+	options                      hookOptions
 	act                          actFlags
 }
 
@@ -42,20 +43,21 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	flags.IntVar(&in.SuccessStatusMax, "success-status-max", 0, "greatest one (default 299)")
 	flags.BoolVar(&f.retryClientErrors, "retry-client-errors", true, "try again after an answer of 4xx")
 	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "from the connection to the end of the answer, 1s to 5m (default 15s)")
-	flags.IntVar(&in.Concurrency, "concurrency", 0, "requests at once, of each process (default 16)")
-	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests in a second, of each process (default: no bound)")
+	flags.IntVar(&in.Concurrency, "concurrency", 0, "requests at once (default 16)")
+	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests in a second (default: no bound)")
 	flags.IntVar(&in.MaxRetries, "max-retries", 0, "of an event, before it is a dead letter (default 300: about a day; 10 for an owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "of nothing but failures it is disabled; negative: never (default 120h)")
 	argument(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
 	complete(cmd, "signature-scheme", "sha256", "standard", "both")
 	complete(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
+	f.options.register(cmd)
 	f.act.register(cmd)
 }
 
 // apply changes what flags of the command were given. Headers are added; other lists replace the old ones.
 func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
-	var errs []error
+	errs := []error{f.options.apply(cmd, to)}
 	for _, name := range f.removeHeaders {
 		if !removeHeader(to.Headers, name) {
 			errs = append(errs, errors.New("--remove-header names a header that the endpoint does not have: `jetmesh webhooks show` lists them"))
@@ -176,7 +178,8 @@ func newWebhooksCreate(s *settings) *cobra.Command {
 	var f hookFlags
 	var secret secretFlag
 	var consumers []string
-	var owner string
+	var owner, tenant string
+	var ordered bool
 	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Make an endpoint, which is sent what is published from now on", Args: usage(cobra.NoArgs),
 		Long: `Make an endpoint, which is sent what is published from now on.
 
@@ -189,7 +192,7 @@ the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the r
 		if f.input.Name == "" || f.input.Url == "" {
 			return usageError{errors.New("give --name and --url")}
 		}
-		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner}
+		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Tenant: tenant, Ordered: ordered}
 		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
 			return err
 		}
@@ -211,7 +214,9 @@ the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the r
 	})
 	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "whose events it is sent; may be given several times, and cannot be changed (default webhook)")
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
-	argument(cmd, "consumer", "owner")
+	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
+	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
+	argument(cmd, "consumer", "owner", "tenant", "ordered")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd
@@ -267,7 +272,7 @@ func inputOf(e client.WebhookEndpoint) client.WebhookEndpointInput {
 		SignatureScheme: client.WebhookEndpointInputSignatureScheme(e.SignatureScheme), Method: client.WebhookEndpointInputMethod(e.Method), ContentType: e.ContentType,
 		Headers: e.Headers, SuccessStatusMin: e.SuccessStatusMin, SuccessStatusMax: e.SuccessStatusMax, RetryClientErrors: e.RetryClientErrors,
 		RequestTimeoutSeconds: e.RequestTimeoutSeconds, Concurrency: e.Concurrency, RatePerSecond: e.RatePerSecond, MaxRetries: e.MaxRetries,
-		DisableAfterSeconds: e.DisableAfterSeconds,
+		DisableAfterSeconds: e.DisableAfterSeconds, Tls: e.Tls, Oauth: e.Oauth,
 	}
 }
 

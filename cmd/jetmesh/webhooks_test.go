@@ -108,6 +108,12 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitOK, "is on its way", "", "webhooks redeliver "+id+" "+sent+" --reason lost")
 	meshtest.Await(t, "the event again", func() bool { return r.count(sent) == 2 })
 
+	o.expect(exitOK, sent, "", "webhooks deliveries --status 200 --since 1h")
+	o.expect(exitOK, "(100.0%)", "", "webhooks stats "+id)
+	o.expect(exitUsage, "", "give --since", "webhooks retry "+id)
+	o.expect(exitOK, "0 events would be replayed", "", "webhooks retry "+id+" --since 1h --dry-run")
+	o.expect(exitOK, "1 event would be replayed", "", "webhooks replay "+id+" --since 1h --dry-run")
+
 	if out := o.expect(exitOK, "orders", "", "webhooks show "+id); strings.Contains(out, "s3cr3t") {
 		t.Errorf("the secret is shown: %s", out)
 	}
@@ -141,6 +147,18 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitOK, "is disabled", "", "webhooks disable "+id+" --reason night")
 	o.expect(exitOK, "night", "", "webhooks show "+id)
 	o.expect(exitOK, "is enabled", "", "webhooks enable "+id)
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --match region=eu --batch 5 --transform data.total --oauth-client-id shop --oauth-token-url "+
+		r.URL+"/s3cr3t --oauth-secret-file "+file)
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --oauth-scope read")
+	if e := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items[0]; e.Match["region"] != "eu" || e.BatchSize != 5 || e.Transform != "data.total" ||
+		e.Oauth.ClientSecret != endpoints.Hidden || e.Oauth.TokenUrl != r.URL+"/…" {
+		t.Errorf("after another update: %+v", e)
+	}
+	o.expect(exitUsage, "", "oauth.clientSecret is missing", "webhooks update "+id+" --oauth-token-url "+r.URL+"/elsewhere")
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --match= --batch 1 --transform= --oauth-token-url=")
+	if e := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items[0]; len(e.Match) > 0 || e.BatchSize > 1 || e.Transform != "" || e.Oauth != nil {
+		t.Errorf("after their removal: %+v", e)
+	}
 	o.expect(exitOK, "is removed", "", "webhooks rm "+id)
 	o.expect(3, "", "", "webhooks show "+id)
 
@@ -148,6 +166,24 @@ func TestWebhooks(t *testing.T) {
 	o.AwaitStatus(o.Write(meshtest.Event("billing"))[0].Row.ID, outbox.StatusDispatched)
 	o.expect(exitUsage, "", "billing is handled by subscription hook_", "webhooks create --owner billing --url "+r.URL)
 	o.expect(exitUsage, "", "--webhook-ssrf-allowed-hosts exempts a host", "webhooks create --name n --url "+strings.Replace(r.URL, "127.0.0.1", "localhost", 1))
+}
+
+func TestWebhookEventTypes(t *testing.T) {
+	o := operated(t)
+	apply := func(schema, example string) string {
+		return "webhooks types apply " + settingsFile(t, "order.paid: {description: It was paid., schema: "+schema+", example: "+example+"}")
+	}
+	const schema = `{properties: {total: {$ref: "#/definitions/cents"}}, definitions: {cents: {type: integer}}}`
+	o.expect(exitUsage, "", "does not match its schema", apply(schema, "{total: much}"))
+	o.expect(exitUsage, "", "no self-contained JSON Schema", apply(`{$ref: "file://`+settingsFile(t, "{}")+`"}`, "{}"))
+	o.expect(exitOK, "order.paid is stored", "", apply(schema, "{total: 490}"))
+	o.expect(exitOK, "It was paid.", "", "webhooks types ls")
+	o.expect(exitOK, `"#/channels/webhook/messages/order.paid/payload/definitions/cents"`, "", "webhooks types asyncapi")
+	if guide := o.expect(exitOK, "# Receiving our webhooks", "", "webhooks guide"); !strings.Contains(guide, "### `order.paid`\n\nIt was paid.") {
+		t.Errorf("the guide lacks the type: %s", guide)
+	}
+	o.expect(exitOK, "is removed", "", "webhooks types rm order.paid")
+	o.expect(3, "", "no such event type", "webhooks types rm order.paid")
 }
 
 // Every setting of the contract has its flag, and thereby its variable and its line in the file; no secret is shown.

@@ -343,6 +343,22 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 			t.Errorf("%+v", f)
 		}
 	}
+
+	floors := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
+	for id, state := range map[string]string{"2": `{"failingSince":"2026-01-01T00:00:00Z"}`, "3": `{"pausedUntil":"2999-01-01T00:00:00Z"}`} {
+		if _, err := floors.Put(t.Context(), "endpoint.hook_"+id+".default", []byte(state), 0, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
+	if err != nil || m.PlaceQueue(t.Context(), "hook_4", nil) != nil || m.AddQueueGap(t.Context(), "hook_4", mesh.QueueGap{}) != nil {
+		t.Fatal("no queue with a gap: ", err)
+	}
+	_, by = examine(t, p.cfg)
+	expect(t, by, "webhooks", doctor.Warning, "no process delivers")
+	expect(t, by, "webhooks 2", doctor.Warning, "every request has failed")
+	expect(t, by, "webhooks 3", doctor.Warning, "a pause until 2999-01-01")
+	expect(t, by, "webhooks 4", doctor.Warning, "its queue was full")
 }
 
 func TestSagasThatNobodyEnds(t *testing.T) {

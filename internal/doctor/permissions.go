@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	may, lacks := []string{}, map[mesh.Role][]string{}
 	var meant mesh.Role // the one of which least is missing
 	for _, role := range mesh.Roles() {
-		lacks[role] = info.lacks(e.m.Names.Permissions(role))
+		lacks[role] = slices.DeleteFunc(info.lacks(e.m.Names.Permissions(role)), e.m.Names.Optional)
 		if len(lacks[role]) == 0 {
 			may = append(may, string(role))
 		}

@@ -88,6 +88,9 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the pace since its oldest message", age(left))
 		f = f.fact("fullInSeconds", seconds(left))
 	}
+	if name == names.QueuesStream() && share > 0.5 {
+		return f.level(Warning, "each endpoint's queue is cut to 100 events: mend or remove those that are away, or run `jetmesh topology apply --webhook-queue-bytes BYTES`")
+	}
 	advice := map[string]string{
 		names.EventsStream():           "let its subscriptions catch up, see subscription.lag: when it is full the relay pauses",
 		names.DeadStream():             "replay or discard dead letters, see `jetmesh dead ls`",

@@ -105,6 +105,9 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	}
 	f.Found += "; no process asks for messages"
 	advice := fmt.Sprintf("start its service, or end it with `jetmesh subs rm %s`", s.Name)
+	if endpoints.IsRouter(&s) {
+		advice = "start `jetmesh serve` with the role webhook"
+	}
 	if id, ok := endpoints.IDOf(s.Name); ok {
 		advice = fmt.Sprintf("start `jetmesh serve` with the role webhook, or remove the endpoint with `jetmesh webhooks rm %s`", id)
 	}

@@ -2,13 +2,18 @@ package doctor
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
-// checkWebhooks names the endpoints whose events wait until somebody enables them.
+// namedEndpoints is how many endpoints get a line of their own, for their state and for their queue.
+const namedEndpoints = 20
+
+// checkWebhooks names the endpoints whose events wait: disabled, failing, paused, or behind a full queue.
 var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) ([]Finding, error) {
 	states, err := webhook.NewStates(e.m).All(ctx)
 	if err != nil {
@@ -17,25 +22,88 @@ var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) 
 	e.resting = map[string]bool{}
 	var findings []Finding
 	for _, st := range states {
-		if !st.Disabled {
-			continue
-		}
 		id, made := endpoints.IDOf(st.Subscription)
 		if made {
-			e.resting[st.Subscription] = true
+			e.resting[st.Subscription] = st.Disabled
 		} else {
 			id = st.Subscription + "." + st.Endpoint
 		}
-		f := ok("disabled %s ago by %s", age(time.Since(st.ChangedAt)), st.ChangedBy).fact("by", st.ChangedBy).fact("since", st.ChangedAt).fact("reason", st.Reason)
+		if f, found := endpointState(id, made, st.State); found {
+			f.Subject = id
+			findings = append(findings, f)
+		}
+	}
+	queues, err := webhookQueues(ctx, e)
+	if findings = append(fewEndpoints(findings), fewEndpoints(queues)...); len(findings) == 0 && err == nil {
+		findings = []Finding{ok("no endpoint is disabled or failing")}
+	}
+	return findings, err
+}}
+
+func fewEndpoints(findings []Finding) []Finding {
+	if more := len(findings) - namedEndpoints; more > 0 {
+		return append(findings[:namedEndpoints], ok("and %d more endpoints", more).level(Warning, "`jetmesh webhooks ls` lists all"))
+	}
+	return findings
+}
+
+func endpointState(id string, made bool, st webhook.State) (f Finding, found bool) {
+	switch {
+	case st.Disabled:
+		f = ok("disabled %s ago by %s", age(time.Since(st.ChangedAt)), st.ChangedBy).fact("by", st.ChangedBy).fact("since", st.ChangedAt).fact("reason", st.Reason)
 		if st.Reason != "" {
 			f.Found += ": " + st.Reason
 		}
 		f.Found += "; its events wait"
-		f.Subject = id
-		findings = append(findings, f.level(Warning, "when the receiver is well: `jetmesh webhooks enable %s`", id))
+		return f.level(Warning, "when the receiver is well: `jetmesh webhooks enable %s`", id), true
+	case st.PausedUntil.After(time.Now()):
+		f = ok("asked by Retry-After for a pause until %s", st.PausedUntil.Format(time.RFC3339)).fact("pausedUntil", st.PausedUntil)
+		return f.level(Warning, "wait, or end the pause with `jetmesh webhooks enable %s`", id), true
+	case !st.FailingSince.IsZero():
+		command := "events summary --errors"
+		if made {
+			command = "webhooks deliveries " + id + " --outcome failed"
+		}
+		f = ok("every request has failed for %s", age(time.Since(st.FailingSince))).fact("failingSince", st.FailingSince)
+		return f.level(Warning, "`jetmesh %s` shows the answers", command), true
 	}
-	if len(findings) == 0 {
-		findings = []Finding{ok("no endpoint is disabled")}
+	return f, false
+}
+
+func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err error) {
+	queues, err := e.m.Queues(ctx)
+	if err != nil || len(queues) == 0 {
+		return nil, err
 	}
-	return findings, nil
-}}
+	stream := e.m.Names.QueuesStream()
+	if has, err := e.m.HasStream(ctx, stream); err != nil {
+		return nil, err
+	} else if !has {
+		return []Finding{ok("%d endpoints need the stream %s, which is missing or denied", len(queues), stream).
+			level(Error, "give the NATS users the rights of `jetmesh topology permissions`, then run `jetmesh topology apply`")}, nil
+	}
+	runners, _, err := e.m.QueueRunners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(runners) == 0 {
+		findings = append(findings, ok("no process delivers to %d endpoints", len(queues)).level(Warning, "start `jetmesh serve` with the role webhook"))
+	}
+	gaps, err := e.m.QueueGaps(ctx)
+	for _, name := range slices.Sorted(maps.Keys(queues)) {
+		var f Finding
+		switch until := queues[name].PausedUntil; {
+		case len(gaps[name]) > 0:
+			g := gaps[name][0]
+			f = ok("its queue was full; events since %s wait in outbox %s", g.Since.UTC().Format(time.RFC3339), g.Source).fact("since", g.Since).
+				level(Warning, "mend the endpoint before --retention purges them; an admin server on that outbox refills the queue")
+		case until.After(time.Now()):
+			f = ok("paused until %s", until.Format(time.RFC3339)).level(Warning, "`jetmesh subs resume %s` ends the pause", name)
+		default:
+			continue
+		}
+		f.Subject, _ = endpoints.IDOf(name)
+		findings = append(findings, f)
+	}
+	return findings, err
+}

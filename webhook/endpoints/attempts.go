@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -31,7 +30,15 @@ type Attempt struct {
 	ErrorCode string        `json:"errorCode,omitempty"`
 	Error     string        `json:"error,omitempty"`
 
-	Seq uint64 `json:"-"` // in the stream
+	Request *Request `json:"request,omitempty"` // nil: none was made, or the first release made it
+
+	Seq      uint64 `json:"-"` // in the stream
+	Endpoint string `json:"-"` // its id, in the result of a search
+}
+
+// A Request is what the log keeps of one; the body is the event's.
+type Request struct {
+	Headers map[string]string `json:"headers"` // see [webhook.Attempt.RequestHeaders]
 }
 
 // AttemptOf takes over what a request came to.
@@ -39,6 +46,9 @@ func AttemptOf(a *webhook.Attempt) Attempt {
 	kept := Attempt{
 		EventID: a.EventID, EventType: a.Type, Number: a.Number, StartedAt: a.StartedAt.UTC(), Connected: a.Connected, FirstByte: a.FirstByte, Duration: a.Duration,
 		Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Err == nil,
+	}
+	if headers := a.RequestHeaders(); headers != nil {
+		kept.Request = &Request{headers}
 	}
 	if a.Err != nil {
 		kept.Error = a.Err.Error()
@@ -55,10 +65,16 @@ func AttemptOf(a *webhook.Attempt) Attempt {
 type Attempts struct{ Mesh *mesh.Mesh }
 
 // Note adds one. It waits for nobody.
-func (l Attempts) Note(endpoint string, a Attempt) {
+func (l Attempts) Note(endpoint string, a Attempt) { l.note(endpoint, a, false) }
+
+// note adds a failed one to the log of failures too, if there is such a log.
+func (l Attempts) note(endpoint string, a Attempt, logsFailures bool) {
 	data, err := json.Marshal(a)
 	if err == nil {
 		err = l.Mesh.Conn().Publish(l.Mesh.Names.AttemptSubject(endpoint), data)
+	}
+	if err == nil && logsFailures && !a.Succeeded {
+		err = l.Mesh.Conn().Publish(l.Mesh.Names.FailedAttemptSubject(endpoint), data)
 	}
 	if err != nil {
 		l.Mesh.Logger().Debug().Err(err).Str("endpoint", endpoint).Msg("an attempt at a webhook endpoint is not kept")
@@ -67,12 +83,14 @@ func (l Attempts) Note(endpoint string, a Attempt) {
 
 // Forget deletes those of an endpoint that is no more. It needs the rights of the admin.
 func (l Attempts) Forget(ctx context.Context, endpoint string) error {
-	stream, err := l.Mesh.JetStream().Stream(ctx, l.Mesh.Names.AttemptsStream())
-	if err == nil {
-		err = stream.Purge(ctx, jetstream.WithPurgeSubject(l.Mesh.Names.AttemptSubject(endpoint)))
-	}
-	if err != nil {
-		return fmt.Errorf("webhook: delete the attempts at endpoint %s: %w", endpoint, err)
+	for _, failures := range []bool{false, true} {
+		log, err := l.open(ctx, endpoint, failures)
+		if err == nil {
+			err = log.Opened.Purge(ctx, jetstream.WithPurgeSubject(log.Subject))
+		}
+		if err != nil {
+			return fmt.Errorf("webhook: delete the attempts at endpoint %s: %w", endpoint, err)
+		}
 	}
 	return nil
 }
@@ -92,18 +110,6 @@ func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]boo
 
 // List reads those of an endpoint that were noted before the one with a Seq, newest first; 0: all.
 func (l Attempts) List(ctx context.Context, endpoint string, limit int, before uint64) ([]Attempt, error) {
-	list := []Attempt{}
-	attempts := read.Source{JS: l.Mesh.JetStream(), Stream: l.Mesh.Names.AttemptsStream(), Subject: l.Mesh.Names.AttemptSubject(endpoint)}
-	err := attempts.Between(ctx, 1, before, func(msg *read.Message) bool {
-		var a Attempt
-		if json.Unmarshal(msg.Data, &a) == nil {
-			a.Seq = msg.Seq
-			if list = append(list, a); len(list) > limit {
-				list = list[1:]
-			}
-		}
-		return true
-	})
-	slices.Reverse(list)
+	list, _, err := l.Search(ctx, Query{Endpoint: endpoint}, limit, before)
 	return list, err
 }

@@ -3,10 +3,12 @@
 // A [Registry] keeps them in the KV bucket mesh-webhooks, with their secrets, which only the roles webhook and admin may read. A [Runner]
 // follows it:
 //
-//	operator ─▶ Registry ─▶ Runner ─▶ one tap for each enabled endpoint ─▶ webhook
-//	                                       └─▶ Attempts
+//	events of a consumer ─▶ router ─▶ one queue for each endpoint ─▶ request ─▶ Attempts
+//	                                      ▲ full: refilled from the outbox
 //
-// Each endpoint is a tap named hook_<id> ([webhook.Tap]) on a mesh of its own, so that it starts, changes and stops alone; one event reaches
-// every endpoint whose consumers and types match it. While an endpoint is disabled ([webhook.States]) its tap does not run, and its
-// durable keeps its place.
+// The router is one tap, webhook-router_<consumer>. It reads each event once and stores a copy in the [mesh.Queue] of every endpoint that wants it.
+// A queue is named hook_<id>, and so are the endpoint's failure records and dead letters.
+//
+// Two kinds of endpoint have a durable of that name instead, each on a mesh of its own: an owner ([webhook.Owner]), and every endpoint of
+// a mesh that lacks the stream MESH_HOOKS ([webhook.Tap]). [Registry.Move] turns such a tap into a queue.
 package endpoints

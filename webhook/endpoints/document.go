@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The first release ignores fields that it does not know, and would run an owner as a tap. So an endpoint that needs a later release is
-// stored inside an envelope. To the first release that is an endpoint without URL and consumers: it neither runs nor changes it, and it
-// leaves its failures alone.
+// The first release ignores fields that it does not know, and would send one tenant the events of all. So an endpoint that needs a
+// later release is stored inside an envelope. To the first release that is an endpoint without URL and consumers: it neither runs nor
+// changes it, and it leaves its failures alone.
 type envelope struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -18,7 +18,9 @@ type envelope struct {
 // fields is an Endpoint without its methods.
 type fields Endpoint
 
-func (e *Endpoint) needsEnvelope() bool { return e.Owner }
+func (e *Endpoint) needsEnvelope() bool {
+	return e.Owner || e.Queued() || len(e.Headers()) > 0 || e.Ordered || e.Batch > 1 || e.Transform != "" || e.Settings.TLS != nil || e.Settings.OAuth != nil
+}
 
 // MarshalJSON returns the stored form, with all secrets.
 func (e Endpoint) MarshalJSON() ([]byte, error) {

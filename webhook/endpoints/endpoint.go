@@ -22,6 +22,23 @@ type Endpoint struct {
 	MaxRetries int      `json:"maxRetries,omitempty"`
 	// Owner makes the endpoint the handler of its one consumer, see [webhook.Owner]. It never changes.
 	Owner bool `json:"owner,omitempty"`
+	// Tenant is the customer whose endpoint this is. It gets only events whose header [TenantHeader] has that value. It never changes.
+	Tenant string `json:"tenant,omitempty"`
+	// Match are further headers that an event must have, with these values.
+	Match map[string]string `json:"match,omitempty"`
+	// Ordered sends the events of an aggregate one at a time; a failed one blocks its followers. It never changes.
+	Ordered bool `json:"ordered,omitempty"`
+	// Batch is how many events one request may hold, up to 100, see [webhook.BatchType].
+	Batch int `json:"batch,omitempty"`
+	// Transform is a CEL expression over event and data. Its value is sent in place of the payload; null sends nothing.
+	Transform string `json:"transform,omitempty"`
+
+	// The registry sets the next three.
+
+	// QueuedAt is the time from which published events go to the endpoint's queue; zero: it has a durable.
+	QueuedAt time.Time `json:"queuedAt,omitzero"`
+	// Draining says that its durable still delivers the events from before QueuedAt.
+	Draining bool `json:"draining,omitempty"`
 	// DefaultScheme says that nobody chose Settings.Scheme: it is both while all secrets begin with whsec_, else sha256.
 	DefaultScheme bool `json:"defaultScheme,omitempty"`
 
@@ -36,7 +53,7 @@ type Endpoint struct {
 // StateKey is the name under which [webhook.States] know the only endpoint of a subscription.
 const StateKey = "default"
 
-const subscriptionPrefix = "hook_"
+const subscriptionPrefix = mesh.QueuePrefix
 
 // SubscriptionOf is the name of the tap of the endpoint with that id.
 func SubscriptionOf(id string) string { return subscriptionPrefix + id }
@@ -60,6 +77,13 @@ func (e Endpoint) Shown() Endpoint {
 	for i := range e.Settings.Secrets {
 		e.Settings.Secrets[i].Value = Hidden
 	}
+	if t := e.Settings.TLS; t != nil && t.Key != "" {
+		e.Settings.TLS = &webhook.TLS{CA: t.CA, Certificate: t.Certificate, Key: Hidden}
+	}
+	if o := e.Settings.OAuth; o != nil {
+		e.Settings.OAuth = new(*o)
+		e.Settings.OAuth.TokenURL, e.Settings.OAuth.ClientSecret = webhook.Endpoint{URL: o.TokenURL}.String(), Hidden
+	}
 	return e
 }
 
@@ -76,15 +100,29 @@ func (e *Endpoint) keepHidden(old *Endpoint) {
 			e.Settings.Headers[name] = before
 		}
 	}
+	if t, before := e.Settings.TLS, old.Settings.TLS; t != nil && before != nil && sameHost && t.Key == Hidden {
+		e.Settings.TLS = &webhook.TLS{CA: t.CA, Certificate: t.Certificate, Key: before.Key}
+	}
+	if before := old.Settings.OAuth; e.Settings.OAuth != nil && before != nil {
+		o := *e.Settings.OAuth
+		if o.TokenURL == old.Shown().Settings.OAuth.TokenURL {
+			o.TokenURL = before.TokenURL
+		}
+		if sameHost && o.TokenURL == before.TokenURL && o.ClientSecret == Hidden {
+			o.ClientSecret = before.ClientSecret
+		}
+		e.Settings.OAuth = &o
+	}
 	if len(e.Settings.Secrets) == 0 {
 		e.Settings.Secrets = old.Settings.Secrets
 	}
 }
 
-const mostConsumers, mostTypes = 20, 100
+const mostConsumers, mostTypes, mostMatches = 20, 100, 10
 
 var (
 	consumerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+	headerName   = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`)
 	typePattern  = regexp.MustCompile(`^([A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*(\.?\*)?|\*)$`)
 )
 
@@ -110,8 +148,26 @@ func (e *Endpoint) complete() error {
 	if len(e.Consumers) > mostConsumers || len(e.Types) > mostTypes {
 		wrong("consumers", "may be %d, and types %d", mostConsumers, mostTypes)
 	}
-	if e.Owner && (len(e.Consumers) > 1 || len(e.Types) > 0) {
-		wrong("owner", "gets every event of one consumer: leave out other consumers and filters")
+	if e.Owner && (len(e.Consumers) > 1 || len(e.Types) > 0 || len(e.Headers()) > 0 || e.Batch > 1) {
+		wrong("owner", "gets every event of one consumer, one in a request: leave out other consumers, filters and batches")
+	}
+	if e.Tenant != "" {
+		errs = append(errs, CheckTenant(e.Tenant))
+	}
+	for name, value := range e.Match {
+		if !headerName.MatchString(name) || name == TenantHeader || strings.HasPrefix(strings.ToLower(name), "webhook.") || value == "" || len(e.Match) > mostMatches {
+			wrong("match", "must be up to %d headers of events, each with a value, and neither tenant nor webhook.*; not %.60q", mostMatches, name)
+			break
+		}
+	}
+	if e.Batch < 0 || e.Batch > 100 {
+		wrong("batchSize", "must be 1 to 100, not %d", e.Batch)
+	}
+	if _, err := compile(e.Transform); err != nil {
+		wrong("transform", "is no valid CEL expression over event and data: %.300s", err)
+	}
+	if o := e.Settings.OAuth; o != nil && strings.HasSuffix(o.TokenURL, Hidden) {
+		wrong("oauth.tokenUrl", "is only what is shown of one: give all of it")
 	}
 	if e.DefaultScheme {
 		e.Settings.Scheme = schemeFor(e.Settings.Secrets)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	runAsChild()
 	natsd.MaybeChildMain()
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

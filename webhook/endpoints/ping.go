@@ -22,12 +22,13 @@ func Ping(ctx context.Context, m *mesh.Mesh, e Endpoint, client webhook.ClientCo
 		return Attempt{}, fmt.Errorf("webhook: encode a test: %w", err)
 	}
 	event := mesh.Event{Type: PingType, AggregateType: "webhook-endpoint", AggregateID: e.ID, Payload: payload}
+	logsFailures, _ := m.HasStream(ctx, m.Names.FailedAttemptsStream()) // the ping is worth more than its entry there
 	a, err := webhook.Send(ctx, restricted(e.Settings, client), client, event)
 	if err != nil {
 		return Attempt{}, err
 	}
 	kept := AttemptOf(a)
-	Attempts{m}.Note(e.ID, kept)
+	Attempts{m}.note(e.ID, kept, logsFailures)
 	return kept, nil
 }
 
@@ -43,15 +44,26 @@ const checkTime = 2 * time.Second
 
 // CheckReach returns a [mesh.FieldError] if a process with these settings would refuse the endpoint's address. It sends nothing. A URL
 // that is given as it is shown stays unchanged, and is not checked.
-func CheckReach(ctx context.Context, e *Endpoint, reach webhook.ClientConfig) error {
+// A customer may not name one of the allowed hosts, which are the operator's own.
+func CheckReach(ctx context.Context, e *Endpoint, reach webhook.ClientConfig, byCustomer bool) error {
 	client, err := webhook.NewClient(reach)
-	if err != nil || strings.HasSuffix(e.Settings.URL, Hidden) {
+	if err != nil {
 		return err
+	}
+	urls := map[string]string{"url": e.Settings.URL}
+	if o := e.Settings.OAuth; o != nil {
+		urls["oauth.tokenUrl"] = o.TokenURL
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	if refused := (*webhook.RefusedError)(nil); errors.As(client.Check(ctx, e.Settings.URL), &refused) {
-		return &mesh.FieldError{Field: "url", Reason: "cannot be used: " + refused.Reason}
+	for field, url := range urls {
+		switch refused := (*webhook.RefusedError)(nil); {
+		case strings.HasSuffix(url, Hidden):
+		case byCustomer && client.Exempts(url):
+			return &mesh.FieldError{Field: field, Reason: "cannot be used: only an operator may name this host"}
+		case errors.As(client.Check(ctx, url), &refused):
+			return &mesh.FieldError{Field: field, Reason: "cannot be used: " + refused.Reason}
+		}
 	}
 	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,39 +17,29 @@ import (
 // ErrNotFound: there is no such endpoint.
 var ErrNotFound = errors.New("webhook: there is no such endpoint")
 
-// mostEndpoints bounds the taps of a process.
-const mostEndpoints = 200
-
 const keyPrefix = "endpoint."
 
 // A Registry keeps endpoints in the KV bucket mesh-webhooks, one document each. Methods are safe for concurrent use; changes are
 // compare-and-set, and of two at once one gets [mesh.ErrConflict]. To change needs a connection of the admin role.
-type Registry struct{ documents mesh.Documents }
+type Registry struct {
+	documents mesh.Documents
+	directory *directory
+}
 
 // NewRegistry makes it on a mesh, on a connection of the webhook or the admin role.
 func NewRegistry(m *mesh.Mesh) Registry {
-	return Registry{mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}}
+	documents := mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}
+	return Registry{documents, newDirectory(documents)}
 }
 
 // List reads all endpoints, the oldest first.
 func (r Registry) List(ctx context.Context) ([]Endpoint, error) {
-	list := []Endpoint{}
-	var broken error
-	err := r.documents.All(ctx, keyPrefix+"*", func(key string, data []byte, revision uint64) {
-		e, err := decode(key, data, revision)
-		if err != nil {
-			broken = err
-			return
-		}
-		list = append(list, e)
-	})
-	slices.SortFunc(list, func(a, b Endpoint) int {
-		if n := a.CreatedAt.Compare(b.CreatedAt); n != 0 {
-			return n
-		}
-		return strings.Compare(a.ID, b.ID)
-	})
-	return list, errors.Join(err, broken)
+	own, err := NewRegistry(r.documents.Mesh).Current(ctx)
+	list := make([]Endpoint, len(own))
+	for i, e := range own {
+		list[i] = *e
+	}
+	return list, err
 }
 
 func decode(key string, data []byte, revision uint64) (Endpoint, error) {
@@ -77,24 +66,24 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 }
 
 // Create stores a new endpoint with an id of its own. It is sent what is published from now on. What is wrong with it is told by
-// [mesh.FieldError]s, joined. There are at most 200 endpoints, or some more if many are made at once.
+// [mesh.FieldError]s, joined. There may be 20,000 endpoints, of which 200 have a durable; some more if many are made at once.
 func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	e.DefaultScheme = e.Settings.Scheme == "" && schemeFor(e.Settings.Secrets) != ""
 	if err := e.complete(); err != nil {
 		return Endpoint{}, err
 	}
-	all, err := r.List(ctx)
+	queued, err := r.admit(ctx, &e)
 	if err != nil {
 		return Endpoint{}, err
-	}
-	if len(all) >= mostEndpoints {
-		return Endpoint{}, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would be that of endpoint %d: there may be %d, remove one", len(all)+1, mostEndpoints)}
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
 		return Endpoint{}, fmt.Errorf("webhook: make an id: %w", err)
 	}
 	e.ID, e.CreatedAt = id.String(), r.documents.Mesh.Now().UTC()
+	if e.QueuedAt, e.Draining = (time.Time{}), false; queued {
+		e.QueuedAt = e.CreatedAt
+	}
 	if e.Owner {
 		return r.createOwner(ctx, e, by)
 	}
@@ -106,10 +95,12 @@ func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, 
 func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
 		e.keepHidden(old)
-		if e.Owner && !old.Owner {
-			return &mesh.FieldError{Field: "owner", Reason: "cannot be changed: make another endpoint"}
+		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered, "tenant": e.Tenant != "" && e.Tenant != old.Tenant} {
+			if changed {
+				return &mesh.FieldError{Field: field, Reason: "cannot be changed: make another endpoint"}
+			}
 		}
-		e.Owner = old.Owner
+		e.Owner, e.Ordered, e.Tenant, e.QueuedAt, e.Draining = old.Owner, old.Ordered, old.Tenant, old.QueuedAt, old.Draining
 		e.DefaultScheme = old.DefaultScheme && (e.Settings.Scheme == "" || e.Settings.Scheme == old.Settings.Scheme)
 		if err := e.complete(); err != nil {
 			return err
@@ -181,9 +172,19 @@ func (r Registry) change(ctx context.Context, id string, revision uint64, by str
 
 func (r Registry) put(ctx context.Context, e Endpoint, revision uint64, by string) (Endpoint, error) {
 	e.UpdatedAt, e.UpdatedBy = r.documents.Mesh.Now().UTC(), by
+	return r.store(ctx, e, revision)
+}
+
+// mostDocument leaves room for further secrets below the bucket's limit of 64 KiB.
+const mostDocument = 60 << 10
+
+func (r Registry) store(ctx context.Context, e Endpoint, revision uint64) (Endpoint, error) {
 	data, err := json.Marshal(e)
 	if err != nil {
 		return Endpoint{}, fmt.Errorf("webhook: encode endpoint %s: %w", e.ID, err)
+	}
+	if len(data) > mostDocument {
+		return Endpoint{}, &mesh.FieldError{Field: "headers", Reason: "with certificates, filters and the transformation take more than 60 KiB: shorten them"}
 	}
 	if e.Revision, err = r.documents.Put(ctx, keyPrefix+e.ID, data, revision, 0); err != nil {
 		return Endpoint{}, err

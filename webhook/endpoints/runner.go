@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
+	"golang.org/x/time/rate"
 
 	"jetmesh/internal/logging"
 	"jetmesh/mesh"
@@ -19,7 +22,7 @@ import (
 // RunnerConfig of a [Runner].
 type RunnerConfig struct {
 	Conn   *nats.Conn           // of the webhook role
-	Mesh   mesh.Config          // of the meshes that it makes, one for each endpoint
+	Mesh   mesh.Config          // of the meshes that it makes
 	Client webhook.ClientConfig // what endpoints may reach, and how: no endpoint says otherwise
 
 	Metrics *webhook.Metrics // default: none
@@ -31,16 +34,23 @@ type Runner struct {
 	m        *mesh.Mesh
 	log      zerolog.Logger
 	registry Registry
-	states   webhook.States
-	attempts Attempts
+	client   *webhook.Client // of all queues
+	queues   *mesh.QueueRunner
+	writer   *mesh.QueueWriter
+	rarely   rate.Sometimes // logs a fault that every event meets
+
+	hasQueues, logsFailures atomic.Bool // the optional streams can be used
 
 	mu      sync.Mutex
-	running map[string]*mesh.Mesh // by the endpoint's id
+	running map[string]*mesh.Mesh    // by subscription
+	states  map[string]webhook.State // by the endpoint's id
+	senders map[string]sender        // likewise
 }
 
 const (
-	lookAgain    = 30 * time.Second // at all endpoints, if nobody told of a change
-	restartAfter = 10 * time.Second // an endpoint that could not run
+	lookAgain     = 30 * time.Second      // at all endpoints, if nobody told of a change
+	restartAfter  = 10 * time.Second      // an endpoint that could not run
+	gatherChanges = 20 * time.Millisecond // a look goes through all endpoints, so changes share one
 )
 
 // NewRunner reports what is wrong with the settings. It starts nothing and never closes the connection.
@@ -49,7 +59,6 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	client.CloseIdleConnections()
 	m, err := mesh.New(cfg.Conn, cfg.Mesh)
 	if err != nil {
 		return nil, err
@@ -58,9 +67,18 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	if cfg.Metrics == nil {
 		cfg.Metrics = webhook.NewMetrics() // nobody looks at them
 	}
-	return &Runner{
-		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), states: webhook.NewStates(m), attempts: Attempts{m}, running: map[string]*mesh.Mesh{},
-	}, nil
+	r := &Runner{
+		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: mesh.NewQueueWriter(m), rarely: rate.Sometimes{Interval: time.Minute},
+		running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
+	}
+	r.queues = mesh.NewQueueRunner(m, r.handlerOf)
+	r.registry.directory.changed = func(id string) {
+		if r.registry.directory.get(id) == nil {
+			cfg.Metrics.SetDisabled(SubscriptionOf(id), false) // drops its series
+		}
+		r.queues.Wake(SubscriptionOf(id))
+	}
+	return r, nil
 }
 
 // Meshes are those that work now, for [mesh.CollectorOf].
@@ -70,7 +88,13 @@ func (r *Runner) Meshes() []*mesh.Mesh {
 	return append([]*mesh.Mesh{r.m}, slices.Collect(maps.Values(r.running))...)
 }
 
-// work is one endpoint that runs.
+// A plan is a subscription that is to run: an endpoint with a durable, or a router.
+type plan struct {
+	revision uint64 // it is restarted when this changes
+	make     func() ([]mesh.Subscription, error)
+}
+
+// work is a plan that runs.
 type work struct {
 	revision uint64
 	cancel   context.CancelFunc
@@ -91,95 +115,160 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	var all sync.WaitGroup
 	all.Go(func() { r.registry.documents.Watch(ctx, keyPrefix+"*", tell) })
-	all.Go(func() { r.states.Watch(ctx, tell) })
-	works, resting := map[string]*work{}, map[string]bool{}
-	for tick := time.NewTicker(lookAgain); ctx.Err() == nil; {
-		wanted, disabled, err := r.wanted(ctx)
-		if err == nil {
-			r.rest(resting, disabled)
-			r.follow(ctx, &all, works, wanted, tell)
-		} else if ctx.Err() == nil {
+	var statesRead atomic.Bool
+	all.Go(func() {
+		webhook.NewStates(r.m).Follow(ctx, func(k webhook.Known) {
+			if id, ok := IDOf(k.Subscription); ok {
+				r.takeState(id, k.State)
+				tell()
+			}
+		}, sync.OnceFunc(func() { statesRead.Store(true); tell() }))
+	})
+	startQueues := sync.OnceFunc(func() { all.Go(func() { r.runQueues(ctx) }) })
+	works, shown := map[string]*work{}, map[string]bool{}
+	for ctx.Err() == nil {
+		next := lookAgain
+		if err := r.look(ctx); err != nil && ctx.Err() == nil {
 			logging.Retry(r.log, err).Msg("webhook endpoints cannot be read, those that are known go on")
+			next = restartAfter
+		} else if statesRead.Load() {
+			if r.hasQueues.Load() {
+				startQueues()
+			}
+			r.showStates(shown)
+			r.follow(ctx, &all, works, r.plans(), tell)
 		}
 		select {
 		case <-ctx.Done():
-			tick.Stop()
 		case <-changed:
-		case <-tick.C:
+			time.Sleep(gatherChanges)
+		case <-time.After(next):
 		}
 	}
 	all.Wait()
-	r.rest(resting, nil)
+	for id := range shown {
+		r.cfg.Metrics.SetDisabled(SubscriptionOf(id), false)
+	}
 	if r.cfg.Conn.IsClosed() {
 		return fmt.Errorf("webhook: run endpoints: %w", nats.ErrConnectionClosed)
 	}
 	return nil
 }
 
-// rest tells in metrics which endpoints are disabled now. A tap that ends drops its own, and then the endpoints are looked at again.
-func (r *Runner) rest(resting, disabled map[string]bool) {
-	for id := range resting {
-		if !disabled[id] {
-			r.cfg.Metrics.SetDisabled(SubscriptionOf(id), false)
-			delete(resting, id)
+// look reads the endpoints, and finds the optional streams when they appear.
+func (r *Runner) look(ctx context.Context) error {
+	if _, err := r.m.Events(ctx); err != nil { // sets the clock
+		return err
+	}
+	for stream, found := range map[string]*atomic.Bool{r.m.Names.QueuesStream(): &r.hasQueues, r.m.Names.FailedAttemptsStream(): &r.logsFailures} {
+		if found.Load() {
+			continue
+		}
+		has, err := r.m.HasStream(ctx, stream)
+		if err != nil {
+			return err
+		}
+		found.Store(has)
+	}
+	return r.registry.directory.sync(ctx)
+}
+
+// showStates puts into the metrics the states that no running subscription reports. shown are the ids that have some there.
+func (r *Runner) showStates(shown map[string]bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	gone := maps.Clone(shown)
+	for id, st := range r.states {
+		e := r.registry.directory.get(id)
+		if e != nil && (st.Disabled || e.Queued() && (!st.FailingSince.IsZero() || st.PausedUntil.After(r.m.Now()))) {
+			r.cfg.Metrics.SetState(SubscriptionOf(id), st)
+			shown[id] = true
+			delete(gone, id)
 		}
 	}
-	for id := range disabled {
-		r.cfg.Metrics.SetDisabled(SubscriptionOf(id), true)
-		resting[id] = true
+	for id := range gone {
+		r.cfg.Metrics.SetState(SubscriptionOf(id), webhook.State{})
+		delete(shown, id)
 	}
 }
 
-// wanted are the endpoints that are enabled, and the ids of those that are not.
-func (r *Runner) wanted(ctx context.Context) (wanted map[string]Endpoint, disabled map[string]bool, err error) {
-	list, err := r.registry.List(ctx)
-	if err != nil {
-		return nil, nil, err
+// plans are the subscriptions that should run, by name.
+func (r *Runner) plans() map[string]plan {
+	list, broken := r.registry.directory.all()
+	if broken != nil {
+		r.rarely.Do(func() { r.log.Warn().Err(broken).Msg("webhook endpoints cannot be read, those that are known go on") })
 	}
-	states, err := r.states.All(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	wanted, disabled = make(map[string]Endpoint, len(list)), map[string]bool{}
+	plans, routed := map[string]plan{}, map[string]time.Time{}
 	for _, e := range list {
-		wanted[e.ID] = e
-	}
-	for _, s := range states {
-		id, ok := IDOf(s.Subscription)
-		if _, there := wanted[id]; ok && there && s.Disabled {
-			delete(wanted, id)
-			disabled[id] = true
+		if e.HasDurable() && !r.disabled(e.ID) {
+			plans[SubscriptionOf(e.ID)] = plan{e.Revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
+		}
+		for _, consumer := range e.Consumers {
+			if since, known := routed[consumer]; e.Queued() && (!known || e.routedSince().Before(since)) {
+				routed[consumer] = e.routedSince()
+			}
 		}
 	}
-	return wanted, disabled, nil
+	if len(routed) > 0 && !r.hasQueues.Load() {
+		r.rarely.Do(func() {
+			r.log.Error().Str("stream", r.m.Names.QueuesStream()).Msg("webhook endpoints need a stream that is missing or denied, their events wait")
+		})
+		return plans
+	}
+	for consumer, since := range routed {
+		plans[RouterOf(consumer)] = plan{make: func() ([]mesh.Subscription, error) { return []mesh.Subscription{router(consumer, since, r.route)}, nil }}
+	}
+	return plans
 }
 
-// follow ends what is not wanted any more, or not as it is, and starts what does not run. What has to end first is started when it tells.
-func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[string]*work, wanted map[string]Endpoint, tell func()) {
-	for id, w := range works {
+func (r *Runner) disabled(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.states[id].Disabled
+}
+
+// subscriptionsOf are those of an endpoint with a durable.
+func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
+	cfg, err := r.configOf(e)
+	if err != nil {
+		return nil, err
+	}
+	if e.Owner {
+		return webhook.Owner(cfg), nil
+	}
+	cfg.Match, cfg.Start.Since = e.Wants, e.CreatedAt
+	subs := webhook.Tap(cfg)
+	subs[0] = subs[0].Until(e.QueuedAt)
+	return subs, nil
+}
+
+// follow ends the works that are not planned any more, or not as they are, and starts the missing ones. A work that ends calls tell, and
+// its successor is started then.
+func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[string]*work, plans map[string]plan, tell func()) {
+	for name, w := range works {
 		select {
 		case <-w.ended:
-			delete(works, id)
+			delete(works, name)
 			continue
 		default:
 		}
-		if e, ok := wanted[id]; !ok || e.Revision != w.revision {
+		if p, ok := plans[name]; !ok || p.revision != w.revision {
 			w.cancel()
 		}
 	}
-	for id, e := range wanted {
-		if works[id] != nil {
+	for name, p := range plans {
+		if works[name] != nil {
 			continue
 		}
 		running, cancel := context.WithCancel(ctx)
-		w := &work{revision: e.Revision, cancel: cancel, ended: make(chan struct{})}
-		works[id] = w
+		w := &work{revision: p.revision, cancel: cancel, ended: make(chan struct{})}
+		works[name] = w
 		all.Go(func() {
 			defer tell()
 			defer close(w.ended)
 			defer cancel()
-			if err := r.deliver(running, e); err != nil && running.Err() == nil {
-				r.log.Error().Err(err).Str("endpoint", e.ID).Msg("a webhook endpoint does not work, it is started again")
+			if err := r.run(running, name, p); err != nil && running.Err() == nil {
+				r.log.Error().Err(err).Str("endpoint", strings.TrimPrefix(name, subscriptionPrefix)).Msg("a webhook endpoint does not work, it is started again")
 				select {
 				case <-running.Done():
 				case <-time.After(restartAfter):
@@ -189,28 +278,24 @@ func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[stri
 	}
 }
 
-// deliver runs the tap of an endpoint.
-func (r *Runner) deliver(ctx context.Context, e Endpoint) error {
+// run runs a plan on a mesh of its own, so that it starts and stops alone.
+func (r *Runner) run(ctx context.Context, name string, p plan) error {
 	m, err := mesh.New(r.cfg.Conn, r.cfg.Mesh)
 	if err != nil {
 		return err
 	}
-	subscribe, start := webhook.Tap, mesh.Start{Since: e.CreatedAt}
-	if e.Owner {
-		subscribe, start = webhook.Owner, mesh.Start{}
+	subs, err := p.make()
+	if err != nil {
+		return err
 	}
-	m.Handle(subscribe(webhook.TapConfig{
-		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Types: e.Types, Endpoint: restricted(e.Settings, r.cfg.Client), MaxRetries: e.MaxRetries,
-		Start: start, Client: r.cfg.Client, Mesh: m, Metrics: r.cfg.Metrics, Logger: r.log,
-		Observe: func(a *webhook.Attempt) { r.attempts.Note(e.ID, AttemptOf(a)) },
-	})...)
+	m.Handle(subs...)
 	r.mu.Lock()
-	r.running[e.ID] = m
+	r.running[name] = m
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.running, e.ID)
+		delete(r.running, name)
 	}()
 	return m.Run(ctx)
 }

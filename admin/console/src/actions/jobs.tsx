@@ -25,6 +25,7 @@ const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {
   'fail-events': ['marking as failed', 'marked as failed', 'event'], 'dispatch-events': ['marking as dispatched', 'marked as dispatched', 'event'],
   'replay-commands': ['replaying', 'replayed', 'command'], 'skip-commands': ['skipping', 'skipped', 'command'],
   'fail-commands': ['marking as failed', 'marked as failed', 'command'], 'succeed-commands': ['marking as succeeded', 'marked as succeeded', 'command'],
+  'replay-webhooks': ['replaying', 'replayed', 'webhook'],
   'replay-dead-letters': ['replaying', 'replayed', 'dead letter'], 'discard-dead-letters': ['discarding', 'discarded', 'dead letter'],
 };
 

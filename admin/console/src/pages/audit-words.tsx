@@ -14,12 +14,13 @@ const verbs: Record<string, string> = {
   createNotificationRule: 'made notification rule', updateNotificationRule: 'changed notification rule', deleteNotificationRule: 'deleted notification rule', testNotificationRule: 'tested notification rule',
   createWebhookEndpoint: 'made endpoint', updateWebhookEndpoint: 'changed endpoint', deleteWebhookEndpoint: 'deleted endpoint', enableWebhookEndpoint: 'enabled endpoint',
   disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'sent an event again to endpoint',
+  replayToWebhookEndpoint: 'replayed events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
   createSession: 'logged in', deleteSession: 'logged out',
 };
 
 const targets: [RegExp, string][] = [
   [/Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
-  [/Webhook/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'],
+  [/Webhook(?!EventType)/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'],
 ];
 
 /** "on-call paused mail “until the relay is back”". */

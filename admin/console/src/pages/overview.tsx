@@ -17,6 +17,7 @@ import { go, link } from '../router';
 import { may } from '../session';
 import { clock, minute, now, second, span } from '../time';
 import { capital, count, number } from '../words';
+import { type Endpoint, useEndpointNames } from './webhooks/endpoints';
 import { sentenceOf } from './audit-words';
 
 type Subscription = Schemas['Subscription'];
@@ -29,9 +30,10 @@ export function Overview(): JSX.Element {
   const seen = may('outbox:subscription:view');
   const rates = useLive('rates', async (signal) => (seen ? ask(api.GET('/api/v1/admin/outbox/rates', { signal })) : { items: [] }), { every: 15 * second });
   const subs = useSubscriptions(2 * second);
+  const endpoints = useEndpointNames(live?.value?.causes.some((c) => endpointOf(c.subscription)) ?? false);
   const o = live?.value;
   if (!live || !o) return <Nothing error={live?.error} again={live?.again} />;
-  const causes = merge(o.causes).map((c) => named(c, subs.value ?? []));
+  const causes = merge(o.causes).map((c) => named(c, endpoints));
   return (
     <>
       <Head tab={verdict(o, causes).replace(/\.$/, '')} shape={shapes[o.state]} title={<span role="status">{verdict(o, causes)}</span>} text={explain(o, causes)} live={live} />
@@ -103,9 +105,9 @@ function keyOf(c: Cause): string {
 }
 
 /** A webhook endpoint is called by its name: the consumer's own handler may be well. */
-function named(c: Cause, subscriptions: readonly Subscription[]): Cause {
-  const sub = endpointOf(c.subscription) && subscriptions.find((s) => s.name === c.subscription);
-  return sub ? { ...c, consumer: called(sub) } : c;
+function named(c: Cause, endpoints: ReadonlyMap<string, Endpoint>): Cause {
+  const endpoint = endpointOf(c.subscription) && endpoints.get(c.subscription ?? '');
+  return endpoint ? { ...c, consumer: endpoint.name } : c;
 }
 
 /** "mail fails: receipt.requested". */

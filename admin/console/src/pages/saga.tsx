@@ -89,7 +89,7 @@ function sentence(s: Saga): string {
   const why = refused ? `Step ${refused.step} was refused at ${clock(refused.updatedAt)}, so all before it is undone. ` : s.cause ? `It was given up: ${s.cause}. ` : '';
   switch (s.outcome) {
     case 'running': return 'It is at work.';
-    case 'committed': return `All ${count(s.steps.length, 'step')} succeeded${s.settledAt ? ` within ${span(Date.parse(s.settledAt) - Date.parse(s.createdAt))}` : ''}.`;
+    case 'committed': return s.steps.length === 0 ? 'It committed without calling another service.' : `All ${count(s.steps.length, 'step')} succeeded${s.settledAt ? ` within ${span(Date.parse(s.settledAt) - Date.parse(s.createdAt))}` : ''}.`;
     case 'aborting': return why + (s.dueAt ? `The next pass is at ${clock(s.dueAt)}.` : '');
     case 'compensated': return why + 'Nothing is left of it.';
     case 'dead': return why + `${list(stuckOf(s).map((x) => x.code))} could not be undone in ${count(s.attempts, 'pass', 'passes')}: what it did is still in force.`;

@@ -46,7 +46,7 @@ export function Webhooks({ id }: { id: string | undefined }): JSX.Element {
 
 function summary(all: readonly Endpoint[]): string {
   const names = (which: readonly Endpoint[]) => (which.length > 3 ? count(which.length, 'endpoint') : list(which.map((e) => e.name)));
-  const [dead, failing, off] = [all.filter(gaveUp), all.filter((e) => e.enabled && e.failingSince), all.filter((e) => !e.enabled && !gaveUp(e))];
+  const [dead, failing, off] = [all.filter(gaveUp), all.filter((e) => e.enabled && (e.failingSince ?? e.pausedUntil)), all.filter((e) => !e.enabled && !gaveUp(e))];
   const said = [
     dead.length > 0 && `${names(dead)} ${dead.length === 1 ? 'was' : 'were'} disabled by jetmesh: ${dead.length === 1 ? (dead[0]?.enabledReason ?? 'it only failed') : 'they only failed'}.`,
     failing.length > 0 && `${names(failing)} ${failing.length === 1 ? 'takes' : 'take'} nothing now; events are retried.`,
@@ -64,7 +64,7 @@ const asked = 20;
 function List({ all, open }: { all: readonly Endpoint[]; open: string | undefined }): JSX.Element {
   const [most, setMost] = useState(step);
   const text = open ? '' : searched();
-  const found = all.filter((e) => !text || [e.name, e.url, ...e.eventTypes, ...e.consumers].some((word) => word.toLowerCase().includes(text)));
+  const found = all.filter((e) => !text || [e.name, e.url, e.tenant ?? '', ...e.eventTypes, ...e.consumers].some((word) => word.toLowerCase().includes(text)));
   const shown = open ? all.filter((e, i) => i < few || e.id === open) : found.slice(0, most);
   const lately = new Set(shown.slice(0, asked).map((e) => e.id));
   const columns: Column<Endpoint>[] = [

@@ -8,6 +8,7 @@ import { say } from '../../frame/toast';
 import { FormDialog, Pick, Text } from '../../parts/form';
 import { go, link } from '../../router';
 import { second, span } from '../../time';
+import { count } from '../../words';
 import type { Endpoint } from './endpoints';
 import { newSecret, SecretField } from './secret';
 
@@ -19,7 +20,7 @@ const headers = (key: string, etag: string | undefined) => ({ 'Idempotency-Key':
 
 export function enable({ endpoint: { id, name }, etag, again }: Target): void {
   act({
-    title: `Enable ${name}?`, text: 'It is sent the events that have waited, in order, then those that come.', button: 'Enable it',
+    title: `Enable ${name}?`, text: 'It is sent the events that have waited, then those that come.', button: 'Enable it',
     run: ({ reason, key }) => ask(api.POST(`${base}/enable`, { params: { path: { id }, header: headers(key, etag) }, body: reason ? { reason } : {} })),
     done: { text: `Enabled ${name}` }, after: again,
   });
@@ -53,6 +54,28 @@ export function sendAgain(endpoint: Endpoint, eventId: string, eventType: string
     run: ({ reason, key }) => ask(api.POST(`${base}/redeliver`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body: { eventId, ...(reason ? { reason } : {}) } })),
     done: { text: `${eventType} is on its way to ${name}` }, after: again,
   });
+}
+
+export function replay(target: Target): void {
+  show(<Replay {...target} />);
+}
+
+function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
+  const [opened] = useState(() => Date.now()); // a repeated request must be the same
+  const [which, setWhich] = useState('failed');
+  const [seconds, setSeconds] = useState('86400');
+  const send = async (key: string) => {
+    const body = { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
+    const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body }));
+    if ('id' in job) say({ text: `Sending ${count(job.total, 'event')} to ${name} again`, then: { word: 'Show the job', go: () => go(link('jobs', job.id)) } });
+    again();
+  };
+  return (
+    <FormDialog title={`Send events to ${name} again`} text="No other endpoint or handler gets them." button="Send them" send={send}>
+      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[['failed', 'Those that were given up'], ['all', 'All, also those that arrived']]} />
+      <Pick name="from" label="Of the last" value={seconds} change={setSeconds} choices={[3600, 28_800, 86_400, 604_800].map((s) => [String(s), span(s * second)])} />
+    </FormDialog>
+  );
 }
 
 export function rotate(target: Target): void {

@@ -31,7 +31,8 @@ interface Props { live: Live<Schemas['WebhookAttemptPage']>; endpoint: Endpoint;
 
 export function Deliveries({ live, endpoint, open, again }: Props): JSX.Element {
   const cursor = place.value.query.get('cursor') ?? '';
-  const hrefOf = (a: Attempt) => link('webhooks', endpoint.id, { cursor, delivery: a.startedAt });
+  const outcome = place.value.query.get('outcome') ?? '';
+  const hrefOf = (a: Attempt) => link('webhooks', endpoint.id, { cursor, outcome, delivery: a.startedAt });
   const columns: Column<Attempt>[] = [
     { head: 'Answer', class: 'c3', width: 'w-st', cell: (a) => <Mark shape={shapeOf(a)}>{answerOf(a)}</Mark> },
     { head: 'Event', class: 'main-cell c1', cell: (a) => <OpenLink href={hrefOf(a)}>{a.eventType}</OpenLink> },
@@ -48,8 +49,8 @@ export function Deliveries({ live, endpoint, open, again }: Props): JSX.Element 
       <>
         {items.length > 0
           ? <Table label="Deliveries" rows={items} columns={columns} id={(a) => a.startedAt + a.eventId} name={(a) => `${a.eventType}, ${answerOf(a)}`} href={hrefOf} open={items.filter((a) => a.startedAt === open).map((a) => a.startedAt + a.eventId)[0] ?? ''} keys={keys} />
-          : <p class="dim">Nothing was sent to it in the last 7 days.</p>}
-        <Pager next={nextCursor}>{items.length > 0 && 'The latest 1,000 of 7 days'}</Pager>
+          : <p class="dim">{outcome ? 'The log holds no failed request to it.' : 'The log holds no request to it.'}</p>}
+        <Pager next={nextCursor}>{items.length > 0 && (outcome ? 'Failed requests only' : 'At most the latest 1,000')}</Pager>
       </>
     )}</Part>
   );

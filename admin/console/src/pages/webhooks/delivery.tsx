@@ -14,7 +14,7 @@ import type { Endpoint } from './endpoints';
 
 /** One request, and what came back. */
 export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; attempt: Attempt | undefined; again: () => void }): JSX.Element {
-  const back = { href: link('webhooks', endpoint.id, { cursor: place.value.query.get('cursor') ?? '' }), word: endpoint.name };
+  const back = { href: link('webhooks', endpoint.id, { cursor: place.value.query.get('cursor') ?? '', outcome: place.value.query.get('outcome') ?? '' }), word: endpoint.name };
   if (!a) return <Pane name="A delivery" back={back}><p class="dim">Newer ones have moved it to an older page, or it is not kept any more.</p><p><a class="btn" href={back.href}>Close</a></p></Pane>;
   return (
     <Pane
@@ -33,6 +33,7 @@ export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; 
         {a.answer ? <Answer text={a.answer} /> : <p class="dim">{a.status ? `${answerOf(a)}, without a text.` : 'Nothing.'}</p>}
       </section>
       {a.error && <section class="sec" aria-label="Why it failed"><div class="sec-head"><h3>Why it counts as failed</h3><span class="faint">{a.errorCode}</span></div><p class="error-text">{a.error}</p></section>}
+      {a.requestHeaders && <section class="sec" aria-label="Request headers"><div class="sec-head"><h3>Request headers</h3></div><Json value={a.requestHeaders} /></section>}
       <dl class="kv"><dt>Event</dt><dd class="mono">{a.eventId} <Copy text={a.eventId} what="the event's id" /></dd></dl>
     </Pane>
   );

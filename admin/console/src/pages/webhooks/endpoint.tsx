@@ -10,13 +10,13 @@ import { Icon } from '../../parts/icon';
 import { narrow } from '../../parts/narrow';
 import { Bar, Part, State } from '../../parts/states';
 import { Mark } from '../../parts/status';
-import { Ago } from '../../parts/when';
+import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
-import { span } from '../../time';
+import { second, span } from '../../time';
 import { capital, count, number } from '../../words';
 import { LastHour } from '../subscriptions/pane';
-import { disable, enable, remove, rotate } from './acts';
+import { disable, enable, remove, replay, rotate } from './acts';
 import { type Attempt, Deliveries } from './deliveries';
 import { Answer, Delivery } from './delivery';
 import { conditionOf, type Endpoint, gaveUp } from './endpoints';
@@ -28,9 +28,10 @@ const right = 'outbox:webhook-endpoint:update';
 export function EndpointView({ id, changed }: { id: string; changed: () => void }): JSX.Element {
   const cursor = place.value.query.get('cursor') ?? undefined;
   const open = place.value.query.get('delivery') ?? undefined;
+  const outcome = place.value.query.get('outcome') ?? undefined;
   const limit = narrow.value ? 15 : 50; // the settings stand below them there
   const live = useLive(`endpoint ${id}`, (signal) => askRecord(api.GET('/api/v1/admin/outbox/webhook-endpoints/{id}', { params: { path: { id } }, signal })));
-  const sent = useLive(`deliveries ${id} ${limit} ${cursor ?? ''}`, (signal) => ask(api.GET('/api/v1/admin/outbox/webhook-endpoints/{id}/deliveries', { params: { path: { id }, query: { cursor, limit } }, signal })), {
+  const sent = useLive(`deliveries ${id} ${limit} ${cursor ?? ''} ${outcome ?? ''}`, (signal) => ask(api.GET('/api/v1/admin/outbox/webhook-deliveries', { params: { query: { endpointId: id, outcome, cursor, limit } }, signal })), {
     newer: (shown, fresh) => fresh.items.filter((a) => Date.parse(a.startedAt) > Date.parse(shown.items[0]?.startedAt ?? a.startedAt)).length,
   });
   useEffect(() => (open ? hold() : undefined), [open]); // the row that is open stays where it is
@@ -45,14 +46,14 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
       const delivery = open && <Delivery key={open} endpoint={endpoint} attempt={sent.value?.items.find((a) => a.startedAt === open)} again={again} />;
       const list = (
         <section class="sec" aria-label="Deliveries">
-          <div class="sec-head"><h2>Sent to {endpoint.name}</h2>{sent.newer > 0 && !cursor && <button class="link end" type="button" onClick={sent.again}>{sent.newer >= limit ? `${limit} or more` : sent.newer} newer</button>}</div>
+          <div class="sec-head"><h2>Sent to {endpoint.name}</h2><a class="link" href={link('webhooks', id, { outcome: outcome ? '' : 'failed' })}>{outcome ? 'Show all' : 'Show failures'}</a>{sent.newer > 0 && !cursor && <button class="link end" type="button" onClick={sent.again}>{sent.newer >= limit ? `${limit} or more` : sent.newer} newer</button>}</div>
           <Deliveries live={sent} endpoint={endpoint} open={open} again={again} />
         </section>
       );
       const actions = <Actions endpoint={endpoint} etag={etag} again={again} />;
       if (narrow.value) {
         return delivery || (
-          <Pane name={endpoint.name} text={<Matter endpoint={endpoint} last={sent.value?.items[0]} />} back={{ href: link('webhooks'), word: 'Webhooks' }} live={live}>
+          <Pane name={endpoint.name} text={<Matter endpoint={endpoint} last={cursor || outcome ? undefined : sent.value?.items[0]} />} back={{ href: link('webhooks'), word: 'Webhooks' }} live={live}>
             {actions}
             {list}
             <Facts endpoint={endpoint} />
@@ -63,7 +64,7 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
         <div class="cols cols-pane">
           {list}
           {delivery || (
-            <Pane name={endpoint.name} text={<Matter endpoint={endpoint} last={cursor ? undefined : sent.value?.items[0]} />} back={{ href: link('webhooks'), word: 'Webhooks' }} live={live}>
+            <Pane name={endpoint.name} text={<Matter endpoint={endpoint} last={cursor || outcome ? undefined : sent.value?.items[0]} />} back={{ href: link('webhooks'), word: 'Webhooks' }} live={live}>
               {actions}
               <Facts endpoint={endpoint} />
             </Pane>
@@ -83,7 +84,8 @@ function Matter({ endpoint: e, last }: { endpoint: Endpoint; last: Attempt | und
       <p><Mark shape={shape}>{word}</Mark></p>
       <p class="dim">
         {!e.enabled && <>{capital(e.enabledChangedBy || 'somebody')} disabled it <Ago at={e.enabledChangedAt} /> ago{e.enabledReason && `: ${e.enabledReason}`}. Its events wait until somebody enables it.</>}
-        {e.enabled && (e.failingSince ? <>It has taken nothing for <Ago at={e.failingSince} />. Events are retried by themselves.{answer}</> : <>It takes its events.{answer}</>)}
+        {e.enabled && e.pausedUntil && <>It has asked for a pause until <At at={e.pausedUntil} />. Its events wait.{answer}</>}
+        {e.enabled && !e.pausedUntil && (e.failingSince ? <>It has taken nothing for <Ago at={e.failingSince} />. Events are retried by themselves.{answer}</> : <>It takes its events.{answer}</>)}
       </p>
     </>
   );
@@ -106,6 +108,7 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
         {endpoint.enabled
           ? <ActButton permission={right} onClick={() => disable(target)}>Disable…</ActButton>
           : <ActButton main={gaveUp(endpoint)} permission={right} onClick={() => enable(target)}>Enable…</ActButton>}
+        <ActButton icon="replay" permission={right} not={not || (endpoint.owner !== undefined && 'It owns its consumer: replay the events themselves.')} onClick={() => replay(target)}>Replay…</ActButton>
         <ActButton permission={right} not={not} onClick={() => edit(endpoint, etag, again)}>Settings…</ActButton>
         <ActButton icon="key" permission={right} not={not || (!endpoint.signingEnabled && 'Its requests are not signed. Settings can change that.')} onClick={() => rotate(target)}>New secret…</ActButton>
         <ActButton danger permission={right} not={not} onClick={() => remove(target)}>Delete…</ActButton>
@@ -129,6 +132,12 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
   const facts: [string, ComponentChildren][] = [
     ['URL', e.url],
     ['Is sent', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} of ${e.consumers.join(', ')}`],
+    ['Owns', e.owner],
+    ['Tenant', e.tenant],
+    ['Only with', Object.entries(e.match ?? {}).map(([name, value]) => `${name}=${value}`).join(', ')],
+    ['Delivery', [e.ordered && 'ordered by aggregate', (e.batchSize ?? 1) > 1 && `batches of up to ${e.batchSize ?? 1}`].filter(Boolean).join(', ')],
+    ['Transformation', e.transform && <span class="mono">{e.transform}</span>],
+    ['Credentials', [e.tls?.ca && 'own CA', e.tls?.certificate && 'client certificate', e.oauth && `OAuth as ${e.oauth.clientId ?? ''}`].filter(Boolean).join(', ')],
     ['Signed', e.signingEnabled ? <>with {e.signatureScheme || 'sha256'}{ends && <>; the old secret ends at <Until at={ends} /></>}</> : 'not at all'],
     ['Headers', headers.join(', ')],
     ['Request', [e.method, e.contentType].filter(Boolean).join(', ')],
@@ -139,10 +148,21 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
   ];
   return (
     <>
-      {may('outbox:subscription:view') && <Waiting subscription={e.subscription} />}
+      {!e.configured && <Stats id={e.id} />}
+      {e.queued ? <Queue endpoint={e} /> : may('outbox:subscription:view') && <Waiting subscription={e.subscription} />}
       {!e.configured && <dl class="kv">{facts.filter(([, value]) => value).map(([word, value]) => <><dt key={word}>{word}</dt><dd>{value}</dd></>)}</dl>}
     </>
   );
+}
+
+function Stats({ id }: { id: string }): JSX.Element | null {
+  const s = useLive(`stats ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/webhook-endpoints/{id}/stats', { params: { path: { id } }, signal })), { every: 10 * second }).value;
+  if (!s?.attempts) return null;
+  return <p>{Math.floor((100 * s.succeeded) / s.attempts)}% of the last {count(s.attempts, 'attempt')} succeeded. Median {span(s.p50Ms)}, p99 {span(s.p99Ms)}.</p>;
+}
+
+function Queue({ endpoint: { waiting, subscription } }: { endpoint: Endpoint }): JSX.Element {
+  return <p>{waiting ? `Its queue holds ${count(waiting, 'event')}.` : 'Nothing waits for it.'} <a class="link" href={link('dead-letters', { subscription })}>Its dead letters</a></p>;
 }
 
 function Until({ at }: { at: string }): JSX.Element {

@@ -2,6 +2,7 @@ import { api, ask, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
 import type { Shape } from '../../parts/icon';
 import { may } from '../../session';
+import { second } from '../../time';
 
 export type Endpoint = Schemas['WebhookEndpoint'];
 
@@ -12,7 +13,7 @@ export function useEndpoints(): Live<readonly Endpoint[]> {
 /** Endpoints by their subscriptions, for pages that can do without; none if the token may not see them. */
 export function useEndpointNames(needed = true): ReadonlyMap<string, Endpoint> {
   const allowed = needed && may('outbox:webhook-endpoint:view');
-  const live = useLive(`endpoint names ${String(allowed)}`, async (signal) => (allowed ? (await ask(api.GET('/api/v1/admin/outbox/webhook-endpoints', { signal }))).items : []));
+  const live = useLive(`endpoint names ${String(allowed)}`, async (signal) => (allowed ? (await ask(api.GET('/api/v1/admin/outbox/webhook-endpoints', { signal }))).items : []), { every: 10 * second });
   return new Map(live.value?.map((e) => [e.subscription, e]));
 }
 
@@ -30,6 +31,7 @@ export function gaveUp(e: Endpoint): boolean {
 
 export function conditionOf(e: Endpoint): Condition {
   if (gaveUp(e)) return { shape: 'dead', word: 'disabled', rank: 3 };
+  if (e.enabled && e.pausedUntil) return { shape: 'failed', word: 'paused', rank: 2 };
   if (e.enabled && e.failingSince) return { shape: 'failed', word: 'fails', rank: 2 };
   if (!e.enabled) return { shape: 'skipped', word: 'disabled', rank: 1 };
   return { shape: 'done', word: 'answers', rank: 0 };

@@ -19,7 +19,7 @@ const base = '/api/v1/admin/outbox/webhook-endpoints';
 
 /** Fields that are typed; they become what the API takes when the form is sent. */
 const start = {
-  name: '', url: '', secret: '', eventTypes: '', consumers: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
+  name: '', url: '', secret: '', eventTypes: '', consumers: '', tenant: '', signingEnabled: true, signatureScheme: '', method: '', contentType: '', headers: '', successStatusMin: '', successStatusMax: '',
   retryClientErrors: true, requestTimeoutSeconds: '', concurrency: '', ratePerSecond: '', maxRetries: '', disableAfterSeconds: '',
 };
 
@@ -30,7 +30,7 @@ const numbers = ['successStatusMin', 'successStatusMax', 'requestTimeoutSeconds'
 function valuesOf(e: Endpoint): Values {
   const text = (n: number | undefined) => (n ? String(n) : '');
   return {
-    ...start, name: e.name, url: e.url, eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
+    ...start, name: e.name, url: e.url, eventTypes: e.eventTypes.join(', '), consumers: e.consumers.join(', '), tenant: e.tenant ?? '', signingEnabled: e.signingEnabled, signatureScheme: e.signatureScheme ?? '',
     method: e.method ?? '', contentType: e.contentType ?? '', headers: Object.entries(e.headers ?? {}).map(([k, v]) => `${k}: ${v}`).join('\n'), retryClientErrors: e.retryClientErrors ?? true,
     ...Object.fromEntries(numbers.map((n) => [n, text(e[n])])),
   };
@@ -49,7 +49,7 @@ function inputOf(v: Values): Input {
     ...(v.secret && v.signingEnabled ? { secret: v.secret } : {}), ...(words(v.consumers).length ? { consumers: words(v.consumers) } : {}), ...(words(v.eventTypes).length ? { eventTypes: words(v.eventTypes) } : {}),
     ...(v.signatureScheme ? { signatureScheme: v.signatureScheme as NonNullable<Input['signatureScheme']> } : {}), ...(v.method ? { method: v.method as NonNullable<Input['method']> } : {}),
     ...(v.contentType.trim() ? { contentType: v.contentType.trim() } : {}), ...(pairs.length ? { headers: Object.fromEntries(pairs) as Record<string, string> } : {}),
-    ...(Object.fromEntries(given) as Partial<Input>),
+    ...(v.tenant.trim() ? { tenant: v.tenant.trim() } : {}), ...(Object.fromEntries(given) as Partial<Input>),
   };
 }
 
@@ -98,10 +98,11 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
       <details class="more-settings">
         <summary>More settings</summary>
         <div class="stack">
+          <Text name="tenant" label="Tenant" value={v.tenant} change={put('tenant')} placeholder="All" readOnly={endpoint !== undefined} hint="Only events whose header tenant has this value. It cannot be changed later." />
           <Check label="Sign requests" value={v.signingEnabled} change={put('signingEnabled')} hint="Lets the partner know that they are yours." />
           {endpoint && !endpoint.signingEnabled && v.signingEnabled && <SecretField value={v.secret} change={put('secret')} />}
           <div class="cols cols-2">
-            <Pick name="signatureScheme" label="Signature" value={v.signatureScheme} change={put('signatureScheme')} choices={[['', 'sha256 (default)'], ['standard', 'Standard Webhooks'], ['both', 'Both']]} />
+            <Pick name="signatureScheme" label="Signature" value={v.signatureScheme} change={put('signatureScheme')} choices={[['', 'Default'], ['sha256', 'sha256'], ['standard', 'Standard Webhooks'], ['both', 'Both']]} />
             <Pick name="method" label="Method" value={v.method} change={put('method')} choices={[['', 'POST (default)'], ['PUT', 'PUT'], ['PATCH', 'PATCH'], ['DELETE', 'DELETE']]} />
           </div>
           <Text name="contentType" label="Content type" value={v.contentType} change={put('contentType')} placeholder="The event's own" />
@@ -111,8 +112,8 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
             <Text name="successStatusMax" label="to status" keyboard="numeric" value={v.successStatusMax} change={put('successStatusMax')} placeholder="299" />
             <Text name="requestTimeoutSeconds" label="Waits for an answer, in seconds" keyboard="numeric" value={v.requestTimeoutSeconds} change={put('requestTimeoutSeconds')} placeholder="15" />
             <Text name="maxRetries" label="Retries" keyboard="numeric" value={v.maxRetries} change={put('maxRetries')} placeholder="300" />
-            <Text name="concurrency" label="Requests at once" keyboard="numeric" value={v.concurrency} change={put('concurrency')} placeholder="16" hint="Of each process" />
-            <Text name="ratePerSecond" label="Requests a second" keyboard="numeric" value={v.ratePerSecond} change={put('ratePerSecond')} placeholder="No bound" hint="Of each process" />
+            <Text name="concurrency" label="Requests at once" keyboard="numeric" value={v.concurrency} change={put('concurrency')} placeholder="16" />
+            <Text name="ratePerSecond" label="Requests a second" keyboard="numeric" value={v.ratePerSecond} change={put('ratePerSecond')} placeholder="No bound" />
           </div>
           <Text name="disableAfterSeconds" label="Disabled after nothing but failures for, in seconds" keyboard="numeric" value={v.disableAfterSeconds} change={put('disableAfterSeconds')} placeholder="432000" hint="The default is 5 days; -1 is never." />
           <Check label="Retry after an answer of 4xx" value={v.retryClientErrors} change={put('retryClientErrors')} hint="Otherwise such an event is given up at once." />

@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"context"
+	"errors"
+
+	"jetmesh/webhook/catalog"
+)
+
+// A catalog.Type has the JSON form of the API's WebhookEventType. It is answered inside a map, out of reach of [hide]: a schema is no payload.
+
+// listWebhookEventTypes answers the operation.
+func (s *service) listWebhookEventTypes(ctx context.Context, _ in[none, none]) (out, error) {
+	list, err := catalog.New(s.Mesh).List(ctx)
+	return out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
+}
+
+// putWebhookEventType answers the operation.
+func (s *service) putWebhookEventType(ctx context.Context, r in[none, catalog.Type]) (out, error) {
+	r.Body.Name = r.Id
+	if err := catalog.New(s.Mesh).Put(ctx, *r.Body); err != nil {
+		return out{}, err
+	}
+	return eventTypeOf(*r.Body)
+}
+
+// deleteWebhookEventType answers the operation.
+func (s *service) deleteWebhookEventType(ctx context.Context, r in[none, none]) (out, error) {
+	t, err := catalog.New(s.Mesh).Remove(ctx, r.Id)
+	if errors.Is(err, catalog.ErrNotFound) {
+		err = problemf(404, codeNotFound, plain(err))
+	}
+	if err != nil {
+		return out{}, err
+	}
+	return eventTypeOf(t)
+}
+
+func eventTypeOf(t catalog.Type) (out, error) {
+	var fields map[string]any
+	err := convert(t, &fields)
+	return out{Body: fields}, err
+}
+
+// getWebhookAsyncAPI answers the operation.
+func (s *service) getWebhookAsyncAPI(ctx context.Context, _ in[none, none]) (out, error) {
+	list, err := catalog.New(s.Mesh).List(ctx)
+	return out{Body: catalog.AsyncAPI(list)}, err
+}

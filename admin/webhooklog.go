@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"strconv"
+
+	"jetmesh/admin/client"
+	"jetmesh/webhook/endpoints"
+)
+
+// listWebhookDeliveries answers the operation.
+func (s *service) listWebhookDeliveries(ctx context.Context, r in[client.ListWebhookDeliveriesParams, none]) (out, error) {
+	p := client.SearchWebhookDeliveriesParams{EndpointId: r.Id, Limit: r.Params.Limit, Cursor: r.Params.Cursor}
+	return s.searchWebhookDeliveries(ctx, in[client.SearchWebhookDeliveriesParams, none]{Params: p})
+}
+
+// searchWebhookDeliveries answers the operation.
+func (s *service) searchWebhookDeliveries(ctx context.Context, r in[client.SearchWebhookDeliveriesParams, none]) (_ out, err error) {
+	p := &r.Params
+	q := endpoints.Query{
+		Endpoint: p.EndpointId, Succeeded: p.Outcome == "succeeded", Failed: p.Outcome == "failed", Status: p.Status, EventID: p.EventId, Type: p.EventType,
+		From: p.From, To: p.To,
+	}
+	if q.Endpoint != "" {
+		_, _, err = s.madeAt(ctx, q.Endpoint, "")
+	} else {
+		q.Among, err = s.visibleIDs(ctx)
+	}
+	if err != nil {
+		return out{}, err
+	}
+	var before uint64
+	if p.Cursor != "" {
+		if before, err = strconv.ParseUint(p.Cursor, 10, 64); err != nil || before == 0 {
+			return out{}, errCursor
+		}
+	}
+	list, next, err := endpoints.Attempts{Mesh: s.Mesh}.Search(ctx, q, cmp.Or(p.Limit, 50), before)
+	answer := client.WebhookAttemptPage{Items: []client.WebhookAttempt{}}
+	for i := range list {
+		answer.Items = append(answer.Items, webhookAttemptOf(&list[i]))
+	}
+	if next > 0 {
+		answer.NextCursor = strconv.FormatUint(next, 10)
+	}
+	return out{Body: answer}, err
+}
+
+// visibleIDs also keeps out the entries of notification rules, which share the log.
+func (s *service) visibleIDs(ctx context.Context) (func(string) bool, error) {
+	list, err := s.visibleEndpoints(ctx)
+	ids := make(map[string]bool, len(list))
+	for _, e := range list {
+		ids[e.ID] = true
+	}
+	return func(id string) bool { return ids[id] }, err
+}
+
+// getWebhookStats answers the operation.
+func (s *service) getWebhookStats(ctx context.Context, r in[none, none]) (out, error) {
+	if _, _, err := s.madeAt(ctx, r.Id, ""); err != nil {
+		return out{}, err
+	}
+	st, err := endpoints.Attempts{Mesh: s.Mesh}.Stats(ctx, r.Id)
+	return out{Body: client.WebhookStats{
+		Attempts: st.Attempts, Succeeded: st.Succeeded, SuccessRate: float32(st.Succeeded) / float32(max(st.Attempts, 1)), Since: st.Since,
+		P50Ms: float32(millis(st.P50)), P95Ms: float32(millis(st.P95)), P99Ms: float32(millis(st.P99)),
+	}}, err
+}

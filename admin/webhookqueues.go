@@ -1,0 +1,130 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
+)
+
+// movable returns whether an endpoint's tap may become a queue now: some process delivers queues, and nobody has paused the tap.
+func (t *endpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) (func(*mesh.SubscriptionState) bool, error) {
+	never := func(*mesh.SubscriptionState) bool { return false }
+	if !slices.ContainsFunc(list, func(e *endpoints.Endpoint) bool { return !e.Queued() && !e.Owner }) {
+		return never, nil
+	}
+	m := t.s.Mesh
+	able, _, err := m.QueueRunners(ctx)
+	if err != nil || len(able) == 0 {
+		return never, err
+	}
+	if has, err := m.HasStream(ctx, m.Names.QueuesStream()); !has {
+		return never, err
+	}
+	return func(tap *mesh.SubscriptionState) bool { return tap.Kind == mesh.KindTap && !tap.Durable.Paused }, nil
+}
+
+// finishMove takes the next step from an endpoint's tap to its queue. The queue inherits the tap's gaps.
+func (t *endpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, tap *mesh.SubscriptionState) error {
+	if tap == nil || tap.Name == "" {
+		return nil
+	}
+	if tap.Floor != nil {
+		for _, gap := range tap.Floor.Gaps {
+			if err := t.inherit(ctx, e, gap); err != nil {
+				return err
+			}
+		}
+	}
+	if e.Draining {
+		return t.s.Endpoints.EndMove(ctx, *e, tap.Durable)
+	}
+	if err := t.s.Mesh.RetireTap(ctx, tap.Name); err != nil {
+		return err
+	}
+	t.log.Info().Str("endpoint", e.ID).Msg("a webhook endpoint has moved from its durable to a queue")
+	return nil
+}
+
+func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
+	name := endpoints.SubscriptionOf(e.ID)
+	for _, consumer := range gap.Open {
+		own, err := t.s.ownSources(ctx)
+		if err == nil && gap.Since.Before(e.QueuedAt) {
+			until := slices.MinFunc([]time.Time{gap.Until, e.QueuedAt}, time.Time.Compare)
+			err = t.s.Mesh.AddQueueGap(ctx, name, mesh.QueueGap{Consumer: consumer, Source: own[0], Since: gap.Since, Until: until})
+		}
+		if err == nil {
+			err = t.s.Mesh.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const refillEvery = 3 * time.Second
+
+// refillQueues brings the events of this outbox that found their queue full, until ctx ends.
+func (t *endpointTaps) refillQueues(ctx context.Context) error {
+	for tick := time.Tick(refillEvery); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick:
+		}
+		if err := t.refillGaps(ctx); err != nil && ctx.Err() == nil {
+			t.log.Debug().Err(err).Msg("refill the queues of webhook endpoints") // doctor shows the gaps that stay
+		}
+	}
+}
+
+// refillGaps works on the oldest gap of each queue that is at least half empty.
+func (t *endpointTaps) refillGaps(ctx context.Context) error {
+	m := t.s.Mesh
+	all, err := m.QueueGaps(ctx)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	own, err := t.s.ownSources(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := m.Events(ctx); err != nil { // sets the clock
+		return err
+	}
+	depths, err := m.QueueDepths(ctx, "*")
+	if err != nil {
+		return err
+	}
+	for name, gaps := range all {
+		i := slices.IndexFunc(gaps, func(g mesh.QueueGap) bool { return slices.Contains(own, g.Source) })
+		if i >= 0 && depths.Waiting[name] <= depths.Limit/2 {
+			err = errors.Join(err, t.refillGap(ctx, name, gaps[i], depths.Room(name)))
+		}
+	}
+	return err
+}
+
+func (t *endpointTaps) refillGap(ctx context.Context, queue string, gap mesh.QueueGap, room int) error {
+	id, _ := endpoints.IDOf(queue)
+	e, err := t.s.Endpoints.Get(ctx, id)
+	if errors.Is(err, endpoints.ErrNotFound) {
+		return t.s.Mesh.RemoveQueue(ctx, queue)
+	}
+	if err != nil {
+		return err
+	}
+	done, err := t.s.Operator.RefillQueue(ctx, queue, gap, selectionOf(&e), room)
+	if done.Missing > 0 {
+		t.log.Warn().Str("endpoint", id).Int("events", done.Missing).Msg("events that waited for a webhook endpoint were purged and are not sent")
+	}
+	if done.Published > 0 {
+		t.log.Info().Str("endpoint", id).Int("events", done.Published).Msg("the queue of a webhook endpoint was refilled from the outbox")
+	}
+	return err
+}

@@ -1,0 +1,243 @@
+package admin_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// runQueues makes the optional streams and runs endpoints.
+func runQueues(t *testing.T, env *meshtest.Env, m *mesh.Mesh, depth int64) {
+	t.Helper()
+	if _, err := m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 8 << 20, QueueDepth: depth, FailureBytes: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	runEndpoints(t, env)
+	meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := m.QueueRunners(t.Context()); return ever })
+}
+
+func runEndpoints(t *testing.T, env *meshtest.Env) (stop func()) {
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return env.Run("runner of endpoints", runner.Run)
+}
+
+func (c *customer) endpoint(more string) string {
+	return `{"name":"acme","url":"` + c.URL + `","secret":"` + hookSecret + `","consumers":["orders"]` + more + `}`
+}
+
+func (c *customer) knows(secret string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.secrets = []string{secret}
+}
+
+func (c *customer) await(t *testing.T, times int, ids ...string) {
+	t.Helper()
+	meshtest.Await(t, "the customer to have its events", func() bool { return !slices.ContainsFunc(ids, func(id string) bool { return c.count(id) < times }) })
+}
+
+func writeFor(env *meshtest.Env, tenant string) string {
+	e := meshtest.Event("orders")
+	e.Headers = map[string]string{"tenant": tenant}
+	return env.Write(e)[0].Row.ID
+}
+
+func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	away, well, m := newCustomer(t), newCustomer(t), s.admin.Service.Mesh
+	runQueues(t, env, m, 4)
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", away.endpoint(`,"tenant":"acme"`), 201)
+	path := "/webhook-endpoints/" + e.Id
+	as[client.WebhookEndpoint](s, s.token, "POST", path+"/disable", "", 200)
+	other := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", well.endpoint(""), 201)
+	var ids []string
+	for i := range 7 {
+		ids = append(ids, writeFor(env, "acme"))
+		well.await(t, 1, ids[i])
+	}
+	foreign := writeFor(env, "globex")
+	well.await(t, 1, foreign)
+	if got := as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200); got.Waiting != 4 {
+		t.Errorf("%d events wait", got.Waiting)
+	}
+	if r := s.ask("POST", base+path+"/redeliver", `{"eventId":"`+ids[0]+`"}`); r.status != 503 {
+		t.Errorf("redelivery to a full queue: %s", r)
+	}
+	if _, err := m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueDepth: 2}); err == nil {
+		t.Error("the stream was shrunk below what waits")
+	}
+	as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
+	away.await(t, 1, ids...)
+	meshtest.Await(t, "the gap to close", func() bool { gaps, err := m.QueueGaps(t.Context()); return err == nil && len(gaps) == 0 })
+	if away.count(foreign) > 0 {
+		t.Error("the refill sent another tenant's event")
+	}
+	for _, id := range []string{e.Id, other.Id} {
+		as[client.WebhookEndpoint](s, s.token, "DELETE", "/webhook-endpoints/"+id, "", 200)
+	}
+	meshtest.Await(t, "queues and router to go", func() bool {
+		s.admin.LookAtEndpoints(t.Context())
+		queues, err := m.Queues(t.Context())
+		subs, err2 := m.Subscriptions(t.Context())
+		return err == nil && err2 == nil && len(queues)+len(subs) == 0
+	})
+}
+
+func TestStoredEndpointMovesToAQueueWithItsPlace(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	c, m := newCustomer(t), s.admin.Service.Mesh
+	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1`), 201)
+	stop := runEndpoints(t, env)
+	ids := []string{writeFor(env, "acme")}
+	c.await(t, 1, ids...)
+	c.knows("another secret")
+	ids = append(ids, writeFor(env, "acme"))
+	var dead []mesh.DeadLetter
+	meshtest.Await(t, "a dead letter of the tap", func() bool {
+		dead, _, _ = m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: e.Subscription}, 10, "")
+		return len(dead) == 1
+	})
+	stop()
+	c.knows(hookSecret)
+	ids = append(ids, writeFor(env, "acme")) // waits in the durable
+
+	runQueues(t, env, m, 0)
+	pace := time.Tick(200 * time.Millisecond)
+	meshtest.Await(t, "the durable to go while events flow", func() bool {
+		<-pace
+		ids = append(ids, writeFor(env, "acme"))
+		s.admin.LookAtEndpoints(t.Context())
+		_, err := m.Subscription(t.Context(), e.Subscription)
+		return errors.Is(err, mesh.ErrNoSubscription)
+	})
+	as[client.Replayed](s, s.token, "POST", fmt.Sprintf("/dead-letters/%d/replay", dead[0].Seq), "", 200)
+	ids = append(ids, writeFor(env, "acme"))
+	c.await(t, 1, ids...)
+	if i := slices.IndexFunc(ids, func(id string) bool { return c.count(id) > 1 }); e.Queued || i >= 0 {
+		t.Errorf("queued from the start: %t; sent twice: event %d of %d", e.Queued, i, len(ids))
+	}
+}
+
+func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	env.Relay(outbox.RelayConfig{})
+	acme, globex, m := newCustomer(t), newCustomer(t), s.admin.Service.Mesh
+	runQueues(t, env, m, 0)
+	_, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const hooks = "/webhook-endpoints"
+	bearer, from := "Authorization: Bearer "+token, `"from":"2020-01-01T00:00:00Z"`
+	own := as[client.WebhookEndpoint](s, s.token, "POST", hooks, acme.endpoint(`,"tenant":"acme","maxRetries":1,"headers":{"X-Key":"s3cr3t"}`), 201)
+	foreign := as[client.WebhookEndpoint](s, s.token, "POST", hooks, globex.endpoint(`,"tenant":"globex"`), 201)
+
+	// No event is written while this one exists.
+	const public = `{"name":"n","url":"https://hooks.invalid/in","secret":"0123456789"`
+	made := as[client.WebhookEndpoint](s, token, "POST", hooks, public+`}`, 201)
+	if made.Tenant != "acme" || !slices.Equal(made.Consumers, []string{"orders"}) {
+		t.Errorf("made: %+v", made)
+	}
+	as[client.WebhookEndpoint](s, token, "DELETE", hooks+"/"+made.Id, "", 200)
+	for field, body := range map[string]string{
+		"tenant": public + `,"tenant":"globex"}`, "consumers": public + `,"consumers":["billing"]}`, "owner": public + `,"owner":"orders"}`,
+		"transform": public + `,"transform":"data"}`, "concurrency": public + `,"concurrency":100}`, "url": globex.endpoint(""),
+		"oauth.tokenUrl": public + `,"oauth":{"tokenUrl":"` + globex.URL + `","clientId":"a","clientSecret":"b"}}`,
+	} {
+		for method, path := range map[string]string{"POST": hooks, "PUT": hooks + "/" + own.Id} {
+			if r := s.ask(method, base+path, body, bearer); r.status != 422 || !r.names(field) {
+				t.Fatalf("%s %s: %s", method, field, r)
+			}
+		}
+	}
+
+	first, theirs := writeFor(env, "acme"), writeFor(env, "globex")
+	acme.await(t, 1, first)
+	globex.await(t, 1, theirs)
+	bodies := map[string]string{"PUT": public + `}`, "POST/rotate": `{"secret":"0123456789"}`, "POST/redeliver": `{"eventId":"` + theirs + `"}`, "POST/replay": `{` + from + `}`}
+	for _, op := range s.spec.operations {
+		path, body, want := op.example(), "", 403
+		if rest, ok := strings.CutPrefix(op.path, base+hooks+"/{id}"); ok {
+			path, body, want = base+hooks+"/"+foreign.Id+rest, bodies[op.method+rest], 404
+		} else if op.path == base+hooks || op.method == "GET" && (strings.Contains(op.path, "/webhook-") || strings.HasSuffix(op.path, "/me")) {
+			continue
+		}
+		if r := s.ask(op.method, path, body, bearer); r.status != want {
+			t.Errorf("%s %s: %s, want %d", op.method, op.path, r, want)
+		}
+	}
+	as[client.Problem](s, token, "POST", hooks+"/"+own.Id+"/redeliver", bodies["POST/redeliver"], 404)
+	as[client.Problem](s, token, "GET", "/webhook-deliveries?endpointId="+foreign.Id, "", 404)
+	if list := as[client.WebhookEndpointList](s, token, "GET", hooks, "", 200).Items; len(list) != 1 || list[0].Id != own.Id {
+		t.Errorf("list: %+v", list)
+	}
+
+	// It finds a failure in the log, and retries it.
+	acme.knows("another secret")
+	failed := writeFor(env, "acme")
+	search := func(query string) []client.WebhookAttempt {
+		return as[client.WebhookAttemptPage](s, token, "GET", "/webhook-deliveries?"+query, "", 200).Items
+	}
+	replay := hooks + "/" + own.Id + "/replay"
+	meshtest.Await(t, "the dead letter and its log", func() bool {
+		return as[client.BatchPreview](s, token, "POST", replay, `{"dryRun":true,"failedOnly":true,`+from+`}`, 200).Count == 1 &&
+			len(search("outcome=failed")) == 1 && len(search("")) == 2
+	})
+	meshtest.Await(t, "operators to see its failure group", func() bool {
+		groups := as[client.FailureGroupList](s, s.token, "GET", "/failure-groups", "", 200).Groups
+		return len(groups) == 1 && groups[0].Subscription == own.Subscription && groups[0].Exhausted == 1
+	})
+	for query, want := range map[string]int{
+		"status=401": 1, "outcome=succeeded": 1, "eventId=" + first: 1, "eventId=" + theirs: 0, "eventType=x": 0, "to=2020-01-01T00:00:00Z": 0, "from=2020-01-01T00:00:00Z": 2,
+	} {
+		if got := search(query); len(got) != want {
+			t.Errorf("%s: %+v", query, got)
+		}
+	}
+	if st := as[client.WebhookStats](s, token, "GET", hooks+"/"+own.Id+"/stats", "", 200); st.SuccessRate != .5 || st.P99Ms <= 0 {
+		t.Errorf("stats: %+v", st)
+	}
+	all, err := m.JetStream().Stream(t.Context(), m.Names.AttemptsStream())
+	if err != nil || all.Purge(t.Context()) != nil { // as if successes had pushed it out
+		t.Fatal(err)
+	}
+	if a := search("outcome=failed")[0]; a.EndpointId != own.Id || a.RequestHeaders["Webhook-Event-Id"] != failed || a.RequestHeaders["X-Key"] != "…" {
+		t.Errorf("the failure: %+v", a)
+	}
+	acme.knows(hookSecret)
+	for i, body := range []string{`{"failedOnly":true,` + from + `}`, `{` + from + `}`} {
+		job := as[client.Job](s, token, "POST", replay, body, 202)
+		meshtest.Await(t, "the job and its events", func() bool {
+			rec, _, _ := m.Record(t.Context(), own.Subscription, failed)
+			return rec != nil && rec.Closed() && as[client.Job](s, token, "GET", "/jobs/"+job.Id, "", 200).State == client.JobStateSucceeded
+		})
+		if acme.await(t, i+1, first, failed); job.Total != i+1 {
+			t.Errorf("%s: %+v", body, job)
+		}
+	}
+	if acme.count(theirs) != 0 || globex.count(theirs) != 1 {
+		t.Error("a replay touched another tenant's event")
+	}
+}

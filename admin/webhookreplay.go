@@ -1,0 +1,159 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// replayTarget reads an endpoint that events can be sent to again. At an owner that would change the events' status, which takes
+// the permissions for events.
+func (s *service) replayTarget(ctx context.Context, id string) (endpoints.Endpoint, error) {
+	e, _, err := s.madeAt(ctx, id, "")
+	if err == nil && e.Owner {
+		err = problemf(409, codeTransition, "the endpoint owns its consumer: use `jetmesh events replay --consumer "+e.Consumers[0]+"`")
+	}
+	return e, err
+}
+
+func selectionOf(e *endpoints.Endpoint) outbox.Selection {
+	return outbox.Selection{Headers: e.Headers(), Type: e.WantsType}
+}
+
+// redeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
+func (s *service) redeliverToWebhookEndpoint(ctx context.Context, r in[client.RedeliverToWebhookEndpointParams, client.WebhookRedelivery]) (out, error) {
+	e, err := s.replayTarget(ctx, r.Id)
+	if err != nil {
+		return out{}, err
+	}
+	if e.Tenant != "" {
+		row, _, err := s.Schema.Get(ctx, s.DB, r.Body.EventId)
+		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // one answer for both: it may be another tenant's
+			err = fmt.Errorf("%w: event %s for this endpoint", errNotFound, r.Body.EventId)
+		}
+		if err != nil {
+			return out{}, err
+		}
+	}
+	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: actorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
+	dead, err := s.Failures.DeadLettersOf(ctx, r.Body.EventId)
+	if err != nil {
+		return out{}, err
+	}
+	if err := s.Operator.Redeliver(ctx, tap, r.Body.EventId, action); err != nil {
+		return out{}, err
+	}
+	for _, letter := range dead {
+		if letter.Subscription != tap {
+			continue
+		}
+		if err := s.Mesh.DiscardDeadLetter(ctx, letter.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+			return out{}, err
+		}
+	}
+	return out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
+}
+
+// replayToWebhookEndpoint answers the operation.
+func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client.WebhookReplay]) (out, error) {
+	e, err := s.replayTarget(ctx, r.Id)
+	if err == nil {
+		err = sends(ctx, e.Consumers)
+	}
+	if err != nil {
+		return out{}, err
+	}
+	b, name := r.Body, endpoints.SubscriptionOf(e.ID)
+	to := cmp.Or(b.To, s.Mesh.Now().Add(clockSkew))
+	if !b.From.Before(to) {
+		return out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
+	}
+	doc := job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond}
+	choose := func(take func(target) error) error {
+		for _, consumer := range e.Consumers {
+			err := s.Operator.EachWritten(ctx, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(target{ID: id, Subscription: name}) })
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if b.FailedOnly {
+		doc.Kind = string(client.ReplayDeadLetters)
+		choose = func(take func(target) error) error {
+			return s.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{Subscription: name}, func(d mesh.DeadLetter) error {
+				if d.DiedAt.Before(b.From) || !d.DiedAt.Before(to) {
+					return nil
+				}
+				return take(target{ID: d.ID, Seq: d.Seq, Subscription: name})
+			})
+		}
+	}
+	if t := tenantOf(ctx); t != nil {
+		doc.Tenant = t.Name
+		return s.replayForTenant(ctx, doc, b.DryRun, choose)
+	}
+	return s.bulk(ctx, doc, asked{b.DryRun, b.Preview}, choose)
+}
+
+// replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
+func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, choose choice) (out, error) {
+	if doc.PerSecond > 0 {
+		return out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
+	}
+	var targets []target
+	err := choose(func(t target) error {
+		if targets = append(targets, t); len(targets) > tenantReplay {
+			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", tenantReplay)}
+		}
+		return nil
+	})
+	if n := len(targets); err != nil || dryRun {
+		return out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
+	}
+	jobs, err := s.Jobs.list(ctx)
+	if err != nil {
+		return out{}, err
+	}
+	if slices.ContainsFunc(jobs, func(j job) bool { return j.Tenant == doc.Tenant && !j.finished() }) {
+		return out{}, problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
+	}
+	return s.bulk(ctx, doc, asked{}, chosen(targets))
+}
+
+// redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.
+func (j *Jobs) redeliver(ctx context.Context, doc job, targets []target, a outbox.Action) []error {
+	errs := make([]error, len(targets))
+	for i, t := range targets {
+		if i > 0 && errs[i-1] != nil && !isRefusal(errs[i-1]) {
+			errs[i] = errs[i-1]
+			continue
+		}
+		errs[i] = j.unlessHopeless(ctx, doc, t, j.operator.Redeliver(ctx, t.Subscription, t.ID, a))
+	}
+	return errs
+}
+
+// unlessHopeless turns a fault into a refusal where waiting would not help. Only an operator's job waits for room in a full queue, and only
+// while the endpoint works.
+func (j *Jobs) unlessHopeless(ctx context.Context, doc job, t target, err error) error {
+	if errors.Is(err, mesh.ErrNoSubscription) {
+		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
+	}
+	if !errors.Is(err, mesh.ErrQueueFull) {
+		return err
+	}
+	st, stateErr := webhook.NewStates(j.bucket.Mesh).Get(ctx, t.Subscription, endpoints.StateKey)
+	if doc.Tenant != "" || stateErr == nil && (st.Disabled || !st.FailingSince.IsZero()) {
+		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint's queue is full: replay again when it has caught up"}
+	}
+	return err
+}

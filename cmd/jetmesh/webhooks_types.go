@@ -1,0 +1,124 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"jetmesh"
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/webhook/catalog"
+)
+
+var ofEventTypes = kind{noun: "event type", command: "webhooks types", id: "NAME"}
+
+func newWebhooksTypes(s *settings) *cobra.Command {
+	list := s.onAdmin(&cobra.Command{Use: "ls", Short: "List the event types", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+		return one(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
+			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
+			for _, e := range a.Value.Items {
+				t.Row(e.Name, yesNo(e.Schema != nil), yesNo(e.Deprecated), operate.Clip(e.Description, 80))
+			}
+		})
+	})
+	document := s.onAdmin(&cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+		answer, err := operate.Ask(c.ctx, c.GetWebhookAsyncAPI)
+		if err != nil {
+			return err
+		}
+		return operate.PrintJSON(c.out, answer.Body)
+	})
+	remove := newAction(s, ofEventTypes, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
+		told: func(any) string { return "is removed" },
+		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
+			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.keyOf(name)})
+		}})
+	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: usage(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd.AddCommand(list, newWebhooksTypesApply(s), remove, document)
+	return cmd
+}
+
+func newWebhooksTypesApply(s *settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: usage(cobra.ExactArgs(1)),
+		Long: `Add or replace the event types of a YAML or JSON file. Other types stay.
+
+  order.paid:
+    description: The customer has paid.
+    schema: {type: object, required: [total], properties: {total: {type: integer}}}
+    example: {total: 490}`}
+	return s.onAdmin(cmd, func(c *adminCall, args []string) error {
+		types, err := readEventTypes(args[0])
+		if err != nil {
+			return usageError{fmt.Errorf("%s: %w", args[0], err)}
+		}
+		return c.each(ofEventTypes.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
+			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
+				return c.PutWebhookEventType(ctx, name, types[name])
+			})
+			if err != nil {
+				return err
+			}
+			if c.json {
+				return operate.PrintJSON(c.out, answer.Body)
+			}
+			_, err = fmt.Fprintf(c.out, "event type %s is stored\n", name)
+			return err
+		})
+	})
+}
+
+// readEventTypes checks the whole file, so that a mistake stores nothing.
+func readEventTypes(path string) (types map[string]client.WebhookEventTypeInput, err error) {
+	data, err := readBounded(path)
+	if err != nil {
+		return nil, err
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&types); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("each name takes description, schema, example and deprecated: %w", err)
+	}
+	if len(types) == 0 {
+		return nil, errors.New("holds no event types")
+	}
+	for _, name := range slices.Sorted(maps.Keys(types)) {
+		t := catalog.Type{Name: name}
+		text, wrong := json.Marshal(types[name])
+		if wrong != nil {
+			return nil, fmt.Errorf("%s has no JSON form; quote keys that are not text: %w", name, wrong)
+		}
+		err = errors.Join(err, json.Unmarshal(text, &t))
+		err = errors.Join(err, t.Validate())
+	}
+	return types, err
+}
+
+func newWebhooksGuide(s *settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: usage(cobra.NoArgs)}
+	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		answer, err := operate.Ask(c.ctx, c.ListWebhookEventTypes)
+		if err != nil {
+			return err
+		}
+		var list struct{ Items []catalog.Type }
+		if err := json.Unmarshal(answer.Body, &list); err != nil {
+			return err
+		}
+		guide := jetmesh.WebhookGuide + catalog.Markdown(list.Items)
+		if c.json {
+			return printJSON(c.out, map[string]string{"markdown": guide})
+		}
+		_, err = io.WriteString(c.out, guide)
+		return err
+	})
+}

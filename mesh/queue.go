@@ -1,0 +1,165 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// QueuePrefix begins the name of every [Queue]; the id of a webhook endpoint follows.
+const QueuePrefix = "hook_"
+
+// A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream MESH_HOOKS, on a subject of
+// its own: a copy that exists is still to be delivered. Failure records and dead letters are those of any tap. [QueueWriter] stores the
+// copies and [QueueRunner] delivers them.
+//
+// This document is stored under queue.<name> in the bucket mesh-floors.
+type Queue struct {
+	Consumers   []string  `json:"consumers"`
+	PausedUntil time.Time `json:"pausedUntil,omitzero"`
+}
+
+func queueKey(name string) string { return "queue." + name }
+
+// PlaceQueue makes a queue known to operators' replays. One that exists stays as it is.
+func (m *Mesh) PlaceQueue(ctx context.Context, name string, consumers []string) error {
+	_, err := change(ctx, m.floors, queueKey(name), func(q *Queue, found bool) bool {
+		q.Consumers = consumers
+		return !found
+	})
+	return err
+}
+
+// Queues lists all queues by name.
+func (m *Mesh) Queues(ctx context.Context) (map[string]Queue, error) {
+	return floorsUnder[Queue](ctx, m.floors, queueKey(""))
+}
+
+// floorsUnder decodes the documents whose key is a prefix and one more token, by that token.
+func floorsUnder[T any](ctx context.Context, f floors, prefix string) (map[string]T, error) {
+	all := map[string]T{}
+	var broken error
+	err := f.all(ctx, prefix+"*", func(key string, data []byte) {
+		var value T
+		if err := json.Unmarshal(data, &value); err != nil {
+			broken = fmt.Errorf("mesh: decode checkpoint %s: %w", key, err)
+			return
+		}
+		all[strings.TrimPrefix(key, prefix)] = value
+	})
+	return all, errors.Join(err, broken)
+}
+
+// RemoveQueue deletes a queue with its waiting events and gaps. [Mesh.EndSubscription] deletes its failures.
+func (m *Mesh) RemoveQueue(ctx context.Context, name string) error {
+	if _, err := m.purgeSubject(ctx, m.Names.QueuesStream(), m.Names.QueueSubject(name)); err != nil {
+		return err
+	}
+	if err := remove(ctx, m.floors, queueGapsKey(name), func([]QueueGap) bool { return false }); err != nil {
+		return err
+	}
+	return remove(ctx, m.floors, queueKey(name), func(Queue) bool { return false })
+}
+
+// Destination is [Mesh.Subscription] that also finds queues.
+func (m *Mesh) Destination(ctx context.Context, name string) (SubscriptionState, error) {
+	if strings.HasPrefix(name, QueuePrefix) && validName(name, maxConsumer) {
+		q := new(Queue)
+		if _, found, err := m.floors.get(ctx, queueKey(name), q); err != nil || found {
+			return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: q}, err
+		}
+	}
+	return m.Subscription(ctx, name)
+}
+
+// Exists reports whether the server keeps events for the subscription.
+func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
+
+// ReplayTo is the subject on which an event goes to one subscription alone.
+func (n Names) ReplayTo(s *SubscriptionState, e *Event) string {
+	if s.Queue != nil {
+		return n.QueueSubject(s.Name)
+	}
+	return n.ReplaySubject(s.Name, e.Consumer, e.Type)
+}
+
+// DecideAt is [Mesh.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
+// If it is nearly full the error is [ErrQueueFull], and nothing has changed.
+func (m *Mesh) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, revision uint64) error {
+	if s.Queue == nil {
+		return m.Decide(ctx, rec, revision)
+	}
+	depths, err := m.QueueDepths(ctx, s.Name)
+	if err != nil {
+		return err
+	}
+	if depths.Room(s.Name) == 0 {
+		return ErrQueueFull
+	}
+	if _, err = m.ledger.put(ctx, rec, revision); errors.Is(err, errRecordChanged) {
+		return ErrConflict
+	}
+	return err
+}
+
+// setPause pauses a subscription of either form. While a tap moves to a queue it has both.
+func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+	s, err := m.pauseDurable(ctx, name, until)
+	if !strings.HasPrefix(name, QueuePrefix) || err != nil && !errors.Is(err, ErrNoSubscription) {
+		return s, err
+	}
+	queue, queueErr := m.Destination(ctx, name)
+	if queueErr != nil {
+		return s, queueErr
+	}
+	if queue.Queue == nil {
+		return s, err
+	}
+	*queue.Queue, err = change(ctx, m.floors, queueKey(name), func(q *Queue, found bool) bool {
+		q.PausedUntil = until
+		return found
+	})
+	return queue, err
+}
+
+// QueueDepths says how full the queues were at one moment.
+type QueueDepths struct {
+	Waiting map[string]int // events, by the name of each queue that has some
+	Limit   int            // events that one queue may hold now
+
+	last uint64 // the stream's last sequence
+}
+
+// Room is how many replays and refills a queue takes. Its last tenth is for new events.
+func (d QueueDepths) Room(name string) int { return max(d.Limit-d.Limit/10-d.Waiting[name], 0) }
+
+// crowdedDepth is the limit of a queue while the stream is more than half full: the rest is for the queues that keep up.
+const crowdedDepth = 100
+
+// QueueDepths counts the waiting events of the queue of that name, or of all for "*". The stream must exist.
+func (m *Mesh) QueueDepths(ctx context.Context, name string) (QueueDepths, error) {
+	var info *jetstream.StreamInfo
+	stream, err := m.js.Stream(ctx, m.Names.QueuesStream())
+	if err == nil {
+		info, err = stream.Info(ctx, jetstream.WithSubjectFilter(m.Names.QueueSubject(name)))
+	}
+	if err != nil {
+		return QueueDepths{}, fmt.Errorf("mesh: count the events in %s: %w", m.Names.QueuesStream(), err)
+	}
+	d := QueueDepths{Waiting: make(map[string]int, len(info.State.Subjects)), Limit: queueDepth, last: info.State.LastSeq}
+	if most := info.Config.MaxMsgsPerSubject; most > 0 {
+		d.Limit = int(most)
+	}
+	if most := info.Config.MaxBytes; most > 0 && info.State.Bytes > uint64(most)/2 {
+		d.Limit = min(d.Limit, crowdedDepth)
+	}
+	for subject, n := range info.State.Subjects {
+		d.Waiting[m.Names.queueOf(subject)] = int(n)
+	}
+	return d, nil
+}

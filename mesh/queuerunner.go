@@ -1,0 +1,249 @@
+package mesh
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
+
+	"jetmesh/internal/read"
+)
+
+// A QueueHandler says how the events of one [Queue] are handled.
+type QueueHandler struct {
+	// Handle must return when its context ends. [Postpone] holds back the whole queue, not just the event.
+	Handle      Handler
+	MaxRetries  int
+	Backoff     Backoff
+	Concurrency int  // requests at once; at least 1
+	Batch       int  // calls of Handle that share one request; at least 1
+	Ordered     bool // the events of an aggregate run one at a time, and a failed one blocks its followers
+}
+
+// A QueueRunner delivers the queues of the shards that this process holds. An empty queue costs it nothing.
+type QueueRunner struct {
+	m       *Mesh
+	handler func(name string) *QueueHandler
+	stream  handle
+	memory  *semaphore.Weighted // bytes of deliveries under way
+	log     zerolog.Logger      // sampled: thousands of queues may meet the same fault
+	wg      sync.WaitGroup
+
+	mu       sync.Mutex
+	handlers context.Context   // ends when deliveries are cut off
+	last     map[string]uint64 // the latest sequence of each queue that may hold events
+	workers  map[string]*queueWorker
+	paused   map[string]time.Time
+	share    shardSet
+	leaseEnd time.Time
+}
+
+// The deliveries under way may take queueMemory, each counted as its payload and its part of a request. That is 2,048 small requests.
+const queueMemory, requestMemory = 128 << 20, 64 << 10
+
+// NewQueueRunner starts nothing. handler is asked before each delivery; if it returns nil, the queue rests until [QueueRunner.Wake].
+func NewQueueRunner(m *Mesh, handler func(name string) *QueueHandler) *QueueRunner {
+	return &QueueRunner{
+		m: m, handler: handler, stream: handle{m.js, m.Names.QueuesStream(), new(atomic.Pointer[jetstream.Stream])},
+		memory: semaphore.NewWeighted(queueMemory), log: m.log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
+		last: map[string]uint64{}, workers: map[string]*queueWorker{}, paused: map[string]time.Time{},
+	}
+}
+
+// Run delivers until ctx ends, lets deliveries finish for up to DrainTimeout, and hands its shards on. It waits out faults of NATS.
+func (r *QueueRunner) Run(ctx context.Context) {
+	handlers, cutOff := context.WithCancel(context.WithoutCancel(ctx))
+	defer cutOff()
+	r.mu.Lock()
+	r.handlers = handlers
+	r.mu.Unlock()
+	var following sync.WaitGroup
+	defer following.Wait()
+	pausesRead := make(chan struct{})
+	following.Go(func() { r.followPauses(ctx, sync.OnceFunc(func() { close(pausesRead) })) })
+	following.Go(func() { r.followEvents(ctx) })
+	following.Go(func() { r.m.keepClock(ctx) })
+	select {
+	case <-pausesRead:
+	case <-ctx.Done():
+		return
+	}
+
+	lease := shardLease{m: r.m, id: uuid.NewString()}
+	tick := time.NewTicker(shardRenew)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		began := time.Now()
+		if share, err := lease.renew(ctx, r.busy(), false); err == nil {
+			r.hold(share, began.Add(shardTTL))
+		} else if ctx.Err() == nil {
+			r.failed(err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
+		}
+	}
+
+	r.hold(0, time.Time{})
+	defer time.AfterFunc(r.m.cfg.DrainTimeout, cutOff).Stop()
+	drained := make(chan struct{})
+	following.Go(func() { r.wg.Wait(); close(drained) })
+	for done := false; !done; {
+		select {
+		case <-drained:
+			done = true
+		case <-tick.C:
+		}
+		if r.m.nc.IsConnected() {
+			_, _ = lease.renew(context.WithoutCancel(ctx), r.busy(), true) // else the leases run out
+		}
+	}
+}
+
+func (r *QueueRunner) failed(err error) {
+	if r.m.nc.IsConnected() { // a lost connection is logged once, elsewhere
+		logFault(r.log, err).Msg("webhook queues cannot be read or written, trying again")
+	}
+}
+
+// followEvents learns which queues get events. Workers read the events themselves, from the stream's leader.
+func (r *QueueRunner) followEvents(ctx context.Context) {
+	n := r.m.Names
+	read.Source{JS: r.m.js, Stream: n.QueuesStream(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, read.Follower{
+		Failed: r.failed,
+		Begin: func() { // in a new stream the sequences that workers hold mean nothing
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			clear(r.last)
+			for _, w := range r.workers {
+				w.stop()
+			}
+		},
+		Take: func(msg *read.Message) { r.stored(n.queueOf(msg.Subject), msg.Seq) },
+		Current: func(read.Moment) { // the follower's replica may have lacked a message
+			depths, _ := r.m.QueueDepths(ctx, "*") // after a fault, at the next look
+			for name := range depths.Waiting {
+				r.stored(name, depths.last)
+			}
+		},
+	})
+}
+
+func (r *QueueRunner) followPauses(ctx context.Context, current func()) {
+	prefix := r.m.floors.subject(queueKey(""))
+	read.Source{JS: r.m.js, Stream: "KV_" + r.m.Names.FloorsBucket(), Subject: prefix + "*"}.Follow(ctx, read.Follower{
+		Failed:  r.failed,
+		Current: func(at read.Moment) { r.m.clock.set(at.Server); current() },
+		Take: func(msg *read.Message) {
+			var q Queue
+			name := strings.TrimPrefix(msg.Subject, prefix)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			delete(r.paused, name)
+			if msg.Deleted() {
+				delete(r.last, name)
+			} else if json.Unmarshal(msg.Data, &q) == nil && !q.PausedUntil.IsZero() {
+				r.paused[name] = q.PausedUntil
+			}
+			r.workLocked(name)
+		},
+	})
+}
+
+func (r *QueueRunner) stored(name string, seq uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.last[name] = max(r.last[name], seq)
+	r.workLocked(name)
+}
+
+// Wake says that a queue's handler has changed. A queue that was postponed is tried at once.
+func (r *QueueRunner) Wake(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if w := r.workers[name]; w != nil {
+		w.changed.Store(true)
+	}
+	r.workLocked(name)
+}
+
+// workLocked wakes a queue's worker, or starts one if the queue is this process's and may hold events.
+func (r *QueueRunner) workLocked(name string) {
+	if w := r.workers[name]; w != nil {
+		select {
+		case w.wake <- struct{}{}:
+		default:
+		}
+		return
+	}
+	if r.last[name] == 0 || r.share&shardOf(name) == 0 {
+		return
+	}
+	handlers := r.handlers
+	taking, stop := context.WithCancel(handlers)
+	w := &queueWorker{r: r, name: name, stop: stop, wake: make(chan struct{}, 1), ended: make(chan queueResult), next: 1, window: firstWindow}
+	r.workers[name] = w
+	r.wg.Go(func() {
+		defer stop()
+		empty := w.run(taking, handlers)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		delete(r.workers, name)
+		if empty && taking.Err() == nil && r.last[name] < w.next {
+			delete(r.last, name)
+		}
+		if empty || taking.Err() != nil || len(w.wake) > 0 {
+			r.workLocked(name)
+		}
+	})
+}
+
+// hold starts and stops workers as the lease says.
+func (r *QueueRunner) hold(share shardSet, end time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	same := share == r.share
+	if r.share, r.leaseEnd = share, end; same {
+		return
+	}
+	for name, w := range r.workers {
+		if share&shardOf(name) == 0 {
+			w.stop()
+		}
+	}
+	for name := range r.last {
+		r.workLocked(name)
+	}
+}
+
+// busy are the shards in which deliveries run or may start.
+func (r *QueueRunner) busy() shardSet {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	busy := r.share
+	for name := range r.workers {
+		busy |= shardOf(name)
+	}
+	return busy
+}
+
+// standing returns a queue's latest sequence, and how long it must wait for the end of a pause or for the lease.
+func (r *QueueRunner) standing(name string) (last uint64, wait time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if until, paused := r.paused[name]; paused {
+		wait = until.Sub(r.m.Now())
+	}
+	if !time.Now().Before(r.leaseEnd) {
+		wait = max(wait, shardRenew)
+	}
+	return r.last[name], wait
+}

@@ -1,0 +1,119 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+)
+
+// A Selection chooses among the events of a consumer.
+type Selection struct {
+	Headers map[string]string // that an event must have, with these values
+	Type    func(string) bool // reports whether an event type is wanted
+}
+
+// A row that is still pending may have been published: the relay notes that later.
+const periodRows = `
+select id::text, seq, event_type from {{schema}}.outbox
+where consumer = $1 and seq > $2 and created_at < $4
+	and case when $5 then coalesce(published_at >= $3, status = 'pending') else created_at >= $3 and (published_at is not null or status = 'pending') end
+	and not exists (select from unnest($6::text[], $7::text[]) h (name, value) where headers ->> h.name is distinct from h.value)
+order by seq limit $8`
+
+const periodPage = 5000
+
+type periodRow struct {
+	ID   string
+	Seq  int64
+	Type string
+}
+
+// EachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
+// oldest first. Events that an operator kept from being published are left out.
+func (o Operator) EachWritten(ctx context.Context, consumer string, from, to time.Time, s Selection, fn func(id string) error) error {
+	return o.eachIn(ctx, mesh.QueueGap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
+}
+
+// eachIn goes through the rows that were written in a period, or else that may have been published in it.
+func (o Operator) eachIn(ctx context.Context, p mesh.QueueGap, published bool, s Selection, fn func(periodRow) error) error {
+	o.Schema = cmp.Or(o.Schema, DefaultSchema)
+	if err := o.Schema.check(); err != nil {
+		return err
+	}
+	var names, values []string
+	for name, value := range s.Headers {
+		names, values = append(names, name), append(values, value)
+	}
+	for {
+		var page []periodRow
+		rows, err := o.db().Query(ctx, o.Schema.sql(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPage)
+		if err == nil {
+			page, err = pgx.CollectRows(rows, pgx.RowToStructByPos[periodRow])
+		}
+		if err != nil {
+			return fmt.Errorf("outbox: read events of %s: %w", p.Consumer, err)
+		}
+		for _, r := range page {
+			if p.After = r.Seq; s.Type != nil && !s.Type(r.Type) {
+				continue
+			}
+			if err := fn(r); err != nil {
+				return err
+			}
+		}
+		if len(page) < periodPage {
+			return nil
+		}
+	}
+}
+
+// gapSkew is how far the clocks of Postgres and NATS may be apart. Events that are this close to a gap may be sent twice.
+const gapSkew = 2 * time.Second
+
+var errNoRoom = errors.New("the queue has no more room")
+
+// RefillQueue stores up to most selected events of a gap in their queue, and notes how far it got. It does nothing before the gap's time has
+// passed. The gap must be of this outbox.
+func (o Operator) RefillQueue(ctx context.Context, queue string, gap mesh.QueueGap, s Selection, most int) (done Refilled, err error) {
+	o.Schema = cmp.Or(o.Schema, DefaultSchema)
+	wide := gap
+	wide.Since, wide.Until = gap.Since.Add(-gapSkew), gap.Until.Add(gapSkew)
+	if o.Mesh.Now().Before(wide.Until) {
+		return done, nil
+	}
+	err = o.eachIn(ctx, wide, true, s, func(r periodRow) error {
+		if done.Published >= most {
+			return errNoRoom
+		}
+		row, _, err := o.Schema.Get(ctx, o.db(), r.ID)
+		switch {
+		case errors.Is(err, ErrNotFound), err == nil && purged(row):
+			done.Missing++
+		case err != nil:
+			return err
+		default:
+			row.Source = gap.Source
+			// A server may remember the id of a message that it refused, and take the next try for a duplicate.
+			if err := o.Mesh.Enqueue(ctx, queue, row.Event, fmt.Sprintf("#gap%d", gap.Refusals)); err != nil {
+				return err
+			}
+			done.Published++
+		}
+		gap.After = r.Seq
+		return nil
+	})
+	whole := err == nil
+	if errors.Is(err, mesh.ErrQueueFull) {
+		gap.Refusals++
+	}
+	if errors.Is(err, errNoRoom) || errors.Is(err, mesh.ErrQueueFull) {
+		err = nil
+	}
+	return done, errors.Join(err, o.Mesh.AdvanceQueueGap(ctx, queue, gap, whole))
+}

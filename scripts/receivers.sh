@@ -1,0 +1,17 @@
+#!/bin/sh
+# Installs Java and PHP, in which a test runs the code of docs/receiving-webhooks.md. Where Debian's
+# packages cannot be installed, that test skips the language.
+set -eu
+
+missing=
+command -v javac >/dev/null || missing="$missing default-jdk-headless"
+command -v php >/dev/null || missing="$missing php-cli"
+[ -n "$missing" ] || exit 0
+
+as_root=
+[ "$(id -u)" -eq 0 ] || as_root=sudo
+install() { $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends $missing >&2; }
+if command -v apt-get >/dev/null && { install || { $as_root apt-get update -q >&2 && install; }; }; then
+	exit 0
+fi
+echo "not installed, so their examples are not tested:$missing" >&2

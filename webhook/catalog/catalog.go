@@ -1,0 +1,131 @@
+// Package catalog describes the event types that partners can receive. The admin API's list, the partner's guide and an AsyncAPI document
+// are made from it. It only describes: events are sent whether or not their type is listed.
+package catalog
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"jetmesh/mesh"
+)
+
+// A Type describes the events of one type.
+type Type struct {
+	Name        string          `json:"name"`
+	Description string          `json:"description"`       // Markdown
+	Schema      json.RawMessage `json:"schema,omitempty"`  // JSON Schema of the payload, draft 7 unless it says otherwise, without outside references
+	Example     json.RawMessage `json:"example,omitempty"` // a payload; it must match Schema
+	Deprecated  bool            `json:"deprecated,omitempty"`
+}
+
+// ErrNotFound says that the catalogue has no type of that name.
+var ErrNotFound = errors.New("webhook: the catalogue has no such event type")
+
+const (
+	keyPrefix = "type."
+	mostBytes = 60 << 10
+)
+
+var typeName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
+
+// Validate returns a [mesh.FieldError] for a type that cannot be stored.
+func (t Type) Validate() error {
+	wrong := func(field, format string, args ...any) error {
+		return &mesh.FieldError{Field: field, Reason: strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " ")}
+	}
+	switch data, err := json.Marshal(t); {
+	case len(t.Name) > 128 || !typeName.MatchString(t.Name):
+		return wrong("name", "must be an event type like order.created, not %.80q", t.Name)
+	case t.Description == "":
+		return wrong("description", "of %s is missing", t.Name)
+	case err != nil || len(data) > mostBytes:
+		return wrong("schema", "and example of %s must be JSON of at most 60 KiB", t.Name)
+	case len(t.Schema) == 0:
+		return nil
+	}
+	const id = "urn:jetmesh:schema"
+	compiler := jsonschema.NewCompiler()
+	compiler.DefaultDraft(jsonschema.Draft7)
+	compiler.UseLoader(jsonschema.SchemeURLLoader{}) // reads no file and no URL
+	var schema *jsonschema.Schema
+	err := compiler.AddResource(id, decoded(t.Schema))
+	if err == nil {
+		schema, err = compiler.Compile(id)
+	}
+	if err != nil {
+		return wrong("schema", "of %s is no self-contained JSON Schema: %.400s", t.Name, err)
+	}
+	if len(t.Example) > 0 {
+		if err := schema.Validate(decoded(t.Example)); err != nil {
+			return wrong("example", "of %s does not match its schema: %.400s", t.Name, err)
+		}
+	}
+	return nil
+}
+
+// decoded reads JSON that is known to be valid.
+func decoded(data []byte) any {
+	v, _ := jsonschema.UnmarshalJSON(bytes.NewReader(data))
+	return v
+}
+
+// A Catalog is kept in the KV bucket mesh-webhooks. Changes need a connection of the admin role.
+type Catalog struct{ documents mesh.Documents }
+
+// New opens that of a mesh.
+func New(m *mesh.Mesh) Catalog {
+	return Catalog{mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}}
+}
+
+// Put adds a type, or replaces the one of its name.
+func (c Catalog) Put(ctx context.Context, t Type) error {
+	if err := t.Validate(); err != nil {
+		return err
+	}
+	data, _ := json.Marshal(t) // Validate has done it
+	old, revision, _, err := c.documents.Get(ctx, keyPrefix+t.Name)
+	if err == nil && !bytes.Equal(old, data) {
+		_, err = c.documents.Put(ctx, keyPrefix+t.Name, data, revision, 0)
+	}
+	return err
+}
+
+// Remove deletes a type and returns it, or [ErrNotFound].
+func (c Catalog) Remove(ctx context.Context, name string) (t Type, err error) {
+	if !typeName.MatchString(name) {
+		return t, ErrNotFound
+	}
+	data, revision, found, err := c.documents.Get(ctx, keyPrefix+name)
+	if err != nil {
+		return t, err
+	}
+	if !found {
+		return t, ErrNotFound
+	}
+	_ = json.Unmarshal(data, &t) // a broken one must be removable too
+	_, err = c.documents.Put(ctx, keyPrefix+name, nil, revision, 0)
+	return t, err
+}
+
+// List returns all types by name.
+func (c Catalog) List(ctx context.Context) (list []Type, err error) {
+	var broken error
+	err = c.documents.All(ctx, keyPrefix+">", func(key string, data []byte, _ uint64) {
+		var t Type
+		if err := json.Unmarshal(data, &t); err != nil {
+			broken = fmt.Errorf("webhook: decode event %s: %w", key, err)
+			return
+		}
+		list = append(list, t)
+	})
+	slices.SortFunc(list, func(a, b Type) int { return strings.Compare(a.Name, b.Name) })
+	return list, errors.Join(err, broken)
+}

@@ -1,0 +1,89 @@
+package catalog
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+type object = map[string]any
+
+// AsyncAPI describes the types as an AsyncAPI 3.0 document, for encoding/json. Its version changes whenever a type does.
+func AsyncAPI(types []Type) map[string]any {
+	messages := object{}
+	for _, t := range types {
+		message := object{"name": t.Name, "description": t.described(), "headers": headersOf(t.Name)}
+		if len(t.Schema) > 0 {
+			message["payload"] = rebased(decoded(t.Schema), "#/channels/webhook/messages/"+t.Name+"/payload")
+		}
+		if len(t.Example) > 0 {
+			message["examples"] = []object{{"payload": t.Example}}
+		}
+		messages[t.Name] = message
+	}
+	content, _ := json.Marshal(types) // they were validated
+	return object{
+		"asyncapi": "3.0.0", "defaultContentType": "application/json",
+		"info":     object{"title": "Webhooks", "version": fmt.Sprintf("%.6x", sha256.Sum256(content))},
+		"channels": object{"webhook": object{"address": nil, "description": "The URL of your endpoint.", "messages": messages}},
+		"operations": object{"sendWebhook": object{
+			"action": "send", "channel": object{"$ref": "#/channels/webhook"}, "bindings": object{"http": object{"method": "POST"}},
+		}},
+	}
+}
+
+func headersOf(eventType string) object {
+	text := func(description string) object { return object{"type": "string", "description": description} }
+	return object{"type": "object", "properties": object{
+		"Webhook-Event-Type": object{"type": "string", "const": eventType},
+		"Webhook-Event-Id":   text("The same in every attempt."),
+		"Webhook-Timestamp":  text("Unix seconds of this attempt."),
+		"Webhook-Signature":  text("One or more signatures, separated by spaces."),
+	}}
+}
+
+// rebased makes a schema's references to itself point to its place in the document.
+func rebased(schema any, place string) any {
+	switch v := schema.(type) {
+	case object:
+		for _, child := range v {
+			rebased(child, place)
+		}
+		if ref, _ := v["$ref"].(string); ref == "#" || strings.HasPrefix(ref, "#/") {
+			v["$ref"] = place + ref[1:]
+		}
+	case []any:
+		for _, child := range v {
+			rebased(child, place)
+		}
+	}
+	return schema
+}
+
+func (t Type) described() string {
+	if t.Deprecated {
+		return "**Deprecated.** " + t.Description
+	}
+	return t.Description
+}
+
+// Markdown is the section of the partner's guide that lists the types; empty if there are none.
+func Markdown(types []Type) string {
+	if len(types) == 0 {
+		return ""
+	}
+	var b strings.Builder
+	block := func(title string, value json.RawMessage) {
+		if text, err := json.MarshalIndent(value, "", "  "); len(value) > 0 && err == nil {
+			fmt.Fprintf(&b, "\n%s:\n\n```json\n%s\n```\n", title, text)
+		}
+	}
+	b.WriteString("\n## Event types\n")
+	for _, t := range types {
+		fmt.Fprintf(&b, "\n### `%s`\n\n%s\n", t.Name, strings.TrimSpace(t.described()))
+		block("Example", t.Example)
+		block("Schema", t.Schema)
+	}
+	return b.String()
+}

@@ -1,0 +1,48 @@
+package endpoints_test
+
+import (
+	"context"
+	"io"
+	"log"
+	"os"
+	"os/exec"
+
+	"jetmesh/internal/logtest"
+	"jetmesh/mesh"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+const childNATS = "JETMESH_TEST_RUNNER_NATS_URL"
+
+// runAsChild turns the test binary into a process with a runner, which ends when its input does.
+func runAsChild() {
+	url := os.Getenv(childNATS)
+	if url == "" {
+		return
+	}
+	go func() { io.Copy(io.Discard, os.Stdin); os.Exit(0) }()
+	nc, err := mesh.Connect(url)
+	if err != nil {
+		log.Fatal(err)
+	}
+	r, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	log.Fatal(r.Run(context.Background()))
+}
+
+func (f *fixture) runChild() *os.Process {
+	cmd := exec.Command(os.Args[0])
+	cmd.Env, cmd.Stderr = append(os.Environ(), childNATS+"="+f.roles.URL(mesh.RoleWebhook), "GOGC=100"), logtest.Tail(f.t)
+	_, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+	return cmd.Process
+}

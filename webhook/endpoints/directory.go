@@ -1,0 +1,175 @@
+package endpoints
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"jetmesh/internal/read"
+	"jetmesh/mesh"
+)
+
+// A directory is the bucket's endpoints in memory. Bringing it up to date costs one request if nothing has changed. Its endpoints are
+// replaced, never modified.
+type directory struct {
+	documents mesh.Documents
+	changed   func(id string) // may be nil
+
+	reading chan struct{} // holds a token during a sync, and guards the next three
+	created time.Time     // of the bucket
+	next    uint64        // the bucket was read below this sequence
+	began   time.Time     // of the latest sync that succeeded
+
+	mu     sync.RWMutex
+	byID   map[string]*Endpoint
+	queued map[audience][]*Endpoint
+	broken map[string]error // by id
+}
+
+// An audience are the endpoints of one tenant, or of none, on one consumer.
+type audience struct{ consumer, tenant string }
+
+// staleAfter is well within the hour for which the bucket remembers a deletion.
+const staleAfter = 30 * time.Minute
+
+func newDirectory(d mesh.Documents) *directory {
+	return &directory{documents: d, reading: make(chan struct{}, 1), byID: map[string]*Endpoint{}, queued: map[audience][]*Endpoint{}, broken: map[string]error{}}
+}
+
+// sync returns when the directory has every change that was stored before the call. Concurrent calls share a request.
+func (d *directory) sync(ctx context.Context) error {
+	called := time.Now()
+	select {
+	case d.reading <- struct{}{}:
+		defer func() { <-d.reading }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if d.began.After(called) {
+		return nil
+	}
+	if err := d.read(ctx); err != nil {
+		return fmt.Errorf("webhook: read the endpoints: %w", err)
+	}
+	return nil
+}
+
+func (d *directory) read(ctx context.Context) error {
+	began, js := time.Now(), d.documents.Mesh.JetStream()
+	opening, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	stream, err := js.Stream(opening, d.documents.Stream())
+	if err != nil {
+		return err
+	}
+	info, from := *stream.CachedInfo(), d.next
+	var missing map[string]*Endpoint
+	if !info.Created.Equal(d.created) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.began) > staleAfter {
+		from, missing = 1, maps.Clone(d.byID)
+		for id := range d.broken {
+			missing[id] = nil
+		}
+	}
+	if from <= info.State.LastSeq {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		prefix := d.documents.Subject(keyPrefix)
+		err := read.Source{JS: js, Stream: d.documents.Stream(), Subject: prefix + "*", Opened: stream}.Between(ctx, from, 0, func(msg *read.Message) bool {
+			id := strings.TrimPrefix(msg.Subject, prefix)
+			delete(missing, id)
+			if from = msg.Seq + 1; msg.Deleted() {
+				d.set(id, nil, nil)
+			} else if e, err := decode(keyPrefix+id, msg.Data, msg.Seq); err != nil {
+				d.set(id, nil, err)
+			} else {
+				d.set(e.ID, &e, nil)
+			}
+			return true
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for id := range missing {
+		d.set(id, nil, nil)
+	}
+	d.created, d.next, d.began = info.Created, max(from, info.State.LastSeq+1), began
+	return nil
+}
+
+// set replaces an endpoint; nil removes it.
+func (d *directory) set(id string, e *Endpoint, broken error) {
+	if d.changed != nil {
+		defer d.changed(id)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if old := d.byID[id]; old != nil {
+		for _, consumer := range old.Consumers {
+			key := audience{consumer, old.Tenant}
+			if d.queued[key] = slices.DeleteFunc(d.queued[key], func(o *Endpoint) bool { return o == old }); len(d.queued[key]) == 0 {
+				delete(d.queued, key)
+			}
+		}
+	}
+	delete(d.byID, id)
+	delete(d.broken, id)
+	if broken != nil {
+		d.broken[id] = broken
+	}
+	if e == nil {
+		return
+	}
+	d.byID[id] = e
+	for _, consumer := range e.Consumers {
+		if key := (audience{consumer, e.Tenant}); e.Queued() {
+			d.queued[key] = append(d.queued[key], e)
+		}
+	}
+}
+
+func (d *directory) get(id string) *Endpoint {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.byID[id]
+}
+
+// all returns the endpoints in no order, and the error of a document that is none.
+func (d *directory) all() (list []*Endpoint, broken error) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, broken = range d.broken {
+		break
+	}
+	return slices.AppendSeq(make([]*Endpoint, 0, len(d.byID)), maps.Values(d.byID)), broken
+}
+
+// wanting lists the queued endpoints whose filters an event passes.
+func (d *directory) wanting(event *mesh.Event) (list []*Endpoint) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, tenant := range slices.Compact([]string{"", event.Headers[TenantHeader]}) {
+		for _, e := range d.queued[audience{event.Consumer, tenant}] {
+			if e.Wants(event) {
+				list = append(list, e)
+			}
+		}
+	}
+	return list
+}
+
+// Current is [Registry.List] for callers that ask often: it reads only what has changed since the last call. The endpoints are shared, and must
+// not be modified.
+func (r Registry) Current(ctx context.Context) ([]*Endpoint, error) {
+	if err := r.directory.sync(ctx); err != nil {
+		return nil, err
+	}
+	list, broken := r.directory.all()
+	slices.SortFunc(list, func(a, b *Endpoint) int { return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), strings.Compare(a.ID, b.ID)) })
+	return list, broken
+}

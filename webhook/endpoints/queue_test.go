@@ -1,0 +1,225 @@
+package endpoints_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/promtest"
+	"jetmesh/mesh"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+func newQueueFixture(t *testing.T) *fixture {
+	f := newFixture(t)
+	if _, err := f.m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 128 << 20, FailureBytes: 16 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func (f *fixture) awaitRunners(n int) {
+	f.t.Helper()
+	meshtest.Await(f.t, "processes that deliver queues", func() bool {
+		list, _, err := f.m.QueueRunners(f.t.Context())
+		return err == nil && len(list) == n
+	})
+}
+
+// awaitEmpty waits until the router and all queues have nothing left.
+func (f *fixture) awaitEmpty() {
+	f.t.Helper()
+	meshtest.Await(f.t, "empty queues", func() bool {
+		router, err := f.m.Subscription(f.t.Context(), endpoints.RouterOf("webhook"))
+		depths, err2 := f.m.QueueDepths(f.t.Context(), "*")
+		return err == nil && err2 == nil && router.Lag() == 0 && len(depths.Waiting) == 0
+	})
+}
+
+// partners receives for many endpoints, and keeps the bodies that it has accepted by path.
+type partners struct {
+	*httptest.Server
+	mu  sync.Mutex
+	got map[string][]string
+}
+
+func newPartners(t *testing.T, accept func(w http.ResponseWriter, r *http.Request, body string) bool) *partners {
+	p := &partners{got: map[string][]string{}}
+	p.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := webhook.Verify(r, secret)
+		if err != nil || accept != nil && !accept(w, r, string(body)) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			io.WriteString(w, "not now")
+			return
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.got[r.URL.Path[1:]] = append(p.got[r.URL.Path[1:]], string(body))
+	}))
+	t.Cleanup(p.Close)
+	return p
+}
+
+func (p *partners) bodies(name string) []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.got[name])
+}
+
+func (p *partners) await(t *testing.T, name string, n int) {
+	t.Helper()
+	meshtest.Await(t, fmt.Sprintf("%d requests to %s", n, name), func() bool { return len(p.bodies(name)) >= n })
+}
+
+func (f *fixture) queued(p *partners, e endpoints.Endpoint) endpoints.Endpoint {
+	f.t.Helper()
+	e.Settings = settings(p.URL + "/" + e.Name)
+	e = f.create(e)
+	if err := f.registry.Place(f.t.Context(), &e); err != nil || !e.Queued() {
+		f.t.Fatalf("%+v, %v", e, err)
+	}
+	return e
+}
+
+func numbered(n int, aggregate string, headers map[string]string) mesh.Event {
+	e := meshtest.Event("webhook")
+	e.AggregateID, e.Payload, e.Headers = aggregate, fmt.Append(nil, n), headers
+	return e
+}
+
+// Shards change hands twice meanwhile.
+//
+//test:race
+func TestQueuesSendEachEndpointItsEventsOnce(t *testing.T) {
+	t.Parallel()
+	f, p := newQueueFixture(t), newPartners(t, nil)
+	stop := f.run()
+	f.awaitRunners(1)
+	for _, e := range []endpoints.Endpoint{
+		{Name: "all"}, {Name: "acme", Tenant: "acme"}, {Name: "eu", Match: map[string]string{"region": "eu"}}, {Name: "refunds", Types: []string{"refund.*"}},
+		{Name: "odd", Transform: `data % 2 == 1 ? dyn([data]) : null`}, {Name: "batch", Batch: 2},
+	} {
+		f.queued(p, e)
+	}
+	f.run()
+	f.Write(numbered(1, "a", nil), numbered(2, "b", map[string]string{"tenant": "acme"}), numbered(3, "c", map[string]string{"tenant": "globex", "region": "eu"}))
+	p.await(t, "all", 3)
+	f.awaitRunners(2)
+	f.queued(p, endpoints.Endpoint{Name: "late"})
+	f.Write(numbered(4, "a", nil))
+	stop()
+	p.await(t, "all", 4)
+	f.awaitEmpty()
+	for name, want := range map[string]string{"all": "1 2 3 4", "acme": "2", "eu": "3", "refunds": "", "odd": "[1] [3]", "late": "4"} {
+		if got := strings.Join(slices.Sorted(slices.Values(p.bodies(name))), " "); got != want {
+			t.Errorf("%s got %q, want %q", name, got, want)
+		}
+	}
+	var batched []int
+	for _, body := range p.bodies("batch") {
+		var items []struct{ Data int }
+		if err := json.Unmarshal([]byte(body), &items); err != nil || len(items) > 2 {
+			t.Errorf("batch %s, %v", body, err)
+		}
+		for _, item := range items {
+			batched = append(batched, item.Data)
+		}
+	}
+	if slices.Sort(batched); !slices.Equal(batched, []int{1, 2, 3, 4}) {
+		t.Errorf("batches: %s", p.bodies("batch"))
+	}
+	if durables, err := f.m.Durables(t.Context()); err != nil || len(durables) != 1 || len(f.roles.Denied()) > 0 {
+		t.Errorf("%d durables, %v; denied: %q", len(durables), err, f.roles.Denied())
+	}
+}
+
+func TestQueueKeepsEventsOrderAndAttemptsOverAKill(t *testing.T) {
+	t.Parallel()
+	f := newQueueFixture(t)
+	var tries atomic.Int32
+	p := newPartners(t, func(_ http.ResponseWriter, r *http.Request, body string) bool {
+		if body != "1" {
+			return true
+		}
+		n := tries.Add(1)
+		if n == 2 {
+			<-r.Context().Done()
+		}
+		return n > 2
+	})
+	child := f.runChild()
+	f.awaitRunners(1)
+	e := f.queued(p, endpoints.Endpoint{Name: "ordered", Ordered: true})
+	first := f.Write(numbered(1, "a", nil), numbered(2, "a", nil), numbered(3, "a", nil), numbered(4, "b", nil))[0].Row.ID
+	meshtest.Await(t, "the other aggregate to pass, and the retry to hang", func() bool {
+		depths, _ := f.m.QueueDepths(t.Context(), "*")
+		return tries.Load() >= 2 && len(p.bodies("ordered")) > 0 && depths.Waiting[endpoints.SubscriptionOf(e.ID)] == 3
+	})
+	child.Kill()
+	f.Write(numbered(5, "a", nil))
+	f.run()
+	p.await(t, "ordered", 5)
+	f.awaitEmpty()
+	rec, _, err := f.m.Record(t.Context(), endpoints.SubscriptionOf(e.ID), first)
+	if got := slices.Compact(p.bodies("ordered")); strings.Join(got, "") != "41235" || err != nil || rec.RetryCount != 1 || rec.Status != mesh.RecordDispatched {
+		t.Errorf("order %q, record %+v, %v", got, rec, err)
+	}
+}
+
+func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
+	t.Parallel()
+	f := newQueueFixture(t)
+	var well atomic.Bool
+	p := newPartners(t, func(w http.ResponseWriter, r *http.Request, _ string) bool {
+		if r.URL.Path == "/busy" {
+			w.Header().Set("Retry-After", "3000")
+		}
+		return well.Load()
+	})
+	f.run()
+	f.awaitRunners(1)
+	down := endpoints.SubscriptionOf(f.queued(p, endpoints.Endpoint{Name: "down", MaxRetries: 1}).ID)
+	busy := endpoints.SubscriptionOf(f.queued(p, endpoints.Endpoint{Name: "busy", Tenant: "busy"}).ID)
+	toBusy := map[string]string{"tenant": "busy"}
+	f.Write(numbered(1, "a", toBusy), numbered(2, "b", nil), numbered(3, "c", nil))
+	gauge := func(name, of string) float64 {
+		return promtest.Gather(t, f.metrics)[`jetmesh_webhook_endpoint_`+name+`{endpoint="default",subscription="`+of+`"}`]
+	}
+	meshtest.Await(t, "both states in the metrics", func() bool {
+		return gauge("failing", down) == 1 && gauge("paused_until_seconds", busy) > float64(time.Now().Unix()+2000)
+	})
+	well.Store(true)
+	f.Write(numbered(4, "d", toBusy))
+	meshtest.Await(t, "the recovery", func() bool { return gauge("failing", down) == 0 })
+	if got := p.bodies("busy"); len(got) > 0 {
+		t.Errorf("sent during the pause: %q", got)
+	}
+	if _, err := f.states.Enable(t.Context(), busy, endpoints.StateKey, "ann", ""); err != nil {
+		t.Fatal(err)
+	}
+	p.await(t, "busy", 1)
+
+	// An operator's pause holds a queue like any subscription.
+	if s, err := f.m.PauseSubscription(t.Context(), down, time.Now().Add(time.Hour)); err != nil || s.Queue.PausedUntil.IsZero() {
+		t.Fatalf("%+v, %v", s, err)
+	}
+	f.Write(numbered(5, "e", toBusy))
+	p.await(t, "busy", 2)
+	if got := p.bodies("down"); len(got) != 1 {
+		t.Errorf("sent during the operator's pause: %q", got)
+	}
+	if _, err := f.m.ResumeSubscription(t.Context(), down); err != nil {
+		t.Fatal(err)
+	}
+	p.await(t, "down", 2)
+}

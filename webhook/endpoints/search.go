@@ -1,0 +1,117 @@
+package endpoints
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/read"
+)
+
+// A Query chooses attempts; all fields that are set must match.
+type Query struct {
+	Endpoint          string               // its id
+	Among             func(id string) bool // chooses endpoints
+	Succeeded, Failed bool                 // Failed searches the log of failures, which reaches further back
+	Status            int
+	EventID, Type     string
+	From, To          time.Time
+}
+
+func (q *Query) matches(a *Attempt) bool {
+	return (!q.Succeeded || a.Succeeded) && (!q.Failed || !a.Succeeded) && cmp.Or(q.Status, a.Status) == a.Status &&
+		cmp.Or(q.EventID, a.EventID) == a.EventID && cmp.Or(q.Type, a.EventType) == a.EventType &&
+		!a.StartedAt.Before(q.From) && (q.To.IsZero() || a.StartedAt.Before(q.To))
+}
+
+// open returns an endpoint's part of the log of failures, or of all attempts if that is not asked for or not there.
+func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log read.Source, err error) {
+	n := l.Mesh.Names
+	log = read.Source{JS: l.Mesh.JetStream(), Stream: n.AttemptsStream(), Subject: n.AttemptSubject(endpoint)}
+	if failures {
+		if failures, err = l.Mesh.HasStream(ctx, n.FailedAttemptsStream()); err != nil {
+			return log, err
+		}
+	}
+	if failures {
+		log.Stream, log.Subject = n.FailedAttemptsStream(), n.FailedAttemptSubject(endpoint)
+	}
+	log.Opened, err = log.JS.Stream(ctx, log.Stream)
+	return log, err
+}
+
+// A search through all endpoints reads backwards in windows of about searchWindow attempts, and begins none after searchTime.
+const searchWindow, searchTime = 4000, 2 * time.Second
+
+// Search returns up to limit attempts that were logged before a Seq (0: the end), newest first. next is where to go on, and 0 at the
+// beginning of the log. A page of a search through all endpoints may be short or empty though more follow.
+func (l Attempts) Search(ctx context.Context, q Query, limit int, before uint64) (page []Attempt, next uint64, err error) {
+	log, err := l.open(ctx, cmp.Or(q.Endpoint, "*"), q.Failed)
+	if err != nil {
+		return nil, 0, fmt.Errorf("webhook: open the delivery log: %w", err)
+	}
+	state := log.Opened.CachedInfo().State
+	first, window := max(state.FirstSeq, 1), uint64(searchWindow/8)
+	if before == 0 || before > state.LastSeq {
+		before = state.LastSeq + 1
+	}
+	if q.Endpoint != "" {
+		window = before
+	}
+	page = []Attempt{}
+	for began := time.Now(); before > first; {
+		if time.Since(began) > searchTime {
+			return page, before, nil
+		}
+		from, seen := before-min(window, before-first), 0
+		var found []Attempt
+		err := log.Between(ctx, from, before, func(msg *read.Message) bool {
+			seen++
+			a := Attempt{Seq: msg.Seq, Endpoint: msg.Subject[strings.LastIndexByte(msg.Subject, '.')+1:]}
+			if (q.Among == nil || q.Among(a.Endpoint)) && json.Unmarshal(msg.Data, &a) == nil && q.matches(&a) {
+				found = append(found[max(len(found)-limit, 0):], a)
+			}
+			return true
+		})
+		if err != nil {
+			return nil, 0, fmt.Errorf("webhook: search the delivery log: %w", err)
+		}
+		slices.Reverse(found)
+		if page = append(page, found...); len(page) > limit {
+			return page[:limit], page[limit].Seq + 1, nil
+		}
+		if before = from; seen < searchWindow {
+			window *= 2
+		}
+	}
+	return page, 0, nil
+}
+
+// Stats sum up the attempts that the log holds of one endpoint: at most the latest 1000.
+type Stats struct {
+	Attempts, Succeeded int
+	Since               time.Time // of the oldest
+	P50, P95, P99       time.Duration
+}
+
+// Stats reads them.
+func (l Attempts) Stats(ctx context.Context, endpoint string) (s Stats, err error) {
+	list, err := l.List(ctx, endpoint, 1000, 0)
+	if err != nil || len(list) == 0 {
+		return s, err
+	}
+	s.Attempts, s.Since = len(list), list[len(list)-1].StartedAt
+	for i := range list {
+		if list[i].Succeeded {
+			s.Succeeded++
+		}
+	}
+	slices.SortFunc(list, func(a, b Attempt) int { return cmp.Compare(a.Duration, b.Duration) })
+	percentile := func(p int) time.Duration { return list[(len(list)*p+99)/100-1].Duration }
+	s.P50, s.P95, s.P99 = percentile(50), percentile(95), percentile(99)
+	return s, nil
+}

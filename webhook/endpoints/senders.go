@@ -1,0 +1,124 @@
+package endpoints
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/webhook"
+)
+
+// A sender exists while an endpoint's queue has events, and for a moment afterwards.
+type sender struct {
+	*webhook.Sender
+	of *Endpoint
+}
+
+// configOf says how an endpoint is sent its events, by a queue or by a durable.
+func (r *Runner) configOf(e *Endpoint) (webhook.TapConfig, error) {
+	transform, err := compile(e.Transform)
+	return webhook.TapConfig{
+		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Endpoint: restricted(e.Settings, r.cfg.Client), MaxRetries: e.MaxRetries,
+		Ordered: e.Ordered, Batch: e.Batch, Transform: transform, Client: r.cfg.Client, Mesh: r.m, Metrics: r.cfg.Metrics, Logger: r.log,
+		Observe: func(a *webhook.Attempt) { Attempts{r.m}.note(e.ID, AttemptOf(a), r.logsFailures.Load()) },
+	}, err
+}
+
+// handlerOf is the handler of a queue, or nil while its events must wait.
+func (r *Runner) handlerOf(queue string) *mesh.QueueHandler {
+	id, _ := IDOf(queue)
+	e := r.registry.directory.get(id)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if e == nil || r.states[id].Disabled || e.Ordered && e.Draining { // the durable has the older events
+		return nil
+	}
+	if r.senders[id].of != e {
+		r.dropLocked(id)
+		s, err := r.newSender(e, r.states[id])
+		if err != nil {
+			r.rarely.Do(func() {
+				r.log.Error().Err(err).Str("endpoint", id).Msg("a webhook endpoint has invalid settings, its events wait")
+			})
+			return nil
+		}
+		r.senders[id] = sender{s, e}
+	}
+	return &r.senders[id].QueueHandler
+}
+
+func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, error) {
+	cfg, err := r.configOf(e)
+	if err != nil {
+		return nil, err
+	}
+	s, err := webhook.NewSender(cfg, r.client, st)
+	if err != nil {
+		return nil, err
+	}
+	send := s.Handle
+	s.Handle = func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		if e.Wants(&d.Event) {
+			return send(ctx, d)
+		}
+		// An operator's refill is not filtered. But the router may also know a newer filter than this process.
+		if err := r.registry.directory.sync(ctx); err != nil {
+			return mesh.Postpone(time.Second, err)
+		}
+		if r.registry.directory.get(e.ID) != e {
+			return mesh.Postpone(0, mesh.ErrConflict)
+		}
+		d.Note("not sent: the endpoint's filters do not match")
+		return nil
+	}
+	return s, nil
+}
+
+// takeState passes a changed state on. After an operator's enable the endpoint starts afresh, with a closed circuit breaker.
+func (r *Runner) takeState(id string, st webhook.State) {
+	defer r.queues.Wake(SubscriptionOf(id))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !st.ChangedAt.Equal(r.states[id].ChangedAt) {
+		r.dropLocked(id)
+	} else if s, ok := r.senders[id]; ok {
+		s.SetState(st)
+	}
+	if r.states[id] = st; st == (webhook.State{}) {
+		delete(r.states, id)
+	}
+}
+
+func (r *Runner) dropLocked(id string) {
+	if s, ok := r.senders[id]; ok {
+		s.Close()
+		delete(r.senders, id)
+	}
+}
+
+// dropSenders drops the idle ones, or all.
+func (r *Runner) dropSenders(all bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, s := range r.senders {
+		if all || s.Idle() {
+			r.dropLocked(id)
+		}
+	}
+}
+
+// runQueues delivers the queues until ctx ends.
+func (r *Runner) runQueues(ctx context.Context) {
+	ended := make(chan struct{})
+	go func() { defer close(ended); r.queues.Run(ctx) }()
+	for tick := time.Tick(time.Second); ; {
+		select {
+		case <-tick:
+			r.dropSenders(false)
+		case <-ended:
+			r.dropSenders(true)
+			r.client.CloseIdleConnections()
+			return
+		}
+	}
+}
