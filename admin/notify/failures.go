@@ -155,6 +155,9 @@ func ofRecord(_ string, data []byte) (about Notification, mended time.Time, ok b
 		AggregateType: r.AggregateType, AggregateID: r.AggregateID, IdempotencyKey: r.IdempotencyKey, Status: r.Status, RetryCount: r.RetryCount,
 		MaxRetries: r.MaxRetries, NextRetryAt: r.NextRetryAt, TraceID: r.TraceID, ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage,
 	}
+	if r.Status == mesh.RecordFailed && r.Exhausted {
+		about.givenUp = fmt.Sprintf("%s.%d", r.Subscription, r.Generation)
+	}
 	return about.of(r.Status == mesh.RecordFailed, r.Attempts)
 }
 
@@ -167,6 +170,9 @@ func ofCommand(_ string, data []byte) (about Notification, mended time.Time, ok 
 		Source: SourceCommandFailed, At: c.UpdatedAt, BusinessID: c.ID, Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
 		IdempotencyKey: c.IdempotencyKey, Status: c.Status, RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt,
 		TraceID: c.TraceID, ErrorCode: c.ErrorCode, ErrorMessage: c.ErrorMessage,
+	}
+	if c.Status == command.StatusFailed && c.Exhausted {
+		about.givenUp = fmt.Sprint(c.RetryCount)
 	}
 	return about.of(c.Status == command.StatusFailed, c.Attempts)
 }

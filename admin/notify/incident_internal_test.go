@@ -103,3 +103,16 @@ func TestNoticesOfOlderServersAreSentButPageNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstFailuresLeaveRoomForGiveUps(t *testing.T) {
+	t.Parallel()
+	v, to := newView(mesh.Documents{}), Receiver{Kind: KindSubject}
+	for givenUp, want := range []int{mostOnWay, givenUpReserve} {
+		for v.waits() <= want && !v.full(to.id(), givenUp == 1) {
+			v.set(&notice{Receiver: &to, key: strconv.Itoa(v.waits()), revision: 1})
+		}
+		if v.waits() != want {
+			t.Errorf("full at %d, want %d", v.waits(), want)
+		}
+	}
+}

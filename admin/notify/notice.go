@@ -57,6 +57,7 @@ type notice struct {
 	NextAt      time.Time `json:"nextAt,omitzero"`
 	LeaseUntil  time.Time `json:"leaseUntil,omitzero"` // of the notifier that sends it
 	HoldUntil   time.Time `json:"holdUntil,omitzero"`  // the receiver's Retry-After, which holds the whole lane
+	GivenUp     string    `json:"givenUp,omitempty"`   // see Notification.givenUp
 
 	key      string
 	revision uint64

@@ -7,6 +7,7 @@ import (
 )
 
 // A Notification reports one failure to a program. Its JSON is the body of webhooks and of messages to subjects.
+// An event or command with the Status "failed" and no NextRetryAt was given up.
 type Notification struct {
 	ID     string    `json:"id"` // made by the notifier: the same at each attempt to send it
 	Source string    `json:"source"`
@@ -30,6 +31,8 @@ type Notification struct {
 	NoHandler      bool      `json:"noHandler"` // there was none for the type
 	ErrorCode      string    `json:"errorCode,omitempty"`
 	ErrorMessage   string    `json:"errorMessage,omitempty"`
+
+	givenUp string // set if no attempt follows; it differs for each subscription and after each replay
 }
 
 const (

@@ -79,6 +79,9 @@ const (
 	mostTold    = 50_000           // notices, with those that only remember what was told
 	mostLanes   = 64               // at work at once
 
+	// givenUpReserve is room beyond mostOnWay and mostTold, for all lanes together: first failures must not crowd out final ones.
+	givenUpReserve = 10_000
+
 	overdueAttempts = 8 // take about two minutes
 	unclaimedAfter  = time.Minute
 )
@@ -216,20 +219,40 @@ func (n *Notifier) notify(ctx context.Context, about Notification, mended time.T
 }
 
 func (n *Notifier) create(ctx context.Context, r *Rule, to Receiver, about Notification, now time.Time) error {
+	usual := about.Key
+	about.Key = n.dedupeKey(r, to, &about, now)
 	it := newNotice(r, to, about.Key, now, r.DedupeWindow)
+	it.GivenUp = about.givenUp
 	_, id, _ := strings.Cut(it.key, ".")
 	about.ID, it.Notification = fmt.Sprintf("%s-%x", id, now.Unix()), &about
-	if known, _ := n.view.known(it.key, now); !known && n.view.full(it.lane()) {
+	if known, _ := n.view.known(it.key, now); !known && n.view.full(it.lane(), it.GivenUp != "") {
 		if n.meter.count(to.Kind, outcomeDropped); n.rarely("full") {
 			n.log.Warn().Str("rule", r.Name).Str("sink", to.Kind).Msg("notifications are dropped, since too many wait or were sent")
 		}
 		return nil
 	}
 	queued, err := n.queue(ctx, it)
-	if err == nil && !queued {
-		n.meter.count(to.Kind, outcomeDuplicate)
+	if err != nil || queued {
+		return err
 	}
-	return err
+	if it.GivenUp != "" && about.Key == usual && n.view.givenUp(it.key) != it.GivenUp {
+		return mesh.ErrConflict // another notifier has just taken the key, perhaps for an earlier attempt: the feed tries again
+	}
+	n.meter.count(to.Kind, outcomeDuplicate)
+	return nil
+}
+
+// dedupeKey gives a final failure a key of its own if an earlier failure has taken the usual one.
+func (n *Notifier) dedupeKey(r *Rule, to Receiver, about *Notification, now time.Time) string {
+	if about.givenUp == "" {
+		return about.Key
+	}
+	usual, own := noticeOf(r, to, about.Key), about.Key+":given-up:"+about.givenUp
+	taken, _ := n.view.known(usual, now)
+	if repeated, _ := n.view.known(noticeOf(r, to, own), now); repeated || taken && n.view.givenUp(usual) != about.givenUp {
+		return own
+	}
+	return about.Key
 }
 
 // queue stores a new notice, unless one with its key is on its way or was sent.

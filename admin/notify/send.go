@@ -192,7 +192,7 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 	if !it.isTest() {
 		n.meter.count(kind, outcome)
 	}
-	over := notice{State: state, CreatedAt: it.CreatedAt, DedupeUntil: it.DedupeUntil, Attempts: attempts, key: it.key}
+	over := notice{State: state, CreatedAt: it.CreatedAt, DedupeUntil: it.DedupeUntil, Attempts: attempts, GivenUp: it.GivenUp, key: it.key}
 	if state == stateFailed {
 		over.DedupeUntil = n.m.Now().UTC() // a message that never arrived must not suppress the next
 	}

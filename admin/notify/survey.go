@@ -109,7 +109,7 @@ func (s *survey) link(filter url.Values, path ...string) string {
 }
 
 // events come from the outboxes' tables, and from failure records for taps and for outboxes that no notifier reads.
-func (s *survey) events(context.Context) (result, error) {
+func (s *survey) events(ctx context.Context) (result, error) {
 	found := s.inOutboxes(SourceDispatchFailed)
 	var covered []string
 	for _, o := range s.outboxes {
@@ -122,10 +122,16 @@ func (s *survey) events(context.Context) (result, error) {
 		found.partial = true
 		return found, nil
 	}
+	if err := s.cfg.Failures.SubtractDiscarded(ctx, groups); err != nil {
+		return found, err
+	}
 	for _, g := range groups {
+		if g.Total == 0 {
+			continue
+		}
 		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
 		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
-		p.Advice = "mend the cause, then replay or discard the events.\njetmesh dead replay --subscription " + g.Subscription
+		p.Advice = "mend the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
 		p.Sample, p.sample = brief(g.Error), func() string { return s.recordSample(g) }
 		if _, isHook := endpoints.IDOf(g.Subscription); isHook {
 			made, err := s.endpoints()

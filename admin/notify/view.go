@@ -36,6 +36,7 @@ type told struct {
 	until    time.Time
 	lane     string // of one that waits
 	sent     bool
+	givenUp  string
 }
 
 type document struct {
@@ -132,7 +133,7 @@ func (v *view) setLocked(n *notice) {
 		return
 	}
 	v.dropLocked(n.key)
-	t := told{revision: n.revision, until: n.DedupeUntil, sent: n.State == stateSent}
+	t := told{revision: n.revision, until: n.DedupeUntil, sent: n.State == stateSent, givenUp: n.GivenUp}
 	if !n.over() {
 		t.lane = n.lane()
 		if v.waiting[t.lane] == nil {
@@ -221,10 +222,20 @@ func (v *view) sent(key string) bool {
 	return v.told[key].sent
 }
 
-// full reports whether there is no room for another notification in a lane.
-func (v *view) full(lane string) bool {
+func (v *view) givenUp(key string) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	return v.told[key].givenUp
+}
+
+// full reports whether there is no room for another notification in a lane.
+func (v *view) full(lane string, givenUp bool) bool {
+	reserve := givenUp && v.waits() < givenUpReserve
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if reserve {
+		return len(v.told) >= mostTold+givenUpReserve
+	}
 	return len(v.told) >= mostTold || len(v.waiting[lane]) >= mostOnWay
 }
 

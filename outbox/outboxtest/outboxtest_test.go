@@ -90,13 +90,16 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	env := outboxtest.New(spy, outboxtest.Config{RealDelays: true})
 	slow := mesh.OnRaw("mail", "sent", func(context.Context, delivery) error { return errors.New("busy") })
 	slow.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
-	env.Handle(slow)
+	env.Handle(slow, mesh.Tap("audit", mesh.OnRaw("mail", "sent", func(context.Context, delivery) error { return mesh.Permanent(errors.New("disk full")) })))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "sent", MaxRetries: mesh.NoRetries})
 	spy.Fails("sent for mail (test 1): pending", func() { env.RequireGivenUp(id, "") })
 	env.Settle()
 	spy.Fails("failed at attempt 1 with handler_error: busy", func() { env.RequireDispatched(id) })
 	spy.Fails(`given up with "gone"`, func() { env.RequireGivenUp(id, "gone") })
 	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
+	env.RequireDeadLetters(1, "audit")
+	spy.Fails("disk full", func() { env.RequireDeadLetters(0, "audit") })
+	spy.Fails("no subscription is named", func() { env.RequireDeadLetters(0, "adit") })
 	spy.Fails("consumer", func() { env.Write(mesh.Event{Type: "sent"}) })
 
 	env.Handle(mesh.OnRaw("stock", "reserved", nil))

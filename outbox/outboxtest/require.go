@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -62,6 +63,26 @@ func (e *Env) RequireGivenUp(id, text string) outbox.Row {
 		e.tb.Fatalf("outboxtest: want an event given up with %q, got %s", text, describe(row))
 	}
 	return row
+}
+
+// RequireDeadLetters fails the test unless a subscription has exactly n dead letters, and returns them. It shows how a tap
+// fared, which an event's status does not.
+func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.DeadLetter) {
+	e.tb.Helper()
+	if !slices.ContainsFunc(e.durables(), func(d mesh.Durable) bool { return d.Subscription == subscription }) {
+		e.tb.Fatalf("outboxtest: no subscription is named %q: call Handle and Settle first", subscription)
+	}
+	var shown string
+	e.check("read dead letters", e.Mesh.EachDeadLetter(e.tb.Context(), mesh.DeadFilter{Subscription: subscription}, func(d mesh.DeadLetter) error {
+		if letters = append(letters, d); len(letters) <= 20 {
+			shown += fmt.Sprintf("\n  %s (%s %s): %s: %s", d.Type, d.AggregateType, d.AggregateID, d.ErrorCode, d.ErrorMessage)
+		}
+		return nil
+	}))
+	if len(letters) != n {
+		e.tb.Fatalf("outboxtest: %s has %d dead letters, want %d%s", subscription, len(letters), n, shown)
+	}
+	return letters
 }
 
 // Payload decodes an event's JSON.
