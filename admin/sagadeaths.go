@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,11 +15,12 @@ import (
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/saga"
 )
 
-// sagaDeaths tells the notifier of sagas that have died. Their table tells it, whichever process gave them up. The admin servers of a
-// mesh share the place up to which that was done; what two of them tell of at once is told once, by its dedupe key.
+// sagaDeaths tells the notifier of sagas that have died. Their table tells it, whichever process gave them up. The admin servers of an
+// outbox share the place up to which that was done; what two of them tell of at once is told once, by its dedupe key.
 type sagaDeaths struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
@@ -26,7 +29,9 @@ type sagaDeaths struct {
 }
 
 const (
-	deathsKey   = "saga-deaths" // holds up to when deaths were told of
+	// deathsKey, followed by an outbox's digest, holds up to when its deaths were reported. The bare key is shared by all outboxes:
+	// older servers use it, and an outbox without a key of its own begins there.
+	deathsKey   = "saga-deaths"
 	deathsEvery = 5 * time.Second
 	// deathsOverlap is how long a transaction may take that gives a saga up. It is below every dedupe window.
 	deathsOverlap = 30 * time.Second
@@ -61,26 +66,45 @@ func (d *sagaDeaths) run(ctx context.Context) error {
 func (d *sagaDeaths) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*deathsEvery)
 	defer cancel()
-	data, revision, found, err := d.bucket.Get(ctx, deathsKey)
+	shared, sharedRevision, err := d.load(ctx, deathsKey)
 	if err != nil {
 		return err
 	}
 	var now time.Time // by the clock that deaths are noted by
-	if err := (readcommitted.DB{Pool: d.sagas.DB}).QueryRow(ctx, `select now()`).Scan(&now); err != nil {
+	var home string
+	schema := cmp.Or(d.sagas.Schema, outbox.DefaultSchema)
+	query := schema.SQL(`select now(), {{schema}}.home()`)
+	if err := (readcommitted.DB{Pool: d.sagas.DB}).QueryRow(ctx, query).Scan(&now, &home); err != nil {
 		return fmt.Errorf("saga: ask Postgres for the time: %w", err)
 	}
-	if !found {
-		return d.store(ctx, now, revision)
+	key := fmt.Sprintf("%s.%x", deathsKey, sha256.Sum256([]byte(home+" "+string(schema))))
+	told, revision, err := d.load(ctx, key)
+	if err != nil {
+		return err
 	}
-	var told time.Time
-	if err := json.Unmarshal(data, &told); err != nil {
-		return fmt.Errorf("admin: decode how far dead sagas were told of: %w", err)
+	upTo := cmp.Or(shared, now)
+	if !told.IsZero() {
+		upTo, err = d.tell(ctx, told, now)
 	}
-	upTo, err := d.tell(ctx, told, now)
 	if upTo.After(told) {
-		err = errors.Join(err, d.store(ctx, upTo, revision))
+		err = errors.Join(err, d.store(ctx, key, upTo, revision))
+	}
+	if upTo.After(shared) {
+		err = errors.Join(err, d.store(ctx, deathsKey, upTo, sharedRevision))
 	}
 	return err
+}
+
+// load returns the zero time if nothing is stored.
+func (d *sagaDeaths) load(ctx context.Context, key string) (at time.Time, revision uint64, err error) {
+	data, revision, found, err := d.bucket.Get(ctx, key)
+	if err != nil || !found {
+		return at, revision, err
+	}
+	if err := json.Unmarshal(data, &at); err != nil {
+		return at, 0, fmt.Errorf("admin: decode how far dead sagas were told of: %w", err)
+	}
+	return at, revision, nil
 }
 
 // tell returns how far it came: past the last death, or that would be told of again when its dedupe window ends.
@@ -113,12 +137,12 @@ func (d *sagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, 
 	}
 }
 
-func (d *sagaDeaths) store(ctx context.Context, at time.Time, revision uint64) error {
+func (d *sagaDeaths) store(ctx context.Context, key string, at time.Time, revision uint64) error {
 	data, err := json.Marshal(at.UTC())
 	if err != nil {
 		return fmt.Errorf("admin: encode how far dead sagas were told of: %w", err)
 	}
-	if _, err = d.bucket.Put(ctx, deathsKey, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
+	if _, err = d.bucket.Put(ctx, key, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
 		return nil // another server was as far
 	}
 	return err

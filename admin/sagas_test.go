@@ -173,7 +173,7 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		msg, err := stream.GetLastMsgForSubject(t.Context(), "$KV."+m.Names.AdminBucket()+".saga-deaths")
+		msg, err := stream.GetLastMsgForSubject(t.Context(), "$KV."+m.Names.AdminBucket()+".saga-deaths.*")
 		if err == nil {
 			err = json.Unmarshal(msg.Data, &at)
 		}
@@ -183,6 +183,11 @@ func TestDeathOfASagaIsToldAndMended(t *testing.T) {
 		return at
 	}
 	meshtest.Await(t, "the servers to have noted where they begin", func() bool { return !toldUpTo().IsZero() })
+	// Another database's admin server is further ahead, which must hide no death in this one.
+	ahead, _ := json.Marshal(time.Now().Add(time.Hour))
+	if _, err := m.JetStream().Publish(t.Context(), "$KV."+m.Names.AdminBucket()+".saga-deaths", ahead); err != nil {
+		t.Fatal(err)
+	}
 
 	told, handled := map[string]int{}, map[string]int{}
 	await := func(deaths int) {
