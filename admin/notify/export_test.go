@@ -37,7 +37,7 @@ func (n *Notifier) LeaveClaimed(ctx context.Context, r Rule, to Receiver, about 
 
 // SurveyByHand leaves surveys to the test, on its clock. Call it before Run.
 func (n *Notifier) SurveyByHand(clock func() time.Time) {
-	n.surveyEvery, n.surveyClock = time.Hour, clock
+	n.surveyEvery, n.surveyClock = 0, clock
 }
 
 // Survey looks once for what needs a person.

@@ -144,7 +144,9 @@ func (n *Notifier) Run(ctx context.Context) error {
 	for i, run := range n.ownViews {
 		wg.Go(func() { errs[i] = run(ctx) })
 	}
-	wg.Go(func() { n.watch(ctx) })
+	if n.surveyEvery > 0 { // tests survey by hand
+		wg.Go(func() { n.watch(ctx) })
+	}
 	wg.Go(func() { n.send(ctx) })
 	wg.Wait()
 	return errors.Join(errs...)
