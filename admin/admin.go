@@ -23,6 +23,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -233,9 +234,8 @@ func (a *Admin) Run(ctx context.Context) error {
 const reconcileEvery = 15 * time.Second
 
 func (a *Admin) reconcile(ctx context.Context) error {
-	tick := time.NewTicker(reconcileEvery)
-	defer tick.Stop()
-	for swept := (time.Time{}); ; {
+	var swept time.Time
+	for range retry.NowAndEvery(ctx, reconcileEvery) {
 		if time.Since(swept) > time.Hour {
 			swept = time.Now()
 			if err := a.cfg.Mesh.ForgetDeleted(ctx, a.cfg.Mesh.Now().Add(-time.Hour)); err != nil && ctx.Err() == nil {
@@ -248,12 +248,8 @@ func (a *Admin) reconcile(ctx context.Context) error {
 		if err := a.cfg.Mesh.ForgetProcesses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("forget processes that were killed")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // Serve answers on a listener until ctx ends, then lets requests at work finish, for as long as one may take. It closes the

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -74,10 +75,7 @@ func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, 
 		bucket: newBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), lease: 10 * time.Second,
 		wake: make(chan struct{}, 1), seen: map[string]sign{}, busy: map[string]bool{},
 		sleep: func(ctx context.Context, d time.Duration) {
-			select {
-			case <-ctx.Done():
-			case <-time.After(d):
-			}
+			retry.Sleep(ctx, d)
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/internal/logging"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -155,14 +156,7 @@ func (w *worker) run(ctx context.Context) {
 
 // beat gives signs of life.
 func (w *worker) beat(ctx context.Context, stop context.CancelCauseFunc) {
-	tick := time.NewTicker(w.lease / 4)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, w.lease/4) {
 		if err := w.save(ctx, func(*job) {}); errors.Is(err, errJobLost) {
 			stop(err)
 			return
@@ -220,7 +214,7 @@ func (w *worker) paused() bool {
 
 // persist tries until it works, ctx ends, or the job is lost.
 func (w *worker) persist(ctx context.Context, what string, try func() error) error {
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	for b := retry.Start(100*time.Millisecond, 5*time.Second); ; b.Wait(ctx) {
 		err := try()
 		if err == nil || errors.Is(err, errJobLost) {
 			return err
@@ -229,10 +223,6 @@ func (w *worker) persist(ctx context.Context, what string, try func() error) err
 			return context.Cause(ctx)
 		}
 		logging.Retry(w.log, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot go on, trying again")
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
 	}
 }
 

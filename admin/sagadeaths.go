@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -42,10 +43,8 @@ const (
 
 // run looks until ctx ends.
 func (d *sagaDeaths) run(ctx context.Context) error {
-	tick := time.NewTicker(deathsEvery)
-	defer tick.Stop()
 	failing := false
-	for {
+	for range retry.NowAndEvery(ctx, deathsEvery) {
 		switch err := d.look(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
@@ -54,12 +53,8 @@ func (d *sagaDeaths) run(ctx context.Context) error {
 			failing = false
 			d.log.Info().Msg("dead sagas are told of again")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // look tells of all that have died since the place that is stored. What died before anybody looked is not told of.

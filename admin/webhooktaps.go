@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -28,18 +29,12 @@ const clockSkew = 2 * time.Second
 
 // run looks until ctx ends.
 func (t *endpointTaps) run(ctx context.Context) error {
-	tick := time.NewTicker(tapsEvery)
-	defer tick.Stop()
-	for {
+	for range retry.NowAndEvery(ctx, tapsEvery) {
 		if err := t.look(ctx); err != nil && ctx.Err() == nil {
 			t.log.Debug().Err(err).Msg("look after the taps of webhook endpoints")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 func (t *endpointTaps) look(ctx context.Context) error {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // A clock tells the server's time: what the server said last, and what has passed since by this process's
@@ -41,14 +43,7 @@ const clockEvery = 30 * time.Second
 
 // keepClock follows the server's clock until ctx ends.
 func (m *Mesh) keepClock(ctx context.Context) {
-	tick := time.NewTicker(clockEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, clockEvery) {
 		if _, err := m.Events(ctx); err != nil && ctx.Err() == nil {
 			m.log.Debug().Err(err).Msg("ask for the server's time")
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 )
 
 // In a cluster every stream, every durable and JetStream itself has a leader. When its server is
@@ -98,9 +99,6 @@ func (m *Mesh) awaitCluster(ctx context.Context, do func() error) error {
 		}
 		last = err
 		m.log.Info().Err(err).Msg("the cluster is not ready, trying again")
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		retry.Sleep(ctx, time.Second)
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // Connect opens a connection as a mesh needs it and applies opts after its own: it
@@ -85,9 +87,8 @@ func isRoleUser(user string) bool {
 // else what run returned on a connection that was not closed, or what connect returned the first time.
 func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run func(context.Context, *nats.Conn) error) error {
 	const least, most = 100 * time.Millisecond, 10 * time.Second
-	pause := least
-	for first := true; ctx.Err() == nil; first = false {
-		began := time.Now()
+	first := true
+	for b := retry.Start(least, most); ctx.Err() == nil; b.Wait(ctx) {
 		nc, err := connect()
 		if err != nil && first {
 			return err
@@ -100,14 +101,8 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 				return err
 			}
 		}
-		if time.Since(began) > most {
-			pause = least
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, most)
+		first = false
+		b.ResetAfter(most)
 	}
 	return nil
 }

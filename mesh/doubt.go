@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // A doubt is the time in which unanswered messages may exist that are not here.
@@ -75,12 +77,7 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 // resolve ends doubts.
 func (o *order) resolve(ctx context.Context) {
 	reconnects := o.r.m.nc.Stats().Reconnects
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(doubtLook):
-		}
+	for retry.Sleep(ctx, doubtLook) == nil {
 		o.r.mu.Lock()
 		d := o.doubt
 		o.r.mu.Unlock()

@@ -10,6 +10,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // A lease makes one process the active one of an ordered subscription. It is a document beside
@@ -152,10 +154,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 		} else if err == nil {
 			look = min(look, max(time.Until(seenAt.Add(leaseTTL+leaseMargin)), time.Millisecond))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(look):
-		}
+		retry.Sleep(ctx, look)
 	}
 	return leaseEnd{}, false, false
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // metaOrdered marks the durable of an ordered subscription.
@@ -138,12 +140,7 @@ func (o *order) serve(ctx, handlers context.Context, ends leaseEnd, orderly bool
 // renew keeps the lease until it is lost or ctx ends.
 func (o *order) renew(ctx context.Context) {
 	pause := leaseRenew
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
+	for retry.Sleep(ctx, pause) == nil {
 		o.r.mu.Lock()
 		ends, waiting := o.ends, o.followersLocked()
 		o.r.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // Errors of [Mesh.ForgetOutbox].
@@ -87,10 +89,8 @@ func unreadDurable(ctx context.Context, stream jetstream.Stream, name string) (e
 			return true, ErrOutboxInUse
 		}
 		floor = info.AckFloor.Consumer
-		select {
-		case <-ctx.Done():
-			return true, ctx.Err()
-		case <-time.After(60 * time.Millisecond):
+		if err := retry.Sleep(ctx, 60*time.Millisecond); err != nil {
+			return true, err
 		}
 	}
 	return true, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -224,10 +225,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	if !p.clustered() { // no election explains it: it may have been made anew
 		return fmt.Errorf("mesh: durable %s was away: %w", name, nats.ErrNoResponders)
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(pullRetry):
-	}
+	retry.Sleep(ctx, pullRetry)
 	return nil
 }
 

@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/retry"
 )
 
 // A queueDelivery is one look at one event of a queue. The failure record decides, as at any subscription. The steps are record, dead
@@ -172,17 +174,13 @@ func (d *queueDelivery) remove(ctx context.Context) queueOutcome {
 
 // persist repeats a step that follows a request, since giving up would repeat the request.
 func (d *queueDelivery) persist(ctx context.Context, step func() error) bool {
-	for pause := 50 * time.Millisecond; ctx.Err() == nil && !d.r.m.nc.IsClosed(); pause = min(2*pause, queueFaultDelay) {
+	for b := retry.Start(50*time.Millisecond, queueFaultDelay); ctx.Err() == nil && !d.r.m.nc.IsClosed(); b.Wait(ctx) {
 		err := step()
 		if err == nil {
 			return true
 		}
-		if pause > time.Second {
+		if b.Pause > time.Second {
 			d.r.failed(err)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
 		}
 	}
 	return false

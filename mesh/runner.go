@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/retry"
 )
 
 // abandonAfter is what a handler gets, once its context ended at the timeout, to return by
@@ -102,10 +104,7 @@ func (r *runner) run(ctx context.Context) {
 			<-ctx.Done()
 		} else if err != nil && ctx.Err() == nil {
 			logFault(r.log, err).Msg("consuming stopped, starting again")
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Second):
-			}
+			retry.Sleep(ctx, time.Second)
 		}
 	}
 

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
@@ -174,11 +176,10 @@ func (m *Mesh) report(ctx context.Context, subscription string, r stopReport) er
 	return err
 }
 
+// pauseFor sleeps. If ctx ends first, it returns the cause.
 func pauseFor(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
+	if retry.Sleep(ctx, d) != nil {
 		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
 	}
+	return nil
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/retry"
 )
 
 // Outcomes are stored in batches, up to outcomeBatch of them, what comes within
@@ -159,8 +161,7 @@ func (m *Mesh) answer(ctx context.Context, answers []func() error) {
 
 // persist repeats do with growing pauses until it succeeds or ctx ends, or the connection does.
 func (m *Mesh) persist(ctx context.Context, what string, do func() error) bool {
-	pause := 50 * time.Millisecond
-	for {
+	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
 		err := do()
 		if err == nil {
 			return true
@@ -170,16 +171,11 @@ func (m *Mesh) persist(ctx context.Context, what string, do func() error) bool {
 			return false
 		}
 		denied := errors.Is(err, nats.ErrPermissionViolation)
-		if pause >= time.Second || denied {
+		if b.Pause >= time.Second || denied {
 			logFault(m.log, err).Str("what", what).Msg("failed, trying again")
 		}
 		if denied {
-			pause = max(pause, time.Second) // it takes a person
+			b.Pause = max(b.Pause, time.Second) // it takes a person
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, 2*time.Second)
 	}
 }

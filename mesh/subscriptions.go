@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
@@ -123,10 +125,8 @@ func (m *Mesh) checkIdle(ctx context.Context, s SubscriptionState, force bool) e
 		if c.CachedInfo().NumWaiting > 0 {
 			return fmt.Errorf("%w (%s)", ErrInUse, s.Name)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
 		}
 	}
 	return nil

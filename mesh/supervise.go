@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // restLooks is how many looks at a durable at rest are left out between two.
@@ -17,17 +19,10 @@ const restLooks = 5
 // and has the durable bound again when something is wrong with it that the client does not notice. A durable at rest is looked at more
 // rarely: nothing waits in it, and since the last look it has delivered nothing to this process, whose connection stood.
 func (r *runner) supervise(ctx context.Context) {
-	tick := time.NewTicker(r.m.cfg.CheckpointInterval)
-	defer tick.Stop()
 	type moved struct{ taken, round, signs uint64 }
 	var last moved
 	left := 0 // looks that may be left out
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, r.m.cfg.CheckpointInterval) {
 		now := moved{r.taken.Load(), r.round.Load(), r.signs()}
 		if left--; left >= 0 && now == last {
 			continue

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -86,18 +87,12 @@ type commandsKeeper struct {
 // commandsLoop looks after the bucket until ctx ends.
 func (s *session) commandsLoop(ctx context.Context) error {
 	k := &commandsKeeper{session: s}
-	tick := time.NewTicker(commandsEvery)
-	defer tick.Stop()
-	for {
+	for range retry.NowAndEvery(ctx, commandsEvery) {
 		if err := k.look(ctx); err != nil && ctx.Err() == nil {
 			s.fault(zerolog.WarnLevel, err).Msg("the bucket of compensation commands cannot be looked after, trying again")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // look compares the bucket with what is known of it.

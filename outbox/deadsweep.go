@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -19,10 +20,8 @@ func (s *session) deadSweepLoop(ctx context.Context) error {
 		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
 			s.fault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, deadSweepEvery+time.Since(began)) != nil { // a long sweep leaves NATS as much time to others
 			return nil
-		case <-time.After(deadSweepEvery + time.Since(began)): // a long sweep leaves NATS as much time to others
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -16,18 +17,12 @@ import (
 // closes those that nothing can contradict any more.
 func (s *session) decisionsLoop(ctx context.Context) error {
 	sweep := decisionSweeper{session: s}
-	tick := time.NewTicker(decisionSweep)
-	defer tick.Stop()
-	for {
+	for range retry.NowAndEvery(ctx, decisionSweep) {
 		if err := sweep.run(ctx); err != nil && ctx.Err() == nil {
 			s.fault(zerolog.WarnLevel, err).Msg("operators' decisions cannot be looked at")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 var (

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/retry"
 )
 
 // A lateIndex is built once the migrations are applied, beside writers: a large outbox takes minutes, and a migration's transaction would
@@ -75,10 +77,8 @@ func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
 		if ours {
 			break
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(50 * time.Millisecond):
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
 		}
 	}
 	defer func() {

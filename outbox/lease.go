@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 )
 
 // A lease makes its relay the one that works. It stands in table meta, by the database's clock. Whoever takes
@@ -68,10 +69,8 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		if !waiting {
 			r.log.Info().Msg("another relay works on this outbox, waiting to take over")
 		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(min(r.cfg.PollInterval, leaseTry)):
+		if err := retry.Sleep(ctx, min(r.cfg.PollInterval, leaseTry)); err != nil {
+			return nil, err
 		}
 	}
 }
@@ -90,14 +89,7 @@ func (l *lease) extend(asked time.Time) {
 
 // keep renews the lease until ctx ends.
 func (l *lease) keep(ctx context.Context) error {
-	tick := time.NewTicker(leaseRenew())
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, leaseRenew()) {
 		err := l.renew(ctx)
 		switch {
 		case err == nil || ctx.Err() != nil:
@@ -107,6 +99,7 @@ func (l *lease) keep(ctx context.Context) error {
 			l.relay.log.Warn().Err(err).Msg("the relay's lease is not renewed, trying again")
 		}
 	}
+	return nil
 }
 
 func (l *lease) renew(ctx context.Context) error {

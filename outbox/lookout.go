@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -178,14 +179,8 @@ func tappedOnly(list []mesh.Durable) (consumers []string) {
 // takersLoop keeps the takers up to date. While NATS does not answer the old ones stay, for a while; that the stream is
 // another one, or gone, ends the session.
 func (s *session) takersLoop(ctx context.Context) error {
-	tick := time.NewTicker(takersEvery)
-	defer tick.Stop()
-	for last := time.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	last := time.Now()
+	for range retry.Every(ctx, takersEvery) {
 		err := s.look(ctx, false)
 		switch {
 		case err == nil:
@@ -196,4 +191,5 @@ func (s *session) takersLoop(ctx context.Context) error {
 			s.fault(zerolog.DebugLevel, err).Msg("durables cannot be listed")
 		}
 	}
+	return nil
 }

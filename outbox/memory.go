@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -145,18 +146,12 @@ func (s *session) remembered(ctx context.Context) (m memory, known bool, err err
 
 // memoryLoop notes how far the database's log has come.
 func (s *session) memoryLoop(ctx context.Context) error {
-	tick := time.NewTicker(memoryEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, memoryEvery) {
 		if _, err := s.bindOutcomes(ctx, s.sourceID); err != nil && ctx.Err() == nil {
 			s.log.Debug().Err(err).Msg("the database's place is not noted")
 		}
 	}
+	return nil
 }
 
 // A doubted event was published before the database forgot something, and is not settled in it.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -21,10 +22,8 @@ const (
 func (o Operator) originalRests(ctx context.Context, ids []string) error {
 	for look := range restLooks {
 		if look > 0 {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(restEvery):
+			if err := retry.Sleep(ctx, restEvery); err != nil {
+				return err
 			}
 		}
 		readers, err := o.Mesh.OutcomeReaders(ctx)

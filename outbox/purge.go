@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -47,9 +49,7 @@ type purger struct {
 // holds, and pause for as long as they took.
 func (s *session) purgeLoop(ctx context.Context) error {
 	p := &purger{session: s}
-	tick := time.NewTicker(purgeInterval)
-	defer tick.Stop()
-	for {
+	for range retry.NowAndEvery(ctx, purgeInterval) {
 		err := p.rows(ctx)
 		if err == nil && time.Since(p.ledgered) >= min(ledgerInterval, scarce) {
 			err = p.ledger(ctx)
@@ -57,12 +57,8 @@ func (s *session) purgeLoop(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			s.fault(zerolog.WarnLevel, err).Msg("what is past its retention cannot be purged, trying again")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 // purgeRows walks by seq, in which order rows were written, since no index knows when they were settled. It ends below the
@@ -128,12 +124,7 @@ func (p *purger) quietly(ctx context.Context, statement string, args []any, dest
 
 // rest leaves the database to others for as long as it was used.
 func rest(ctx context.Context, took time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(min(max(took, 5*time.Millisecond), 5*time.Second)):
-		return nil
-	}
+	return retry.Sleep(ctx, min(max(took, 5*time.Millisecond), 5*time.Second))
 }
 
 // unfinished finds, among events, those that are not settled, or not for long enough: whose records, dead

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -335,14 +336,7 @@ func (s *session) flag(ctx context.Context, list []unsettled) error {
 
 // reclaimLoop looks for lost messages now and then, and leaves it to keepLoop to note them.
 func (s *session) reclaimLoop(ctx context.Context) error {
-	tick := time.NewTicker(reclaimEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, reclaimEvery) {
 		lost, err := s.reclaim(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
@@ -357,6 +351,7 @@ func (s *session) reclaimLoop(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 func (s *session) reclaim(ctx context.Context) ([]unsettled, error) {

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -160,9 +161,7 @@ func (r *Relay) Stats() RelayStats {
 // can mend: a schema of another version, [ErrCopy], a topology that differs, a closed connection. What its NATS user is
 // not permitted to do it logs as an error, tries again, and holds against no row.
 func (r *Relay) Run(ctx context.Context) error {
-	pause := 100 * time.Millisecond
-	for {
-		began := time.Now()
+	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
 		r.working.Store(nil)
@@ -176,22 +175,15 @@ func (r *Relay) Run(ctx context.Context) error {
 		if errors.Is(err, nats.ErrConnectionClosed) {
 			return fmt.Errorf("outbox: the relay's NATS connection was closed: %w", err)
 		}
-		if time.Since(began) > 10*time.Second {
-			pause = 100 * time.Millisecond
-		}
+		b.ResetAfter(10 * time.Second)
 		if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-			pause = max(pause, 2*time.Second)
-			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", pause).Msg("relay starts again once more: its NATS user lacks a permission")
+			b.Pause = 2 * time.Second
+			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay starts again once more: its NATS user lacks a permission")
 		} else {
-			logging.Retry(r.log, err).Dur("pause", pause).Msg("relay starts again")
+			logging.Retry(r.log, err).Dur("pause", b.Pause).Msg("relay starts again")
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, 2*time.Second)
 	}
+	return nil
 }
 
 // fatalError ends Run instead of being waited out.

@@ -3,6 +3,8 @@ package outbox
 import (
 	"context"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // again plans another publish.
@@ -29,10 +31,7 @@ func (p *publisher) repeat(ctx context.Context) error {
 			return nil
 		}
 		for i, it := range again {
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Until(it.notBefore)):
-			}
+			retry.Sleep(ctx, time.Until(it.notBefore))
 			if p.dropSettled(it) {
 				continue
 			}

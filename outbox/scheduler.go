@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 )
 
 // scheduleEvery is the pause between looks for due events. A look reads the first entry of an index.
@@ -25,10 +26,8 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 			s.wake.signal()
 			pause = 10 * time.Millisecond
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

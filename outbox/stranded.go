@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/retry"
 )
 
 // Rows are read by their numbers, so a relay relies on numbers that grow. They begin anew by `truncate … restart identity`, by setval, and in
@@ -147,14 +149,7 @@ func (s *session) findStranded(ctx context.Context, from int64) (next, found int
 
 // strandedLoop looks after the numbers, and searches, until ctx ends.
 func (s *session) strandedLoop(ctx context.Context) error {
-	tick := time.NewTicker(strandedEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, strandedEvery) {
 		err := s.checkNumbers(ctx)
 		if errors.Is(err, errNumbers) {
 			return err
@@ -166,4 +161,5 @@ func (s *session) strandedLoop(ctx context.Context) error {
 			s.fault(zerolog.WarnLevel, err).Msg("stranded events cannot be looked for, trying again")
 		}
 	}
+	return nil
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/retry"
 )
 
 // trimEvery is the time between rounds of trimming: a pressed stream must not be full before the next one.
@@ -236,10 +238,8 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 		if err := t.purge(ctx, first); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(9 * time.Since(began)):
+		if err := retry.Sleep(ctx, 9*time.Since(began)); err != nil {
+			return err
 		}
 	}
 	return nil

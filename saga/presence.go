@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // Relays announce their action codes in table saga_relay, and executors read it to warn. No guarantee depends on that table.
@@ -44,7 +46,7 @@ func (r *Relay) announce(ctx context.Context, lifetime time.Duration) {
 func (r *Relay) keepAnnouncing(ctx context.Context) {
 	for ctx.Err() == nil {
 		r.announce(ctx, runLifetime)
-		rest(ctx, announceEvery)
+		retry.Sleep(ctx, announceEvery)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -19,7 +20,7 @@ func (r *Relay) purge(ctx context.Context) {
 		if err := r.Purge(ctx); err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn().Err(err).Msg("old sagas could not be purged")
 		}
-		rest(ctx, purgeEvery)
+		retry.Sleep(ctx, purgeEvery)
 	}
 }
 

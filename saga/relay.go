@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/retry"
 	"jetmesh/outbox"
 )
 
@@ -191,7 +192,7 @@ func (r *Relay) Run(ctx context.Context) error {
 				if err == nil && one != (Stats{}) {
 					continue
 				}
-				rest(ctx, r.cfg.Interval)
+				retry.Sleep(ctx, r.cfg.Interval)
 			}
 		})
 	}
@@ -202,13 +203,4 @@ func (r *Relay) Run(ctx context.Context) error {
 		return err
 	}
 	return nil
-}
-
-func rest(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
 }

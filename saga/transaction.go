@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/commit"
+	"jetmesh/internal/retry"
 )
 
 // commitTimeout bounds the COMMIT of a Config.Transactor, as outbox.InTx bounds its own.
@@ -152,12 +153,12 @@ func (r *run) transactionStatus(ctx context.Context) (status string) {
 func (r *run) insist(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.SettleTimeout)
 	defer cancel()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for b := retry.Start(10*time.Millisecond, time.Second); ; {
 		err := ask(ctx)
 		if err == nil || notMigrated(err) {
 			return err
 		}
-		if rest(ctx, pause); ctx.Err() != nil {
+		if b.Wait(ctx); ctx.Err() != nil {
 			return err
 		}
 	}

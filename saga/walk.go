@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/retry"
 	"jetmesh/saga/internal/sagalog"
 )
 
@@ -116,7 +117,7 @@ func (w *walker) compensate(ctx context.Context, c caller, s sagalog.Step) error
 		if err == nil || !w.retry || try >= c.act.retry.Tries || errors.Is(err, ErrGivenUp) {
 			return err
 		}
-		if rest(ctx, c.act.retry.Pause); ctx.Err() != nil {
+		if retry.Sleep(ctx, c.act.retry.Pause); ctx.Err() != nil {
 			return err
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"iter"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -34,7 +36,7 @@ func (c *Client) CancelJob(ctx context.Context, id string, a Action, p ...Cancel
 // Wait returns a job that has ended: replayed, refused in part, or cancelled. Meanwhile it tells progress, if not nil, how
 // far the job is. A paused job is waited for, too. A job goes on when ctx ends.
 func (c *Client) Wait(ctx context.Context, id string, progress func(Job)) (Job, error) {
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, lookEach) {
+	for b := retry.Start(50*time.Millisecond, lookEach); ; {
 		job, err := c.GetJob(ctx, id)
 		if err != nil {
 			return job, err
@@ -45,10 +47,8 @@ func (c *Client) Wait(ctx context.Context, id string, progress func(Job)) (Job, 
 		if !job.FinishedAt.IsZero() { // a cancelled job may still be replaying its last events
 			return job, nil
 		}
-		select {
-		case <-ctx.Done():
+		if b.Wait(ctx); ctx.Err() != nil {
 			return job, failed(CodeInterrupted, "Interrupted", "interrupted; the job goes on", ctx.Err())
-		case <-time.After(pause):
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -25,18 +27,16 @@ var errTooLong = fmt.Errorf("the answer is longer than %d MiB", mostBytes>>20)
 func (c *Client) send(ctx context.Context, r request) (Response, error) {
 	asking, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	for i, pause := 0, firstPause; ; i, pause = i+1, 2*pause {
+	for i, b := 0, retry.Start(firstPause, c.timeout); ; i++ {
 		answer, err := c.once(asking, r)
 		if i < repetitions && asking.Err() == nil && again(answer, err) {
 			if s, err := strconv.Atoi(answer.Header.Get("Retry-After")); err == nil && s > 0 {
-				pause = time.Duration(s) * time.Second
+				b.Pause = time.Duration(s) * time.Second
 			}
-			select {
-			case <-time.After(pause):
+			if b.Wait(asking); asking.Err() == nil {
 				continue
-			case <-asking.Done():
-				err = asking.Err()
 			}
+			err = asking.Err()
 		}
 		if err != nil {
 			return answer, c.noAnswer(ctx, asking, err)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -68,10 +69,8 @@ func (n *Notifier) sentByAnother(ctx context.Context, it *notice) bool {
 		return false
 	}
 	for !n.view.sent(it.key) {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 50*time.Millisecond) != nil {
 			return false
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	return true

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/logging"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -154,21 +155,12 @@ func (n *Notifier) Run(ctx context.Context) error {
 
 // keep runs rounds one after the other until ctx ends, with growing pauses while they fail.
 func (n *Notifier) keep(ctx context.Context, what string, round func(context.Context) error) {
-	pause := 100 * time.Millisecond
-	for ctx.Err() == nil {
-		err := round(ctx)
-		if err == nil {
-			pause = 100 * time.Millisecond
-			continue
-		}
-		if ctx.Err() == nil {
+	for b := retry.Start(100*time.Millisecond, 10*time.Second); ctx.Err() == nil; b.Wait(ctx) {
+		if err := round(ctx); err == nil {
+			b.Pause = 0
+		} else if ctx.Err() == nil {
 			n.logFault(err, what)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, 10*time.Second)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -197,7 +198,7 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 		over.DedupeUntil = n.m.Now().UTC() // a message that never arrived must not suppress the next
 	}
 	until, began := it.LeaseUntil, time.Now()
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for b := retry.Start(50*time.Millisecond, time.Second); ; b.Wait(context.WithoutCancel(ctx)) {
 		err := n.store(context.WithoutCancel(ctx), &over, it.revision)
 		switch {
 		case err == nil:
@@ -211,7 +212,6 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 			}
 			return false
 		}
-		time.Sleep(pause)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/consoleurl"
 	"jetmesh/internal/logging"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -48,10 +49,8 @@ func (n *Notifier) watch(ctx context.Context) {
 		} else if failures++; failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
 			logging.Retry(n.log, err).Msg("cannot check what needs a person; alerts may be late")
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, n.surveyEvery) != nil {
 			return
-		case <-time.After(n.surveyEvery):
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // A Follower is told what a source holds, and then whatever is stored there. Its functions are called one at a time and must return
@@ -61,26 +63,19 @@ type follow struct {
 func (s Source) Follow(ctx context.Context, f Follower) {
 	f.Every = cmp.Or(f.Every, 30*time.Second)
 	w := follow{Source: s, Follower: f}
-	for pause := shortest; ctx.Err() == nil; pause = min(2*pause, longest) {
-		began := time.Now()
+	for b := retry.Start(shortest, longest); ctx.Err() == nil; b.Wait(ctx) {
 		err := w.round(ctx)
 		if ctx.Err() != nil {
 			return
 		}
 		if errors.Is(err, errAgain) {
-			pause = shortest / 2
+			b.Pause = 0
 			continue
 		}
 		if f.Failed != nil {
 			f.Failed(err)
 		}
-		if time.Since(began) > longest {
-			pause = shortest
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		b.ResetAfter(longest)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/retry"
 	"jetmesh/internal/spans"
 	"jetmesh/mesh"
 )
@@ -173,7 +174,7 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 		return
 	}
 	write := uuid.NewString()
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; {
 		next := e.cmd.ended(f, took, now(x.m), x.cfg.Backoff, x.keep.retention)
 		storing, cancel := context.WithTimeout(context.WithoutCancel(handling), 3*writeTimeout)
 		_, err := x.s.write(storing, write, next, e.revision)
@@ -207,12 +208,10 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 			meters.uncounted()
 			return
 		}
-		if pause >= time.Second {
+		if b.Pause >= time.Second {
 			logFault(e.log, err).Msg("what a handler of a command came to cannot be stored, trying again")
 		}
-		select {
-		case <-handling.Done():
-		case <-time.After(pause):
+		if b.Wait(handling); handling.Err() == nil {
 			e.s.answer(e.msg.InProgress())
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/logging"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -168,7 +169,7 @@ func (x *Executor) served() (map[string]*served, error) {
 
 // start verifies the topology and binds the durables. It waits while the server cannot be reached.
 func (x *Executor) start(ctx context.Context, by map[string]*served) error {
-	for pause := 50 * time.Millisecond; ctx.Err() == nil; pause = min(2*pause, 2*time.Second) {
+	for b := retry.Start(50*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := x.m.EnsureTopology(ctx)
 		for _, consumer := range slices.Sorted(maps.Keys(by)) {
 			if err == nil {
@@ -181,12 +182,8 @@ func (x *Executor) start(ctx context.Context, by map[string]*served) error {
 		if !mesh.Unreachable(err) {
 			return err
 		}
-		if pause >= time.Second {
+		if b.Pause >= time.Second {
 			logFault(x.log, err).Msg("the executor of commands cannot start yet, trying again")
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
 		}
 	}
 	return nil

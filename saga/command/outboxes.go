@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -152,12 +153,6 @@ func (t *teller) told(taken uint64) uint64 {
 
 // run tells until ctx ends.
 func (t *teller) run(ctx context.Context) {
-	wait := func(pause time.Duration) {
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
-	}
 	for {
 		select {
 		case <-ctx.Done():
@@ -165,17 +160,16 @@ func (t *teller) run(ctx context.Context) {
 		case <-t.more:
 		}
 		for next := t.next(); len(next) > 0 && ctx.Err() == nil; next = t.next() {
-			for pause := newsPause; ; pause = min(2*pause, 10*time.Second) {
+			for b := retry.Start(newsPause, 10*time.Second); ; b.Wait(ctx) {
 				err := t.tell(ctx, next)
 				if err == nil || ctx.Err() != nil {
 					break
 				}
-				if pause > time.Second {
+				if b.Pause > time.Second {
 					logFault(t.log, err).Msg("outboxes cannot be told which commands have ended, trying again")
 				}
-				wait(pause)
 			}
-			wait(newsPause)
+			retry.Sleep(ctx, newsPause)
 		}
 	}
 }

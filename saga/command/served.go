@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -94,10 +95,7 @@ func (s *served) run(ctx, handling context.Context) {
 		}
 		s.durable = nil
 		logFault(s.log, err).Msg("hints at commands cannot be taken, trying again")
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second):
-		}
+		retry.Sleep(ctx, time.Second)
 	}
 }
 
@@ -236,17 +234,13 @@ func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) 
 func (s *served) take(ctx context.Context, next Command, revision uint64) (uint64, error) {
 	until := now(s.x.m).Add(s.x.keep.claim / 2)
 	write := uuid.NewString()
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for b := retry.Start(50*time.Millisecond, time.Second); ; b.Wait(ctx) {
 		// Handlers that are cut off meanwhile do not end it: a claim that was stored must be given back.
 		stored, err := s.x.s.write(context.WithoutCancel(ctx), write, next, revision)
 		if err == nil || errors.Is(err, ErrConflict) || !mesh.Unreachable(err) || ctx.Err() != nil || now(s.x.m).After(until) {
 			return stored, err
 		}
 		logFault(s.log, err).Str("command_id", next.ID).Msg("a claim on a command was not answered, trying again")
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -94,14 +95,7 @@ func (w *sweep) run(ctx context.Context) {
 		})
 	})
 	defer watching.Wait()
-	tick := time.NewTicker(w.interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, w.interval) {
 		if err := w.hint(ctx); err != nil && ctx.Err() == nil {
 			logFault(w.log, err).Msg("commands that wait cannot be hinted at")
 		}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -44,14 +45,7 @@ const (
 )
 
 func (t *trimmer) run(ctx context.Context) {
-	tick := time.NewTicker(t.w.interval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range retry.Every(ctx, t.w.interval) {
 		if err := t.trim(ctx); err != nil && ctx.Err() == nil {
 			logFault(t.w.log, err).Msg("commands that succeeded cannot be made smaller, trying again")
 		}

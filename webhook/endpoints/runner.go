@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/internal/logging"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -269,10 +270,7 @@ func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[stri
 			defer cancel()
 			if err := r.run(running, name, p); err != nil && running.Err() == nil {
 				r.log.Error().Err(err).Str("endpoint", strings.TrimPrefix(name, subscriptionPrefix)).Msg("a webhook endpoint does not work, it is started again")
-				select {
-				case <-running.Done():
-				case <-time.After(restartAfter):
-				}
+				retry.Sleep(running, restartAfter)
 			}
 		})
 	}

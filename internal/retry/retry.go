@@ -1,0 +1,78 @@
+// Package retry paces loops that repeat work within one process. The retries of events and commands are
+// stored with them instead, see mesh.Backoff.
+package retry
+
+import (
+	"context"
+	"time"
+)
+
+// A Backoff doubles the pause between attempts, up to a limit. The loop decides when to stop, because some
+// need a last attempt after their context has ended:
+//
+//	for b := retry.Start(50*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
+//		if try() == nil {
+//			break
+//		}
+//	}
+type Backoff struct {
+	// Pause is the length of the next Wait. The loop may change it. After a pause of 0 the backoff starts over.
+	Pause time.Duration
+
+	first, limit time.Duration
+	began        time.Time // of the current attempt
+}
+
+// Start returns the backoff for a first attempt.
+func Start(first, limit time.Duration) Backoff {
+	return Backoff{Pause: first, first: first, limit: limit}
+}
+
+// Wait sleeps for Pause, or until ctx ends, and doubles Pause.
+func (b *Backoff) Wait(ctx context.Context) {
+	if b.Pause > 0 {
+		_ = Sleep(ctx, b.Pause) // the loop checks ctx
+	}
+	b.Pause, b.began = min(max(2*b.Pause, b.first), b.limit), time.Now()
+}
+
+// ResetAfter starts over if the current attempt has run for longer than healthy: its failure is a new one.
+func (b *Backoff) ResetAfter(healthy time.Duration) {
+	if time.Since(b.began) > healthy {
+		b.Pause = b.first
+	}
+}
+
+// Sleep waits for d. If ctx ends first, it returns ctx.Err().
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
+
+// Every runs the body of a range loop after each interval, until ctx ends. A slow body misses ticks.
+func Every(ctx context.Context, interval time.Duration) func(func() bool) {
+	return ticks(ctx, interval, false)
+}
+
+// NowAndEvery is [Every] with a first run at once.
+func NowAndEvery(ctx context.Context, interval time.Duration) func(func() bool) {
+	return ticks(ctx, interval, true)
+}
+
+func ticks(ctx context.Context, interval time.Duration, now bool) func(func() bool) {
+	return func(body func() bool) {
+		tick := time.NewTicker(interval)
+		defer tick.Stop()
+		for more := !now || body(); more; more = body() {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+			}
+		}
+	}
+}
