@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/internal/read"
@@ -23,28 +24,35 @@ type DeadSweeper struct {
 	read   uint64    // the last revision that was looked at
 }
 
+// A settlement is a closed failure record.
+type settlement struct {
+	subscription string
+	generation   int
+}
+
+// settlements are those of one consumer and type, by event id.
+type settlements map[string][]settlement
+
 // Sweep reads the failure records that changed since the last sweep, and reads dead letters only if one of those is settled.
+// At rest it takes two small requests, however many dead letters there are.
 func (s *DeadSweeper) Sweep(ctx context.Context) error {
-	depths, err := s.Mesh.DeadLetterDepths(ctx)
-	if err != nil || len(depths) == 0 {
-		return err
+	dead, err := s.Mesh.js.Stream(ctx, s.Mesh.Names.DeadStream())
+	if err != nil {
+		return fmt.Errorf("mesh: open stream %s: %w", s.Mesh.Names.DeadStream(), err)
+	}
+	if dead.CachedInfo().State.Msgs == 0 {
+		return nil
 	}
 	settled, last, err := s.settled(ctx)
 	if err != nil {
 		return fmt.Errorf("mesh: list failure records: %w", err)
 	}
-	for subscription, generations := range settled {
-		err := s.Mesh.EachDeadLetter(ctx, DeadFilter{Subscription: subscription}, func(d DeadLetter) error {
-			// A letter of a later generation is a new failure: the event was replayed after its record was read.
-			if generation, ok := generations[d.ID]; !ok || d.Generation > generation {
-				return nil
-			}
-			if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); !errors.Is(err, ErrNoDeadLetter) {
-				return err
-			}
-			return nil
-		})
-		if err != nil {
+	names := lineages{m: s.Mesh, known: map[string]lineage{}}
+	for kind, events := range settled {
+		if _, err := s.Mesh.deadFilter(kind); err != nil {
+			continue // a row with an illegal name was never published
+		}
+		if err := s.Mesh.EachDeadLetter(ctx, kind, func(d DeadLetter) error { return s.remove(ctx, &d, events[d.ID], names) }); err != nil {
 			return err
 		}
 	}
@@ -52,8 +60,78 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	return nil
 }
 
-// settled returns the generations of newly settled events, by subscription and event id.
-func (s *DeadSweeper) settled(ctx context.Context) (settled map[string]map[string]int, last uint64, err error) {
+// remove deletes a dead letter if one of its event's settlements applies to it.
+func (s *DeadSweeper) remove(ctx context.Context, d *DeadLetter, list []settlement, names lineages) error {
+	for _, by := range list {
+		if d.Generation > by.generation || !s.Owns(d.Source) { // a later generation is a new failure
+			continue
+		}
+		switch applies, err := names.continues(ctx, by.subscription, d.Subscription); {
+		case err != nil:
+			return err
+		case !applies:
+			continue
+		}
+		// The record under the letter's own name has the last word: a former name may be in use again.
+		rec, _, err := s.Mesh.Record(ctx, d.Subscription, d.ID)
+		if err != nil || rec != nil && !rec.Closed() {
+			return err
+		}
+		if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); !errors.Is(err, ErrNoDeadLetter) {
+			return err
+		}
+		return nil
+	}
+	return nil
+}
+
+// lineages tell which subscription took over another's events: records move with the events, dead letters keep the old name.
+type lineages struct {
+	m     *Mesh
+	known map[string]lineage
+}
+
+type lineage struct {
+	owner  bool
+	former []string
+}
+
+// continues reports whether an event that failed at the subscription before is now the business of the one named now.
+func (l lineages) continues(ctx context.Context, now, before string) (bool, error) {
+	if now == before {
+		return true, nil
+	}
+	heir, err := l.of(ctx, now)
+	if renamed := slices.Contains(heir.former, before); err != nil || renamed || !heir.owner {
+		return renamed, err
+	}
+	other, err := l.of(ctx, before)
+	return other.owner, err // an event has one owner at a time, so its consumer was moved
+}
+
+func (l lineages) of(ctx context.Context, subscription string) (lineage, error) {
+	found, ok := l.known[subscription]
+	if ok || !validName(subscription, maxConsumer) {
+		return found, nil
+	}
+	for _, kind := range []string{KindOwner, KindTap} {
+		var f Floor
+		if _, _, err := l.m.floors.get(ctx, l.m.Names.durableName(kind, subscription), &f); err != nil {
+			return lineage{}, err
+		}
+		if f.Subscription != "" {
+			found.owner = kind == KindOwner
+		}
+		for _, r := range f.Renames {
+			found.former = append(found.former, r.From)
+		}
+	}
+	l.known[subscription] = found
+	return found, nil
+}
+
+// settled returns the newly settled events, by consumer and type.
+func (s *DeadSweeper) settled(ctx context.Context) (settled map[DeadFilter]settlements, last uint64, err error) {
 	records := s.Mesh.ledger.source(s.Mesh.ledger.subject("*", "*"))
 	if records.Opened, err = records.JS.Stream(ctx, records.Stream); err != nil {
 		return nil, 0, err
@@ -62,21 +140,28 @@ func (s *DeadSweeper) settled(ctx context.Context) (settled map[string]map[strin
 	if !info.Created.Equal(s.bucket) || info.State.LastSeq < s.read {
 		s.bucket, s.read = info.Created, 0
 	}
-	settled, last = map[string]map[string]int{}, s.read
+	if s.read == info.State.LastSeq {
+		return nil, s.read, nil
+	}
+	settled = map[DeadFilter]settlements{}
 	found := 0
 	err = records.Between(ctx, s.read+1, info.State.LastSeq+1, func(msg *read.Message) bool {
 		last = msg.Seq
 		var rec Record
 		// Only an operator's decision settles a dead event, and it raises the generation. Ordinary retries end at 0.
 		if json.Unmarshal(msg.Data, &rec) == nil && rec.Closed() && rec.Generation > 0 && rec.Subscription != "" && s.Owns(rec.Source) {
-			if settled[rec.Subscription] == nil {
-				settled[rec.Subscription] = map[string]int{}
+			kind := DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
+			if settled[kind] == nil {
+				settled[kind] = settlements{}
 			}
-			settled[rec.Subscription][rec.EventID] = rec.Generation
+			settled[kind][rec.EventID] = append(settled[kind][rec.EventID], settlement{rec.Subscription, rec.Generation})
 			found++
 		}
 		return found < settledPerSweep
 	})
+	if found < settledPerSweep {
+		last = info.State.LastSeq
+	}
 	return settled, last, err
 }
 

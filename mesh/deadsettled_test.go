@@ -3,6 +3,8 @@ package mesh_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"testing"
 
 	"jetmesh/mesh"
@@ -34,5 +36,57 @@ func TestSweepKeepsDeadLettersThatStillNeedAnOperator(t *testing.T) {
 		if depths, err := p.DeadLetterDepths(t.Context()); err != nil || int(depths["orders"]) != c.left {
 			t.Fatalf("%s: %v, %v", c.name, depths, err)
 		}
+	}
+}
+
+func TestSweepFollowsRenamesAndMovesAndIsCheapAtRest(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	m, ev := e.mesh(mesh.Config{}), e.event("orders")
+	ev.Source = e.source
+	// The consumer moved from shop to billing. The taps log and trail were renamed to audit, and a new tap is called trail.
+	for durable, floor := range map[string]string{
+		e.OwnerDurable("shop"): `{"subscription":"shop"}`, e.OwnerDurable("billing"): `{"subscription":"billing"}`,
+		e.TapDurable("audit"): `{"subscription":"audit","renames":[{"from":"log"},{"from":"trail"}]}`,
+	} {
+		e.publishRaw("$KV."+e.FloorsBucket()+"."+durable, nil, []byte(floor))
+	}
+	bury := func(subscription, eventType string) {
+		msg := ev.Message(e.DeadSubject(subscription, "orders", eventType), subscription+eventType)
+		msg.Header.Set("mesh-subscription", subscription)
+		e.publishRaw(msg.Subject, msg.Header, msg.Data)
+	}
+	for _, subscription := range []string{"shop", "log", "trail", "webhook"} {
+		bury(subscription, ev.Type)
+	}
+	sweeper := mesh.DeadSweeper{Mesh: m, Owns: func(source string) bool { return source == e.source }}
+	sweep := func() (received uint64) {
+		before := m.Conn().Stats().InBytes
+		if err := sweeper.Sweep(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return m.Conn().Stats().InBytes - before
+	}
+	want := map[string]uint64{"shop": 1, "log": 1, "trail": 1, "webhook": 1}
+	for _, c := range []struct{ subscription, eventType, status, gone string }{
+		{"trail", ev.Type, mesh.RecordFailed, ""},
+		{"billing", "an illegal type", mesh.RecordSkipped, ""},
+		{"audit", ev.Type, mesh.RecordDispatched, "log"},
+		{"billing", ev.Type, mesh.RecordDispatched, "shop"},
+	} {
+		e.putRecord(mesh.Record{EventID: ev.ID, Subscription: c.subscription, Source: e.source, Consumer: "orders", EventType: c.eventType, Status: c.status, Generation: 1})
+		sweep()
+		delete(want, c.gone)
+		if got, err := m.DeadLetterDepths(t.Context()); err != nil || !maps.Equal(got, want) {
+			t.Errorf("%s at %s: left %v, want %v: %v", c.status, c.subscription, got, want, err)
+		}
+	}
+
+	few := sweep()
+	for i := range 100 {
+		bury("webhook", fmt.Sprint("type", i))
+	}
+	if many := sweep(); many > few+500 {
+		t.Errorf("a sweep at rest receives %d bytes with 2 dead letters, and %d with 102", few, many)
 	}
 }
