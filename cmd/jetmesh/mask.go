@@ -11,7 +11,7 @@ const masked = "xxxxx" // as net/url's Redacted
 
 var (
 	// secretNames are words in the name of a setting, or of a parameter in a URL, whose value is shown to nobody.
-	secretNames = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|token|credential|^pass$|^jwt$|api-?key|backup-key`)
+	secretNames = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|token|credential|^pass$|^jwt$|^(key|sig|signature|auth)$|api[-_]?key|backup-key`)
 	// dsnPair is a parameter of a connection string of the form host=… password=…
 	dsnPair = regexp.MustCompile(`(\w+)(\s*=\s*)('(?:[^'\\]|\\.)*'|[^\s']+)`)
 	// nkeySeed is what a file should hold, and not its name.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -90,7 +91,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 }
 
 func (c *supportCollector) addError(e lastError) {
-	if e.Error = c.secrets.hide(e.Error); !c.fullErrors {
+	if e.Error = c.secrets.hideWithPaths(e.Error); !c.fullErrors {
 		e.Error = errorgroup.Pattern(e.Error) // handlers put their customers' data into errors
 	}
 	c.file.LastErrors = append(c.file.LastErrors, e)
@@ -199,7 +200,27 @@ func (c *supportCollector) readLog(context.Context) error {
 		}
 	}
 	for _, line := range last {
-		c.file.Log = append(c.file.Log, operate.Clip(c.secrets.hide(line), 4096))
+		c.file.Log = append(c.file.Log, operate.Clip(c.logLine(line), 4096))
 	}
 	return lines.Err()
+}
+
+var (
+	handlerLine = regexp.MustCompile(`\b(event_id|command_id|saga_id)"?[:=]`)
+	errorField  = regexp.MustCompile(`\b((?:error|cause)(?:":|=))("(?:[^"\\]|\\.)*"|[^\s,}]+)`)
+)
+
+// logLine masks a line's secrets, and treats a handler's error in it as addError does.
+func (c *supportCollector) logLine(line string) string {
+	if line = c.secrets.hideWithPaths(line); c.fullErrors || !handlerLine.MatchString(line) {
+		return line
+	}
+	return errorField.ReplaceAllStringFunc(line, func(field string) string {
+		parts := errorField.FindStringSubmatch(field)
+		text, err := strconv.Unquote(parts[2])
+		if err != nil {
+			text = parts[2]
+		}
+		return parts[1] + strconv.Quote(errorgroup.Pattern(text))
+	})
 }
