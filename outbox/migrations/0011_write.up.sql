@@ -153,7 +153,7 @@ begin
 
     select m.max_payload, m.relay_asleep into outbox_state from {{schema}}.meta m;
     if not found then
-        raise object_not_in_prerequisite_state using message = 'outbox: schema {{schema}} has no row in its table meta: run `jetmesh migrate validate`';
+        raise object_not_in_prerequisite_state using message = 'outbox: schema {{schema}} has no row in its table meta: run `jetmesh migrate up`';
     end if;
 
     if cardinality(problems) = 0 then
