@@ -3,12 +3,9 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/read"
@@ -42,17 +39,10 @@ func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Recor
 // speaks of a generation that no record has, and is closed without effect.
 func (m *Mesh) Decide(ctx context.Context, rec *Record, revision uint64) error {
 	d := Decision{Subscription: rec.Subscription, EventID: rec.EventID, Generation: rec.Generation, At: rec.UpdatedAt}
-	data, err := json.Marshal(d)
-	if err != nil {
-		return fmt.Errorf("mesh: encode decision about event %s: %w", rec.EventID, err)
-	}
-	if err := m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(rec.Subscription, rec.EventID), Data: data}); err != nil {
+	if err := m.openDecision(ctx, decisionsWire{Decision: d}); err != nil {
 		return err
 	}
-	_, err = m.ledger.put(ctx, rec, revision)
-	if errors.Is(err, errRecordChanged) {
-		return ErrConflict
-	}
+	_, err := m.ledger.put(ctx, rec, revision)
 	return err
 }
 

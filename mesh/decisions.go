@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -101,11 +102,15 @@ func (m *Mesh) openDecisions(ctx context.Context, list []Recorded, passing bool)
 		w.EventIDs, w.Generations = append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
 	}
 	w.EventID = ""
+	return d, m.openDecision(ctx, w)
+}
+
+func (m *Mesh) openDecision(ctx context.Context, w decisionsWire) error {
 	data, err := json.Marshal(w)
 	if err != nil {
-		return d, fmt.Errorf("mesh: encode decisions: %w", err)
+		return fmt.Errorf("mesh: encode decisions: %w", err)
 	}
-	return d, m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(d.Subscription, d.Batch), Data: data})
+	return m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
 // decisionsWire is what is stored: one decision, or a batch of them.

@@ -95,7 +95,7 @@ func (l ledger) readLease(ctx context.Context, subscription string) (*leaseDocum
 var errLeaseOlder = errors.New("mesh: an earlier renewal of the lease had been stored")
 
 // store replaces the document of the given revision by this process's own, else
-// [errRecordChanged].
+// [ErrConflict].
 func (l *lease) store(ctx context.Context, revision uint64) error {
 	data, err := json.Marshal(l.doc)
 	if err != nil {
@@ -109,7 +109,7 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 			return err
 		}
 		if doc == nil || doc.Holder != l.doc.Holder || doc.Epoch != l.doc.Epoch {
-			return errRecordChanged
+			return ErrConflict
 		}
 		l.revision = stored
 		return errLeaseOlder

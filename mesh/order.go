@@ -148,7 +148,7 @@ func (o *order) renew(ctx context.Context) {
 			return
 		}
 		ends, err := o.lease.renew(ctx, ends, waiting)
-		if errors.Is(err, errRecordChanged) {
+		if errors.Is(err, ErrConflict) {
 			return
 		}
 		pause = leaseRenew

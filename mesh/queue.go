@@ -101,9 +101,7 @@ func (m *Mesh) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, 
 	if depths.Room(s.Name) == 0 {
 		return ErrQueueFull
 	}
-	if _, err = m.ledger.put(ctx, rec, revision); errors.Is(err, errRecordChanged) {
-		return ErrConflict
-	}
+	_, err = m.ledger.put(ctx, rec, revision)
 	return err
 }
 

@@ -125,7 +125,7 @@ func (d *queueDelivery) record(ctx context.Context, rec *Record, revision uint64
 			rec.Attempts = []Attempt{a}
 			return err
 		}
-		if changed, room = errors.Is(err, errRecordChanged), !streamFull(err); changed || !room {
+		if changed, room = errors.Is(err, ErrConflict), !streamFull(err); changed || !room {
 			return nil
 		}
 		return err

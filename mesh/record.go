@@ -128,9 +128,6 @@ const headerRoom = 1 << 10
 // in the bucket, and the event's row alone counts.
 var ErrUnreadable = errors.New("it does not decode: delete its key in the bucket of failure records")
 
-// errRecordChanged: another process wrote the record since it was read.
-var errRecordChanged = errors.New("mesh: record changed meanwhile")
-
 // ledger reads and writes records. Reads ask the stream's leader: the bucket has no
 // direct access, see [Topology].
 type ledger struct {
@@ -180,7 +177,7 @@ func (l ledger) read(ctx context.Context, s jetstream.Stream, subscription, even
 	return r, msg.Sequence, nil
 }
 
-// put stores the record if its revision is still the given one, else [errRecordChanged]. Of a
+// put stores the record if its revision is still the given one, else [ErrConflict]. Of a
 // record that is larger than the server's max_payload the oldest attempts go.
 func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, error) {
 	msg, err := l.message(r)
@@ -189,7 +186,7 @@ func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, er
 	}
 	ack, err := l.js.PublishMsg(ctx, msg, jetstream.WithExpectLastSequencePerSubject(revision))
 	if IsConflict(err) {
-		return 0, errRecordChanged
+		return 0, ErrConflict
 	}
 	if err != nil {
 		return 0, fmt.Errorf("mesh: write failure record of event %s: %w", r.EventID, err)

@@ -131,7 +131,7 @@ func (d *delivery) put(ctx context.Context, rec *Record) (result putResult) {
 		switch {
 		case err == nil:
 			result, d.record, d.revision = putStored, rec, revision
-		case errors.Is(err, errRecordChanged):
+		case errors.Is(err, ErrConflict):
 			result = putChanged
 		case streamFull(err) && len(rec.Attempts) > 1:
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full stream takes what is no larger than what it replaces

@@ -143,7 +143,7 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 			continue
 		}
 		r.Subscription = to
-		if _, err := m.ledger.put(ctx, &r, 0); err != nil && !errors.Is(err, errRecordChanged) {
+		if _, err := m.ledger.put(ctx, &r, 0); err != nil && !errors.Is(err, ErrConflict) {
 			return nil, err
 		}
 	}

@@ -129,37 +129,22 @@ func (o Operator) Refusals(ctx context.Context, targets []Target) ([]error, erro
 // RefusalsOf is Refusals for [Operator.DecideMany].
 func (o Operator) RefusalsOf(ctx context.Context, op string, targets []Target) ([]error, error) {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	refused := make([]error, len(targets))
-	seen := map[string]bool{}
+	done, todo := prepareTargets(op, targets)
 	claims := map[string]error{}
-	for from := 0; from < len(targets); from += replayMost {
-		var todo []*deciding
-		var at []int
-		for i, t := range targets[from:min(from+replayMost, len(targets))] {
-			switch err := checkUUID("id", t.ID); {
-			case err != nil:
-				refused[from+i] = err
-			case seen[t.ID]:
-				refused[from+i] = twice(t.ID)
-			default:
-				seen[t.ID] = true
-				todo, at = append(todo, &deciding{Replayed: &Replayed{ID: t.ID}, op: op, at: t.Generation}), append(at, from+i)
-			}
-		}
-		if err := o.lookUp(ctx, todo); err != nil {
+	for part := range slices.Chunk(todo, replayMost) {
+		if err := o.lookUp(ctx, part); err != nil {
 			return nil, err
 		}
-		for i, r := range todo {
-			err := o.admit(ctx, r, Action{}, claims)
-			if err != nil && !Refused(err) {
-				return nil, err
+		for _, r := range part {
+			if r.Err = o.admit(ctx, r, Action{}, claims); r.Err != nil && !Refused(r.Err) {
+				return nil, r.Err
 			}
-			refused[at[i]] = err
 		}
+		clear(part) // frees its rows and records
+	}
+	refused := make([]error, len(done))
+	for i := range done {
+		refused[i] = done[i].Err
 	}
 	return refused, nil
-}
-
-func twice(id string) error {
-	return &mesh.FieldError{Field: "id", Reason: fmt.Sprintf("names event %s twice", id)}
 }

@@ -89,18 +89,9 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if ours && row.Status == StatusDispatched {
 		return refuse(row.Status, "")
 	}
-	next := &mesh.Record{
-		EventID: letter.ID, Subscription: s.Name, Source: letter.Source, Consumer: letter.Consumer, EventType: letter.Type,
-		AggregateType: letter.AggregateType, AggregateID: letter.AggregateID, IdempotencyKey: letter.IdempotencyKey, TraceID: letter.TraceID,
-		RetryCount: letter.RetryCount, MaxRetries: retries, Generation: letter.Generation, CreatedAt: now,
-	}
-	if rec != nil {
-		*next = *rec
-	}
+	next := cmp.Or(rec, firstRecord(&letter.Event, s.Name, letter.RetryCount, retries, now))
 	if !interrupted {
-		next.Generation = max(next.Generation, row.Generation) + 1
-		next.Starts, next.UpdatedAt = 0, now
-		apply(opReplay, next, a)
+		next = nextRecord(opReplay, *next, row.Generation, a, now)
 		switch err := o.Mesh.DecideAt(ctx, &s, next, revision); {
 		case errors.Is(err, mesh.ErrConflict):
 			return refuse(mesh.RecordReplaying, "")
@@ -116,17 +107,10 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 			return DeadReplay{}, err
 		}
 	}
-	e := letter.Event
-	e.Generation, e.Failures, e.LastAttempt = next.Generation, next.RetryCount, 0
-	if !owns {
-		e.Failures = 0
-	}
-	// The relay, which finds the row, publishes under the same message id: the stream keeps one of the two.
-	id := fmt.Sprintf("%s#%s#%d", e.ID, s.Name, e.Generation)
-	if _, err := o.Mesh.JetStream().PublishMsg(ctx, e.Message(o.Mesh.Names.ReplayTo(&s, &e), id)); err != nil {
+	if err := o.publishReplay(ctx, &s, letter.Event, next); err != nil {
 		return DeadReplay{}, fmt.Errorf("outbox: replay dead letter %d: %w", seq, err)
 	}
-	done := DeadReplay{EventID: e.ID, Subscription: s.Name, Generation: e.Generation}
+	done := DeadReplay{EventID: letter.ID, Subscription: s.Name, Generation: next.Generation}
 	if err := o.Mesh.DiscardDeadLetter(ctx, seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
 		return done, fmt.Errorf("outbox: the event was replayed, its dead letter stays: %w", err)
 	}

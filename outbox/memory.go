@@ -333,15 +333,13 @@ func (s *session) judge(ctx context.Context, d doubted, known mesh.Recorded) (ge
 		return d.generation + 1, false, nil
 	case succeeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
-		next := *rec
-		next.Generation, next.UpdatedAt = max(d.generation, rec.Generation)+1, s.m.Now()
-		apply(opReplay, &next, Action{By: "relay", Reason: "the database has lost its success", ResetRetries: true})
-		err := s.m.Decide(ctx, &next, known.Revision)
+		next := nextRecord(opReplay, *rec, d.generation, Action{By: "relay", Reason: "the database has lost its success", ResetRetries: true}, s.m.Now())
+		err := s.m.Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
 			return -1, false, nil // somebody else decides
 		}
 		if err == nil {
-			err = s.followRecord(ctx, &next)
+			err = s.followRecord(ctx, next)
 		}
 		return -1, true, err
 	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:

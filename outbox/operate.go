@@ -3,13 +3,11 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strings"
-	"time"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/readcommitted"
@@ -123,76 +121,15 @@ func (o Operator) Dispatch(ctx context.Context, id string, a Action) (Row, error
 	return o.do(ctx, opDispatch, id, a)
 }
 
+// do is [Operator.DecideMany] for one event, whose row it returns.
 func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	for range 10 {
-		row, err := o.try(ctx, op, id, a)
-		if !errors.Is(err, mesh.ErrConflict) {
-			return row, err
-		}
-	}
-	return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, id, mesh.ErrConflict)
-}
-
-func (o Operator) try(ctx context.Context, op, id string, a Action) (Row, error) {
-	row, _, err := o.Schema.Get(ctx, o.db(), id)
-	if err != nil {
+	if err := cmp.Or(o.Schema.check(), checkUUID("id", id)); err != nil {
 		return Row{}, err
 	}
-	owner, err := o.owner(ctx, row.Consumer)
-	if err != nil {
-		return Row{}, err
-	}
-	var rec *mesh.Record
-	var revision uint64
-	if owner != "" {
-		if rec, revision, err = o.Mesh.Record(ctx, owner, id); err != nil {
-			return Row{}, err
-		}
-	}
-	if a.Match != nil {
-		if err := a.Match(Version(row, rec)); err != nil {
-			return Row{}, err
-		}
-	}
-	if err := check(op, row, rec); err != nil {
-		return Row{}, err
-	}
-	if op == opReplay && owner == "" && row.PublishedAt != nil {
-		// It would go to its owner alone, and nobody is known who will ever be that.
-		switch name, err := o.Mesh.ClaimedBy(ctx, row.Consumer); {
-		case err != nil:
-			return Row{}, err
-		case name == "":
-			return Row{}, unowned(row)
-		}
-	}
-	if row.Source, err = o.Schema.source(ctx, o.db()); err != nil {
-		return Row{}, err
-	}
-	retries, err := o.Mesh.Retries(ctx, owner, row.MaxRetries)
-	if err != nil {
-		return Row{}, err
-	}
-	next := recordOf(row, rec, owner, retries, o.Mesh.Now())
-	apply(op, next, a)
-	if owner != "" {
-		if err := o.Mesh.Decide(ctx, next, revision); err != nil {
-			return Row{}, err
-		}
-	}
-	row, err = o.Schema.follow(ctx, o.db(), op, next)
-	if late := (*StateError)(nil); errors.As(err, &late) && owner != "" {
-		if closing := concede(ctx, o.Mesh, row, next); closing != nil {
-			return row, errors.Join(err, closing)
-		}
-	}
-	return row, err
-}
-
-func unowned(row Row) error {
-	return &StateError{Op: opReplay, EventID: row.ID, Status: row.Status,
-		Reason: fmt.Sprintf("no subscription owns consumer %s any more: start one, or skip the event", row.Consumer)}
+	r := &deciding{Replayed: &Replayed{ID: id}, op: op, at: AnyGeneration, single: true}
+	o.decidePart(ctx, []*deciding{r}, a)
+	return r.after, r.Err
 }
 
 // source is the id of the outbox, "" where no relay has taken one for this copy of a database yet.
@@ -201,20 +138,6 @@ func (s Schema) source(ctx context.Context, db readcommitted.DB) (id string, err
 		return "", fmt.Errorf("outbox: read table meta: %w", err)
 	}
 	return id, nil
-}
-
-// concede closes the record of a decision that came too late for its row, which had been settled by a handler.
-func concede(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) error {
-	rec, revision, err := m.Record(ctx, decided.Subscription, row.ID)
-	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == mesh.RecordDispatched {
-		return err
-	}
-	rec.Status, rec.RetryCount, rec.Exhausted, rec.NextRetryAt = mesh.RecordDispatched, row.RetryCount, false, time.Time{}
-	rec.ErrorCode, rec.ErrorMessage = "", ""
-	if err := m.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
-		return err
-	}
-	return nil // somebody else sees that the row is dispatched
 }
 
 // Get reads an event, its failed attempts and the failure record of the subscription that owns it; nil: it has none. Of
@@ -259,79 +182,10 @@ func check(op string, row Row, rec *mesh.Record) error {
 			status = rec.Status
 		}
 	}
-	for _, from := range allowedFrom[op] {
-		if status == from {
-			return nil
-		}
+	if slices.Contains(allowedFrom[op], status) {
+		return nil
 	}
 	return &StateError{Op: op, EventID: row.ID, Status: status}
-}
-
-// recordOf is the record to start from: the one there is, or one made of the row.
-func recordOf(row Row, rec *mesh.Record, owner string, retries int, now time.Time) *mesh.Record {
-	next := &mesh.Record{
-		EventID: row.ID, Subscription: owner, Source: row.Source, Consumer: row.Consumer, EventType: row.Type,
-		AggregateType: row.AggregateType, AggregateID: row.AggregateID, IdempotencyKey: row.IdempotencyKey, TraceID: row.TraceID,
-		RetryCount: row.RetryCount, CreatedAt: now,
-	}
-	if rec != nil {
-		*next = *rec
-	}
-	next.MaxRetries = retries
-	next.Generation = max(next.Generation, row.Generation) + 1
-	next.Starts = 0 // those were runs of an older generation
-	next.UpdatedAt = now
-	return next
-}
-
-func apply(op string, r *mesh.Record, a Action) {
-	r.DecidedBy, r.Reason, r.DecisionID = a.By, a.Reason, a.ID
-	r.NextRetryAt, r.Exhausted = time.Time{}, false
-	switch op {
-	case opReplay:
-		r.Status = mesh.RecordReplaying
-		if a.ResetRetries {
-			r.RetriesBefore = r.RetryCount
-		}
-	case opSkip:
-		r.Status = mesh.RecordSkipped
-	case opDispatch:
-		r.Status, r.ErrorCode, r.ErrorMessage = mesh.RecordDispatched, "", ""
-	case opFail:
-		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
-		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
-		r.Fail(a.ErrorCode, a.ErrorMessage)
-		r.Marked = true
-	case opPark:
-		r.Fail(a.ErrorCode, a.ErrorMessage)
-		r.Exhausted, r.NextRetryAt = true, time.Time{}
-	}
-}
-
-// followRow lets the row follow the record. attempt starts again with each generation.
-const followRow = `
-update {{schema}}.outbox o set status = $3, tracked_status = $4, generation = $2, attempt = 0, retry_count = greatest(retry_count, $5),
-	next_retry_at = now() + $6::float8 * interval '1 ms', error_code = $7, error_message = $8, updated_at = now(),
-	settled_at = case when $3 in ('dispatched', 'skipped') then now() end
-where id = $1 and generation < $2 and status <> 'dispatched'`
-
-// statusOf is the row's status for a record's, and how the row is found by a relay that has to
-// publish it.
-func statusOf(r *mesh.Record) (status string, tracked *string) {
-	track := func(s string) *string { return &s }
-	switch r.Status {
-	case mesh.RecordReplaying:
-		return StatusPending, track(trackReplay)
-	case mesh.RecordSkipped:
-		return StatusSkipped, track(StatusSkipped)
-	case mesh.RecordDispatched:
-		return StatusDispatched, nil
-	default:
-		if r.Exhausted {
-			return StatusFailed, track(StatusFailed)
-		}
-		return StatusFailed, track(trackRetry)
-	}
 }
 
 // Values of tracked_status beside the statuses themselves.
@@ -339,53 +193,6 @@ const (
 	trackReplay = "replay" // pending: to be published to its owner alone
 	trackRetry  = "retry"  // failed by hand: to be published so when next_retry_at has come
 )
-
-func errorColumns(r *mesh.Record) (code, message *string) {
-	if r.ErrorCode == "" {
-		return nil, nil
-	}
-	text := cleanText(r.ErrorMessage)
-	return &r.ErrorCode, &text
-}
-
-// untilRetry is in milliseconds from now: the record's times are another clock's.
-func untilRetry(r *mesh.Record) *float64 {
-	if r.NextRetryAt.IsZero() {
-		return nil
-	}
-	ms := milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))
-	return &ms
-}
-
-const wakeRelay = `select pg_notify($1, '') from {{schema}}.meta where relay_asleep`
-
-// follow applies a record's decision to the row and returns it. When the handler of an older generation has
-// settled the row meanwhile, it has won.
-func (s Schema) follow(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
-	status, tracked := statusOf(r)
-	code, message := errorColumns(r)
-	var changed int64
-	batch := readcommitted.NewBatch()
-	batch.Queue(s.sql(followRow), r.EventID, r.Generation, status, tracked, r.RetryCount, untilRetry(r), code, message).Exec(func(tag pgconn.CommandTag) error {
-		changed = tag.RowsAffected()
-		return nil
-	})
-	batch.Queue(s.sql(wakeRelay), s.channel())
-	if err := db.Send(ctx, batch); err != nil {
-		return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, r.EventID, err)
-	}
-	if r.Subscription == "" && changed == 0 {
-		return Row{}, mesh.ErrConflict // without a record the row alone decides between two
-	}
-	row, _, err := s.Get(ctx, db, r.EventID)
-	if err != nil {
-		return Row{}, err
-	}
-	if row.Generation < r.Generation {
-		return row, &StateError{Op: op, EventID: row.ID, Status: row.Status}
-	}
-	return row, nil
-}
 
 // trackedAs is how rows of a status that left the fast path are tracked.
 func trackedAs(status string) []string {

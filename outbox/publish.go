@@ -113,7 +113,7 @@ func (it *item) replays() bool {
 }
 
 func (p *publisher) replayID(it *item) string {
-	return fmt.Sprintf("%s#%s#%d", it.event.ID, p.s.takers.subscription(it.event.Consumer), it.event.Generation)
+	return replayID(&it.event, p.s.takers.subscription(it.event.Consumer))
 }
 
 func (p *publisher) subject(it *item) string {

@@ -50,29 +50,19 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		return err
 	}
 	now := o.Mesh.Now()
-	next := &mesh.Record{
-		EventID: id, Subscription: tap, Source: source, Consumer: row.Consumer, EventType: row.Type, AggregateType: row.AggregateType, AggregateID: row.AggregateID,
-		IdempotencyKey: row.IdempotencyKey, TraceID: row.TraceID, MaxRetries: retries, CreatedAt: now,
-	}
+	row.Source, row.Generation = source, 0 // a tap counts its own generations
+	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
 	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // by a job that was interrupted: the record makes a second message harmless
-	if rec != nil {
-		if !resumed && rec.Status == mesh.RecordReplaying && now.Sub(rec.UpdatedAt) < deadAgain {
-			return refuse(rec.Status, "")
-		}
-		*next = *rec
-	}
 	if !resumed {
-		next.Generation++
-		next.Starts, next.UpdatedAt = 0, now
-		apply(opReplay, next, a)
+		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < deadAgain {
+			return refuse(next.Status, "")
+		}
+		next = nextRecord(opReplay, *next, 0, a, now)
 		if err := o.Mesh.DecideAt(ctx, &s, next, revision); err != nil {
 			return err
 		}
 	}
-	e := row.Event
-	e.Source, e.Generation, e.Failures, e.LastAttempt = source, next.Generation, 0, 0
-	msg := e.Message(o.Mesh.Names.ReplayTo(&s, &e), fmt.Sprintf("%s#%s#%d", id, tap, e.Generation))
-	if _, err := o.Mesh.JetStream().PublishMsg(ctx, msg); err != nil {
+	if err := o.publishReplay(ctx, &s, row.Event, next); err != nil {
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 	}
 	return nil

@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -61,21 +60,7 @@ func (o Operator) ReplayMany(ctx context.Context, targets []Target, a Action) []
 // DecideMany does what [Operator.ReplayMany] does for any operation: [OpReplay], [OpSkip], [OpFail] or [OpDispatch].
 func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a Action) []Replayed {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	done := make([]Replayed, len(targets))
-	seen := make(map[string]bool, len(targets))
-	todo := make([]*deciding, 0, len(targets))
-	for i, t := range targets {
-		done[i].ID = t.ID
-		switch err := checkUUID("id", t.ID); {
-		case err != nil:
-			done[i].Err = err
-		case seen[t.ID]:
-			done[i].Err = twice(t.ID)
-		default:
-			seen[t.ID] = true
-			todo = append(todo, &deciding{Replayed: &done[i], op: op, at: t.Generation})
-		}
-	}
+	done, todo := prepareTargets(op, targets)
 	var parts errgroup.Group
 	parts.SetLimit(replayAtOnce)
 	for part := range slices.Chunk(todo, replayMost) {
@@ -86,6 +71,22 @@ func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a
 	}
 	parts.Wait()
 	return done
+}
+
+// prepareTargets makes a result for each target, refuses invalid and repeated ids, and returns the others as work.
+func prepareTargets(op string, targets []Target) (done []Replayed, todo []*deciding) {
+	done = make([]Replayed, len(targets))
+	seen := make(map[string]bool, len(targets))
+	for i, t := range targets {
+		done[i] = Replayed{ID: t.ID, Err: checkUUID("id", t.ID)}
+		if seen[t.ID] {
+			done[i].Err = &mesh.FieldError{Field: "id", Reason: fmt.Sprintf("names event %s twice", t.ID)}
+		} else if done[i].Err == nil {
+			seen[t.ID] = true
+			todo = append(todo, &deciding{Replayed: &done[i], op: op, at: t.Generation})
+		}
+	}
+	return done, todo
 }
 
 // A deciding is a target on its way.
@@ -101,15 +102,17 @@ type deciding struct {
 	retries  int // that exhaust it there
 
 	unreadable error // the record
+
+	single bool // the call is about this event alone: Action.Match applies, and the caller wants the row
+	after  Row  // of a single event, once it has followed the record
 }
 
 func (o Operator) decidePart(ctx context.Context, todo []*deciding, a Action) {
-	for try := 0; len(todo) > 0; try++ {
-		if try == 10 {
-			fail(todo, fmt.Errorf("outbox: %s: %w", todo[0].op, mesh.ErrConflict))
-			return
-		}
+	for try := 0; try < 10 && len(todo) > 0; try++ {
 		todo = o.tryMany(ctx, todo, a)
+	}
+	for _, r := range todo {
+		r.Err = fmt.Errorf("outbox: %s event %s: %w", r.op, r.ID, mesh.ErrConflict)
 	}
 }
 
@@ -145,8 +148,9 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 			continue
 		}
 		r.row.Source = source
-		r.next = recordOf(r.row, r.record, r.owner, r.retries, now)
-		apply(r.op, r.next, a)
+		rec := *cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
+		rec.MaxRetries = r.retries
+		r.next = nextRecord(r.op, rec, r.row.Generation, a, now)
 		r.Generation, r.Subscription = r.next.Generation, r.owner
 		if r.owner == "" {
 			following = append(following, r)
@@ -226,6 +230,11 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	if r.unreadable != nil {
 		return r.unreadable
 	}
+	if r.single && a.Match != nil {
+		if err := a.Match(Version(r.row, r.record)); err != nil {
+			return err
+		}
+	}
 	generation := r.row.Generation
 	if r.record != nil {
 		generation = max(generation, r.record.Generation)
@@ -260,7 +269,8 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 		claims[r.row.Consumer] = err
 	}
 	if errors.Is(err, errUnowned) {
-		return unowned(r.row)
+		return &StateError{Op: opReplay, EventID: r.ID, Status: r.row.Status,
+			Reason: fmt.Sprintf("no subscription owns consumer %s any more: start one, or skip the event", r.row.Consumer)}
 	}
 	return err
 }
@@ -281,11 +291,7 @@ func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, a
 		groups[g] = append(groups[g], r)
 	}
 	for g, all := range groups {
-		list := make([]mesh.Recorded, len(all))
-		for i, r := range all {
-			list[i] = mesh.Recorded{Record: r.next, Revision: r.revision}
-		}
-		open, errs := o.Mesh.DecideMany(ctx, list, g.passing)
+		open, errs := o.storeRecords(ctx, all, g.passing)
 		known := true
 		for i, r := range all {
 			switch {
@@ -304,70 +310,54 @@ func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, a
 	return decided, again, opened
 }
 
-// Rows that somebody locks are left for [Schema.follow]: who never waits for one row while it holds others has no
-// part in a deadlock with a relay that updates many, too.
-const followRows = `
-with due as (
-	select * from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::text[], $6::text[], $7::text[], $8::float8[])
-		as u (id, generation, retry_count, code, message, status, tracked, retry_in)
-), mine as (
-	select o.seq from {{schema}}.outbox o join due on due.id = o.id
-	where o.generation < due.generation and o.status <> 'dispatched' for update of o skip locked
-)
-update {{schema}}.outbox o set status = due.status, tracked_status = due.tracked, generation = due.generation, attempt = 0,
-	retry_count = greatest(o.retry_count, due.retry_count), next_retry_at = now() + due.retry_in * interval '1 ms',
-	error_code = due.code, error_message = due.message, updated_at = now(),
-	settled_at = case when due.status in ('dispatched', 'skipped') then now() end
-from due where o.id = due.id and o.seq in (select seq from mine) returning o.id::text`
+// storeRecords opens the decisions of one owner and stores their records. A single event's decision is stored under
+// the event's id, and the relay closes it.
+func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bool) ([]mesh.Decision, []error) {
+	if r := todo[0]; r.single {
+		return nil, []error{o.Mesh.Decide(ctx, r.next, r.revision)}
+	}
+	list := make([]mesh.Recorded, len(todo))
+	for i, r := range todo {
+		list[i] = mesh.Recorded{Record: r.next, Revision: r.revision}
+	}
+	return o.Mesh.DecideMany(ctx, list, passing)
+}
 
 // followMany lets the rows follow the records, in one statement. It reports whether they all have; of those that nobody
 // owns, which have no record, it returns those that somebody else changed.
 func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*deciding, all bool) {
-	if len(todo) == 0 {
-		return nil, true
-	}
-	var ids []string
-	var generations, retries []int
-	var codes, messages, tracked []*string
-	var statuses []string
-	var retryIn []*float64
-	for _, r := range todo {
-		ids, generations, retries = append(ids, r.ID), append(generations, r.next.Generation), append(retries, r.next.RetryCount)
-		code, message := errorColumns(r.next)
-		codes, messages = append(codes, code), append(messages, message)
-		status, track := statusOf(r.next)
-		statuses, tracked, retryIn = append(statuses, status), append(tracked, track), append(retryIn, untilRetry(r.next))
-	}
 	var moved []string
-	batch := readcommitted.NewBatch()
-	batch.Queue(o.Schema.sql(followRows), ids, generations, retries, codes, messages, statuses, tracked, retryIn).Query(func(rows pgx.Rows) (err error) {
-		moved, err = pgx.CollectRows(rows, pgx.RowTo[string])
-		return err
-	})
-	batch.Queue(o.Schema.sql(wakeRelay), o.Schema.channel())
-	if err := o.db().Send(ctx, batch); err != nil {
-		fail(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
-		return nil, false
+	if len(todo) > 0 && !todo[0].single {
+		records := make([]*mesh.Record, len(todo))
+		for i, r := range todo {
+			records[i] = r.next
+		}
+		var err error
+		if moved, err = o.Schema.followAll(ctx, o.db(), skipHeldRows, records...); err != nil {
+			fail(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
+			return nil, false
+		}
+		slices.Sort(moved)
 	}
-	slices.Sort(moved)
 	all = true
 	for _, r := range todo {
 		if _, ok := slices.BinarySearch(moved, r.ID); ok {
 			continue
 		}
-		// Its row was locked; or the relay, or a later decision, was faster; or a handler of an older generation has
-		// settled it.
+		// A single event; or its row was locked; or the relay, a later decision or a handler of an older generation was faster.
 		row, err := o.Schema.follow(ctx, o.db(), r.op, r.next)
 		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
-			closing := concede(ctx, o.Mesh, row, r.next)
-			all = all && closing == nil
-			err = errors.Join(err, closing)
+			if closing := concede(ctx, o.Mesh, row, r.next); closing != nil {
+				all, err = false, errors.Join(err, closing)
+			}
 		}
 		if errors.Is(err, mesh.ErrConflict) {
 			again = append(again, r)
 			continue
 		}
-		r.Err = err
+		if r.Err = err; r.single {
+			r.after = row
+		}
 		all = all && (err == nil || Refused(err))
 	}
 	return again, all
@@ -377,22 +367,22 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[string]Row, error) {
 	rows, err := db.Query(ctx, s.sql(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
-			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type
+			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at
 		from {{schema}}.outbox o where o.id = any($1::uuid[])`), ids)
 	if err != nil {
-		return nil, fmt.Errorf("outbox: read events: %w", err)
+		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))
 	}
 	found := make(map[string]Row, len(ids))
 	_, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r Row, err error) {
 		var maxRetries *int
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
-			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType)
+			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt)
 		setMaxRetries(&r.Event, maxRetries)
 		found[r.ID] = r
 		return r, err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("outbox: read events: %w", err)
+		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))
 	}
 	return found, nil
 }

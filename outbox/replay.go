@@ -1,0 +1,168 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
+	"jetmesh/mesh"
+)
+
+// A replay has up to three steps, whoever asks for it: the failure record moves to the next generation (nextRecord),
+// the owner's row follows the record (followAll), and one message goes to the subscription (replayID).
+// Skips and marks take the first two steps. A refill takes only the last.
+
+// firstRecord stands in for the failure record of an event that has none.
+func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int, now time.Time) *mesh.Record {
+	return &mesh.Record{
+		EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
+		AggregateType: e.AggregateType, AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID,
+		Generation: e.Generation, RetryCount: retryCount, MaxRetries: maxRetries, CreatedAt: now,
+	}
+}
+
+// nextRecord is the record after an operation. Its generation exceeds both the record's and the row's.
+func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.Time) *mesh.Record {
+	r.Generation, r.UpdatedAt = max(r.Generation, rowGeneration)+1, now
+	r.Starts = 0 // those were runs of an older generation
+	r.DecidedBy, r.Reason, r.DecisionID = a.By, a.Reason, a.ID
+	r.NextRetryAt, r.Exhausted = time.Time{}, false
+	switch op {
+	case opReplay:
+		r.Status = mesh.RecordReplaying
+		if a.ResetRetries {
+			r.RetriesBefore = r.RetryCount
+		}
+	case opSkip:
+		r.Status = mesh.RecordSkipped
+	case opDispatch:
+		r.Status, r.ErrorCode, r.ErrorMessage = mesh.RecordDispatched, "", ""
+	case opFail:
+		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
+		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
+		r.Fail(a.ErrorCode, a.ErrorMessage)
+		r.Marked = true
+	case opPark:
+		r.Fail(a.ErrorCode, a.ErrorMessage)
+		r.Exhausted, r.NextRetryAt = true, time.Time{}
+	}
+	return &r
+}
+
+// replayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one message.
+func replayID(e *mesh.Event, subscription string) string {
+	return fmt.Sprintf("%s#%s#%d", e.ID, subscription, e.Generation)
+}
+
+// publishReplay sends an event to one subscription, in the generation of its record.
+func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+	e.Generation, e.Failures, e.LastAttempt = rec.Generation, 0, 0
+	if to.Kind == mesh.KindOwner {
+		e.Failures = rec.RetryCount
+	}
+	_, err := o.Mesh.JetStream().PublishMsg(ctx, e.Message(o.Mesh.Names.ReplayTo(to, &e), replayID(&e, to.Name)))
+	return err
+}
+
+// Only a statement about one row may wait for a lock. One that holds other rows meanwhile could deadlock with the relay.
+const (
+	waitForRow   = "for no key update of o"
+	skipHeldRows = "for update of o skip locked"
+)
+
+const followRows = `
+with due as (
+	select * from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::text[], $6::text[], $7::text[], $8::float8[])
+		as u (id, generation, retry_count, code, message, status, tracked, retry_in)
+), mine as (
+	select o.seq from {{schema}}.outbox o join due on due.id = o.id
+	where o.generation < due.generation and o.status <> 'dispatched' {{lock}}
+)
+update {{schema}}.outbox o set status = due.status, tracked_status = due.tracked, generation = due.generation, attempt = 0,
+	retry_count = greatest(o.retry_count, due.retry_count), next_retry_at = now() + due.retry_in * interval '1 ms',
+	error_code = due.code, error_message = due.message, updated_at = now(),
+	settled_at = case when due.status in ('dispatched', 'skipped') then now() end
+from due where o.id = due.id and o.seq in (select seq from mine) returning o.id::text`
+
+const wakeRelay = `select pg_notify($1, '') from {{schema}}.meta where relay_asleep`
+
+// followAll applies records to their rows, wakes the relay, and returns the ids of the rows that changed.
+func (s Schema) followAll(ctx context.Context, db readcommitted.DB, lock string, records ...*mesh.Record) (changed []string, err error) {
+	n := len(records)
+	ids, statuses, generations, retries := make([]string, n), make([]string, n), make([]int, n), make([]int, n)
+	codes, messages, tracked, retryIn := make([]*string, n), make([]*string, n), make([]*string, n), make([]*float64, n)
+	for i, r := range records {
+		ids[i], generations[i], retries[i] = r.EventID, r.Generation, r.RetryCount
+		statuses[i], tracked[i] = statusOf(r)
+		if r.ErrorCode != "" {
+			codes[i], messages[i] = &r.ErrorCode, new(cleanText(r.ErrorMessage))
+		}
+		if !r.NextRetryAt.IsZero() {
+			retryIn[i] = new(milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // a span, because the record's times are from another clock
+		}
+	}
+	batch := readcommitted.NewBatch()
+	update := s.sql(strings.Replace(followRows, "{{lock}}", lock, 1))
+	batch.Queue(update, ids, generations, retries, codes, messages, statuses, tracked, retryIn).Query(func(rows pgx.Rows) (err error) {
+		changed, err = pgx.CollectRows(rows, pgx.RowTo[string])
+		return err
+	})
+	batch.Queue(s.sql(wakeRelay), s.channel())
+	err = db.Send(ctx, batch)
+	return changed, err
+}
+
+// follow applies one record to its row and returns the row. If a handler of an older generation has settled the row
+// meanwhile, the handler wins and the error is a [StateError].
+func (s Schema) follow(ctx context.Context, db readcommitted.DB, op string, r *mesh.Record) (Row, error) {
+	changed, err := s.followAll(ctx, db, waitForRow, r)
+	if err != nil {
+		return Row{}, fmt.Errorf("outbox: %s event %s: %w", op, r.EventID, err)
+	}
+	if r.Subscription == "" && len(changed) == 0 {
+		return Row{}, mesh.ErrConflict // without a record the row alone decides between two
+	}
+	row, _, err := s.Get(ctx, db, r.EventID)
+	if err == nil && row.Generation < r.Generation {
+		err = &StateError{Op: op, EventID: row.ID, Status: row.Status}
+	}
+	return row, err
+}
+
+// statusOf is the row's status for a record's, and how the row is found by a relay that has to
+// publish it.
+func statusOf(r *mesh.Record) (status string, tracked *string) {
+	switch r.Status {
+	case mesh.RecordReplaying:
+		return StatusPending, new(trackReplay)
+	case mesh.RecordSkipped:
+		return StatusSkipped, new(StatusSkipped)
+	case mesh.RecordDispatched:
+		return StatusDispatched, nil
+	default:
+		if r.Exhausted {
+			return StatusFailed, new(StatusFailed)
+		}
+		return StatusFailed, new(trackRetry)
+	}
+}
+
+// concede closes the record of a decision that came too late for its row, which had been settled by a handler.
+func concede(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) error {
+	rec, revision, err := m.Record(ctx, decided.Subscription, row.ID)
+	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == mesh.RecordDispatched {
+		return err
+	}
+	rec.Status, rec.RetryCount, rec.Exhausted, rec.NextRetryAt = mesh.RecordDispatched, row.RetryCount, false, time.Time{}
+	rec.ErrorCode, rec.ErrorMessage = "", ""
+	if err := m.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
+		return err
+	}
+	return nil // somebody else sees that the row is dispatched
+}
