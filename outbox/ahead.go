@@ -23,36 +23,36 @@ const aheadRows = `(
 	) r
 ) r`
 
-func (s *session) readAhead(ctx context.Context) error {
-	if !s.aheads.due() {
+func (r *reader) readAhead(ctx context.Context) error {
+	if !r.aheads.due() {
 		return nil
 	}
 	var consumers []string
 	var places []int64
 	var ordered []bool
-	owned, tapped := s.takers.open()
+	owned, tapped := r.takers.open()
 	for _, consumer := range append(owned, tapped...) {
-		if _, behind := s.waiting[consumer]; behind || s.served[consumer] {
+		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
 		}
-		place, inOrder := s.cursor, s.takers.inOrder(consumer)
+		place, inOrder := r.cursor, r.takers.inOrder(consumer)
 		if !inOrder { // else a row that was committed since may have to go before what follows
-			place = max(place, s.ahead[consumer])
+			place = max(place, r.ahead[consumer])
 		}
 		consumers, places, ordered = append(consumers, consumer), append(places, place), append(ordered, inOrder)
 	}
-	n := min(len(consumers), s.cfg.BatchSize) // with more of them, others the next time: open lists them in any order
+	n := min(len(consumers), r.cfg.BatchSize) // with more of them, others the next time: open lists them in any order
 	if n == 0 {
 		return nil
 	}
 	began := time.Now()
-	items, _, err := s.query(ctx, aheadRows, consumers[:n], places[:n], ordered[:n], s.cfg.BatchSize/n)
+	items, _, err := r.query(ctx, aheadRows, consumers[:n], places[:n], ordered[:n], r.cfg.BatchSize/n)
 	if err != nil {
 		return err
 	}
-	s.aheads.done(time.Since(began), len(items) > 0)
+	r.aheads.done(time.Since(began), len(items) > 0)
 	for _, it := range items {
-		s.ahead[it.event.Consumer] = it.seq
+		r.ahead[it.event.Consumer] = it.seq
 	}
-	return s.publishInPlace(ctx, items)
+	return r.publishInPlace(ctx, items)
 }

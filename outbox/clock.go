@@ -73,7 +73,7 @@ moved as (
 select count(*) from moved`
 
 // followClock moves due times when the database's clock was set back.
-func (s *session) followClock(ctx context.Context) error {
+func (s *settler) followClock(ctx context.Context) error {
 	by, since := s.clock.due()
 	if by == 0 {
 		return nil

@@ -135,7 +135,7 @@ func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err erro
 	s := c.relay.working.Load()
 	switch c.tells = s != nil || !b.Lease.Held(); {
 	case s != nil:
-		_, err = b.measure(ctx, schema, tx, s.low.Load(), s.progress.Load()+1)
+		_, err = b.measure(ctx, schema, tx, s.reader.low.Load(), s.reader.progress.Load()+1)
 	case c.tells:
 		c.from, err = b.measure(ctx, schema, tx, max(low, c.from), 0)
 	default:

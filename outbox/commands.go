@@ -85,11 +85,10 @@ type commandsKeeper struct {
 }
 
 // commandsLoop looks after the bucket until ctx ends.
-func (s *session) commandsLoop(ctx context.Context) error {
-	k := &commandsKeeper{session: s}
+func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, commandsEvery) {
 		if err := k.look(ctx); err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("the bucket of compensation commands cannot be looked after, trying again")
+			k.fault(zerolog.WarnLevel, err).Msg("the bucket of compensation commands cannot be looked after, trying again")
 		}
 	}
 	return nil

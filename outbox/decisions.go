@@ -15,10 +15,9 @@ import (
 
 // decisionsLoop lets rows follow decisions whose operator crashed between record and row, and
 // closes those that nothing can contradict any more.
-func (s *session) decisionsLoop(ctx context.Context) error {
-	sweep := decisionSweeper{session: s}
+func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, decisionSweep) {
-		if err := sweep.run(ctx); err != nil && ctx.Err() == nil {
+		if err := s.run(ctx); err != nil && ctx.Err() == nil {
 			s.fault(zerolog.WarnLevel, err).Msg("operators' decisions cannot be looked at")
 		}
 	}
@@ -43,7 +42,8 @@ const (
 // A decisionSweeper remembers what became of decisions that stay open: after a batch they may be many.
 type decisionSweeper struct {
 	*session
-	known map[mesh.Decision]fate
+	takers *takers
+	known  map[mesh.Decision]fate
 }
 
 // A fate is what became of a decision.

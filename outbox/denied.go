@@ -16,12 +16,12 @@ import (
 
 // denied ends the session when the server denies what the relay does without waiting for an answer: to publish,
 // to pull outcomes, to ack them. Another relay, whose user may, can then take over; the rows stay as they are.
-func (s *session) denied(e *mesh.PermissionError, end chan<- error) bool {
-	names := s.m.Names
+func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
+	names := p.s.m.Names
 	switch {
 	case e.Inbox:
-	case s.publisher.giveUp(e.Subject):
-	case slices.ContainsFunc(s.sources(), func(source string) bool {
+	case p.giveUp(e.Subject):
+	case slices.ContainsFunc(p.s.sources(), func(source string) bool {
 		durable := names.OutcomesStream() + "." + names.OutcomesDurable(source)
 		return e.Subject == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(e.Subject, "$JS.ACK."+durable+".")
 	}):

@@ -57,7 +57,7 @@ const readLarge = `select ` + itemColumns + ` from (
 		from {{from}} order by r.seq limit $1
 	) r where r.before < {{bytes}} order by r.seq`
 
-func (s *session) scanItem(row pgx.CollectableRow, large *bool) (*item, error) {
+func (r *reader) scanItem(row pgx.CollectableRow, large *bool) (*item, error) {
 	it := &item{}
 	e := &it.event
 	var headers []byte
@@ -67,7 +67,7 @@ func (s *session) scanItem(row pgx.CollectableRow, large *bool) (*item, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.Source = s.sourceID
+	e.Source = r.sourceID
 	if e.Republished = it.tracked == trackRepublish || it.tracked == trackRedeliver; e.Republished {
 		it.lost = it.streamSeq
 	}
@@ -76,26 +76,26 @@ func (s *session) scanItem(row pgx.CollectableRow, large *bool) (*item, error) {
 }
 
 // query reads rows; more reports that a bound cut them off.
-func (s *session) query(ctx context.Context, from string, args ...any) (items []*item, more bool, err error) {
-	return s.queryOf(ctx, publishable, from, args...)
+func (r *reader) query(ctx context.Context, from string, args ...any) (items []*item, more bool, err error) {
+	return r.queryOf(ctx, publishable, from, args...)
 }
 
 // queryOf is query with another idea of what is to be published.
-func (s *session) queryOf(ctx context.Context, publishable, from string, args ...any) (items []*item, more bool, err error) {
-	if !s.large {
+func (r *reader) queryOf(ctx context.Context, publishable, from string, args ...any) (items []*item, more bool, err error) {
+	if !r.large {
 		const small = " and not octet_length(r.payload) > {{small}}"
-		if items, s.large, err = s.readRows(ctx, readSmall, small, publishable, from, args); err != nil || !s.large {
-			return items, len(items) == s.cfg.BatchSize, err
+		if items, r.large, err = r.readRows(ctx, readSmall, small, publishable, from, args); err != nil || !r.large {
+			return items, len(items) == r.cfg.BatchSize, err
 		}
 	}
-	if items, s.large, err = s.readRows(ctx, readLarge, "", publishable, from, args); err != nil {
+	if items, r.large, err = r.readRows(ctx, readLarge, "", publishable, from, args); err != nil {
 		return nil, false, err
 	}
 	bytes := 0
 	for _, it := range items {
 		bytes += len(it.event.Payload)
 	}
-	return items, len(items) == s.cfg.BatchSize || bytes >= readBytes, nil
+	return items, len(items) == r.cfg.BatchSize || bytes >= readBytes, nil
 }
 
 // alongIndexes is for statements that read a few rows of a queue, in order. Statistics of a queue are wrong within minutes, and by them
@@ -104,21 +104,21 @@ const alongIndexes = `select set_config('enable_seqscan', 'off', true), set_conf
 	set_config('enable_incremental_sort', 'off', true), set_config('jit', 'off', true)`
 
 // readRows reports whether one of the rows was large: with a batch of such, the bound on bytes could be exceeded.
-func (s *session) readRows(ctx context.Context, query, and, publishable, from string, args []any) (items []*item, large bool, err error) {
-	small := strconv.Itoa(readBytes / s.cfg.BatchSize)
+func (r *reader) readRows(ctx context.Context, query, and, publishable, from string, args []any) (items []*item, large bool, err error) {
+	small := strconv.Itoa(readBytes / r.cfg.BatchSize)
 	query = strings.NewReplacer("{{and}}", strings.ReplaceAll(and, "{{small}}", small), "{{small}}", small, "{{bytes}}", strconv.Itoa(readBytes), "{{publishable}}", publishable, "{{from}}", from).Replace(query)
 	batch := readcommitted.NewBatch()
 	batch.Queue(alongIndexes)
-	batch.Queue(s.cfg.Schema.sql(query), append([]any{s.cfg.BatchSize}, args...)...).Query(func(rows pgx.Rows) error {
+	batch.Queue(r.cfg.Schema.sql(query), append([]any{r.cfg.BatchSize}, args...)...).Query(func(rows pgx.Rows) error {
 		items, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (*item, error) {
 			var is bool
-			it, err := s.scanItem(row, &is)
+			it, err := r.scanItem(row, &is)
 			large = large || is
 			return it, err
 		})
 		return err
 	})
-	if err := s.db.Send(ctx, batch); err != nil {
+	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, false, fmt.Errorf("read rows: %w", err)
 	}
 	return items, large, nil

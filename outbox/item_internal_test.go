@@ -35,7 +35,7 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: RelayConfig{Schema: DefaultSchema, BatchSize: 1000}}
-	s := &session{Relay: relay}
+	s := &reader{session: &session{Relay: relay}}
 	last, reads, way := int64(0), 0, s.large
 	ways := 0
 	for more := true; more; reads++ {

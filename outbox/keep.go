@@ -11,11 +11,20 @@ const settleMost = 4000
 // keepTimeout bounds what one of keepLoop's statements waits for Postgres.
 var keepTimeout = 30 * time.Second
 
+// A settler writes the outcomes of published events to their rows.
+type settler struct {
+	*session
+	*frontier
+	publisher *publisher
+	recovery  *recovery
+	reclaimer *reclaimer
+}
+
 // keepLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks
 // what stays unsettled, and tracks what stays so for long. It is one loop because these statements
 // take many rows in different orders and would deadlock; and so that marks, which a waiting outcome
 // is about to make needless, come last.
-func (s *session) keepLoop(ctx context.Context) error {
+func (s *settler) keepLoop(ctx context.Context) error {
 	outcomes, err := s.readOutcomes(ctx)
 	if err != nil {
 		return err
@@ -29,7 +38,7 @@ func (s *session) keepLoop(ctx context.Context) error {
 	defer marks.Stop()
 	tracks := time.NewTicker(trackEvery)
 	defer tracks.Stop()
-	sweep := &sweep{session: s, reached: s.reached(), at: time.Now()}
+	sweep := &sweep{settler: s, reached: s.reached(), at: time.Now()}
 	for ctx.Err() == nil {
 		// First what would otherwise starve while outcomes keep arriving.
 		select {
@@ -37,8 +46,8 @@ func (s *session) keepLoop(ctx context.Context) error {
 			if err := sweep.step(work); err != nil {
 				return err
 			}
-		case lost := <-s.lost:
-			if err := s.flag(work, lost); err != nil {
+		case lost := <-s.reclaimer.lost:
+			if err := s.reclaimer.flag(work, lost); err != nil {
 				return err
 			}
 		case err := <-outcomes.closed:
@@ -64,8 +73,8 @@ func (s *session) keepLoop(ctx context.Context) error {
 			if err := s.settle(work, gather(outcomes.queue, first)); err != nil {
 				return err
 			}
-		case lost := <-s.lost:
-			if err := s.flag(work, lost); err != nil {
+		case lost := <-s.reclaimer.lost:
+			if err := s.reclaimer.flag(work, lost); err != nil {
 				return err
 			}
 		case <-tracks.C:

@@ -25,7 +25,7 @@ where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.statu
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
 // mark marks rows as dispatching that were published a while ago and are still unsettled.
-func (s *session) mark(ctx context.Context, items []*item) error {
+func (s *settler) mark(ctx context.Context, items []*item) error {
 	if len(items) == 0 {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (s *session) mark(ctx context.Context, items []*item) error {
 }
 
 // reached is the number below which every row that was read is published and marked.
-func (s *session) reached() int64 {
+func (s *settler) reached() int64 {
 	reached := s.progress.Load() + 1
 	if seq, any := s.publisher.lowest(); any {
 		reached = min(reached, seq)

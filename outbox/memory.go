@@ -73,51 +73,59 @@ func (m memory) metadata() (map[string]string, error) {
 	return map[string]string{metaMemory: string(data)}, nil
 }
 
+// A recovery delivers events again after the database has lost its latest transactions.
+type recovery struct {
+	*session
+	*frontier
+	takers *takers
+	memory memory // constant after recall
+}
+
 // recall compares the database with what NATS knows of it, before any outcome is applied.
-func (s *session) recall(ctx context.Context) error {
-	here := *s.lease.position.Load()
-	earlier, known, err := s.remembered(ctx)
+func (r *recovery) recall(ctx context.Context, seen *lookout) error {
+	here := *r.lease.position.Load()
+	earlier, known, err := r.remembered(ctx)
 	if err != nil {
 		return err
 	}
-	s.memory = memory{Database: here, Home: s.lease.home, Epoch: s.lease.epoch, Stream: s.streamCreated}
-	if known && earlier.Stream.Equal(s.streamCreated) {
-		s.memory.Unsure = earlier.Unsure
+	r.memory = memory{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Stream: seen.streamCreated}
+	if known && earlier.Stream.Equal(seen.streamCreated) {
+		r.memory.Unsure = earlier.Unsure
 	}
 	defer func() {
-		for _, upTo := range s.memory.Unsure {
-			s.memory.highest = max(s.memory.highest, upTo)
+		for _, upTo := range r.memory.Unsure {
+			r.memory.highest = max(r.memory.highest, upTo)
 		}
 	}()
-	if !known || s.complete(earlier) {
+	if !known || r.complete(earlier) {
 		return nil
 	}
-	if s.silent {
+	if seen.silent {
 		return errors.New("the database lacks its latest transactions, and not all durables tell how far they are")
 	}
-	owners, _ := s.takers.list()
-	s.memory.Unsure = map[string]uint64{}
+	owners, _ := r.takers.list()
+	r.memory.Unsure = map[string]uint64{}
 	for _, d := range owners {
 		for _, consumer := range d.Consumers {
-			s.memory.Unsure[consumer] = d.Delivered
+			r.memory.Unsure[consumer] = d.Delivered
 		}
 	}
-	again, err := s.doubtRows(ctx)
+	again, err := r.doubtRows(ctx)
 	if err != nil {
 		return err
 	}
-	more, err := s.doubtRecords(ctx)
+	more, err := r.doubtRecords(ctx)
 	if again += more; err != nil {
 		return err
 	}
-	s.log.Warn().Str("timeline", here.Timeline).Str("wal", here.WAL).Str("timeline_before", earlier.Database.Timeline).Str("wal_before", earlier.Database.WAL).
+	r.log.Warn().Str("timeline", here.Timeline).Str("wal", here.WAL).Str("timeline_before", earlier.Database.Timeline).Str("wal_before", earlier.Database.WAL).
 		Int("events", again).Msg("the database lacks its latest transactions: events whose effect may be lost are delivered again")
 	return nil
 }
 
 // complete reports whether the database has all that it had when NATS heard of it last.
-func (s *session) complete(earlier memory) bool {
-	l := s.lease
+func (r *recovery) complete(earlier memory) bool {
+	l := r.lease
 	if earlier.Home != l.home {
 		// A copy in the place of its original. It is complete if it was made when the latest relay had ended in good order; the adoption has
 		// raised the epoch once.
@@ -126,29 +134,29 @@ func (s *session) complete(earlier memory) bool {
 	return l.position.Load().follows(earlier.Database) && l.epoch > earlier.Epoch && (l.before == nil || !l.before.Before(earlier.Database.Lease))
 }
 
-func (s *session) remembered(ctx context.Context) (m memory, known bool, err error) {
-	durable, err := s.m.JetStream().Consumer(ctx, s.m.Names.OutcomesStream(), s.m.Names.OutcomesDurable(s.sourceID))
+func (r *recovery) remembered(ctx context.Context) (m memory, known bool, err error) {
+	durable, err := r.m.JetStream().Consumer(ctx, r.m.Names.OutcomesStream(), r.m.Names.OutcomesDurable(r.sourceID))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return m, false, nil
 	}
 	if err != nil {
-		return m, false, fmt.Errorf("look up durable %s: %w", s.m.Names.OutcomesDurable(s.sourceID), err)
+		return m, false, fmt.Errorf("look up durable %s: %w", r.m.Names.OutcomesDurable(r.sourceID), err)
 	}
 	text := durable.CachedInfo().Config.Metadata[metaMemory]
 	if text == "" {
 		return m, false, nil // of a relay that noted nothing
 	}
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
-		return m, false, fmt.Errorf("decode metadata %s of durable %s: %w", metaMemory, s.m.Names.OutcomesDurable(s.sourceID), err)
+		return m, false, fmt.Errorf("decode metadata %s of durable %s: %w", metaMemory, r.m.Names.OutcomesDurable(r.sourceID), err)
 	}
 	return m, true, nil
 }
 
 // memoryLoop notes how far the database's log has come.
-func (s *session) memoryLoop(ctx context.Context) error {
+func (r *recovery) memoryLoop(ctx context.Context) error {
 	for range retry.Every(ctx, memoryEvery) {
-		if _, err := s.bindOutcomes(ctx, s.sourceID); err != nil && ctx.Err() == nil {
-			s.log.Debug().Err(err).Msg("the database's place is not noted")
+		if _, err := r.bindOutcomes(ctx, r.sourceID); err != nil && ctx.Err() == nil {
+			r.log.Debug().Err(err).Msg("the database's place is not noted")
 		}
 	}
 	return nil
@@ -173,16 +181,16 @@ const (
 )
 
 // doubtRows looks at all events that were published.
-func (s *session) doubtRows(ctx context.Context) (again int, err error) {
+func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
 	for seq := int64(0); ; {
-		rows, err := s.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
 			where o.seq > $2 and (o.tracked_status in ('dispatching', 'failed') or o.seq >= $3 and o.tracked_status is null and o.status = 'dispatching')
-				and o.stream_seq`+before+`order by o.seq limit $4`, s.memory.unsure(), seq, s.low.Load(), doubtMost)
+				and o.stream_seq`+before+`order by o.seq limit $4`, r.memory.unsure(), seq, r.low.Load(), doubtMost)
 		if err != nil || len(rows) == 0 {
 			return again, err
 		}
 		seq = rows[len(rows)-1].seq
-		n, err := s.deliverAgain(ctx, rows)
+		n, err := r.deliverAgain(ctx, rows)
 		if again += n; err != nil {
 			return again, err
 		}
@@ -191,10 +199,10 @@ func (s *session) doubtRows(ctx context.Context) (again int, err error) {
 
 // doubtRecords looks at all events that are not settled here and have a failure record: it would answer in the handler's place, also where
 // the database knows of no publish.
-func (s *session) doubtRecords(ctx context.Context) (again int, err error) {
+func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	var ids []string
-	err = s.m.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
-		if s.owns(rec.Source) && rec.Subscription == s.takers.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
+	err = r.m.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+		if r.owns(rec.Source) && rec.Subscription == r.takers.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
 			ids = append(ids, rec.EventID)
 		}
 	})
@@ -202,12 +210,12 @@ func (s *session) doubtRecords(ctx context.Context) (again int, err error) {
 		return 0, err
 	}
 	for part := range slices.Chunk(ids, doubtMost) {
-		rows, err := s.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
 			where o.id = any($1) and o.status in ('pending', 'dispatching', 'failed')`, uuids(part))
 		if err != nil {
 			return again, err
 		}
-		n, err := s.deliverAgain(ctx, rows)
+		n, err := r.deliverAgain(ctx, rows)
 		if again += n; err != nil {
 			return again, err
 		}
@@ -216,19 +224,19 @@ func (s *session) doubtRecords(ctx context.Context) (again int, err error) {
 }
 
 // doubtOutcomes looks at events that succeeded by what outcomes say.
-func (s *session) doubtOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
+func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	rows, err := s.doubted(ctx, doubtColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
-		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, s.memory.unsure(), uuids(ids), generations, streamSeqs)
+	rows, err := r.doubted(ctx, doubtColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
+		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, r.memory.unsure(), uuids(ids), generations, streamSeqs)
 	if err != nil {
 		return err
 	}
 	for i := range rows {
 		rows[i].succeeded = true
 	}
-	_, err = s.deliverAgain(ctx, rows)
+	_, err = r.deliverAgain(ctx, rows)
 	return err
 }
 
@@ -244,8 +252,8 @@ func (m *memory) unsure() string {
 	return string(data)
 }
 
-func (s *session) doubted(ctx context.Context, query string, args ...any) ([]doubted, error) {
-	found, err := s.db.Query(ctx, s.cfg.Schema.sql(query), args...)
+func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]doubted, error) {
+	found, err := r.db.Query(ctx, r.cfg.Schema.sql(query), args...)
 	if err != nil {
 		return nil, fmt.Errorf("look for events whose effect may be lost: %w", err)
 	}
@@ -259,10 +267,10 @@ func (s *session) doubted(ctx context.Context, query string, args ...any) ([]dou
 }
 
 // deliverAgain has events published to their owners, those of them for which no failure and no operator's decision stands.
-func (s *session) deliverAgain(ctx context.Context, rows []doubted) (again int, err error) {
+func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int, err error) {
 	byOwner := map[string][]doubted{}
 	for _, d := range rows {
-		if owner := s.takers.subscription(d.consumer); owner != "" {
+		if owner := r.takers.subscription(d.consumer); owner != "" {
 			byOwner[owner] = append(byOwner[owner], d)
 		}
 	}
@@ -274,12 +282,12 @@ func (s *session) deliverAgain(ctx context.Context, rows []doubted) (again int, 
 		for i, d := range rows {
 			wanted[i] = d.id
 		}
-		records, err := s.m.Records(ctx, owner, wanted)
+		records, err := r.m.Records(ctx, owner, wanted)
 		if err != nil {
 			return again, err
 		}
 		for i, d := range rows {
-			as, replayed, err := s.judge(ctx, d, records[i])
+			as, replayed, err := r.judge(ctx, d, records[i])
 			if err != nil {
 				return again, err
 			}
@@ -302,12 +310,12 @@ func (s *session) deliverAgain(ctx context.Context, rows []doubted) (again int, 
 		where o.id = u.id and o.generation = u.generation
 			and (o.status in ('pending', 'dispatching') or o.status = 'failed' and u.next > o.generation)`
 	try := func(and string) error {
-		batch := s.lease.fenced(3 * time.Second)
-		batch.Queue(s.cfg.Schema.sql(update+and), uuids(ids), generations, next, streamSeqs).Exec(func(tag pgconn.CommandTag) error {
+		batch := r.lease.fenced(3 * time.Second)
+		batch.Queue(r.cfg.Schema.sql(update+and), uuids(ids), generations, next, streamSeqs).Exec(func(tag pgconn.CommandTag) error {
 			again += int(tag.RowsAffected())
 			return nil
 		})
-		return s.lease.commit(ctx, batch)
+		return r.lease.commit(ctx, batch)
 	}
 	err = try("")
 	if lockTimeout(err) { // a row that somebody holds comes again after the claim timeout
@@ -316,15 +324,15 @@ func (s *session) deliverAgain(ctx context.Context, rows []doubted) (again int, 
 	if err != nil {
 		return again, fmt.Errorf("deliver events again whose effect may be lost: %w", err)
 	}
-	s.stats.republished.Add(int64(again))
-	s.takers.behind()
-	s.wake.signal()
+	r.stats.republished.Add(int64(again))
+	r.takers.behind()
+	r.wake.signal()
 	return again, nil
 }
 
 // judge decides by its failure record as which generation an event is delivered again; -1: it is not, unless it is being replayed. Of the
 // same generation the record answers in the handler's place.
-func (s *session) judge(ctx context.Context, d doubted, known mesh.Recorded) (generation int, replayed bool, err error) {
+func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (generation int, replayed bool, err error) {
 	rec := known.Record
 	switch {
 	case rec == nil && d.exhausted && !d.succeeded:
@@ -333,20 +341,20 @@ func (s *session) judge(ctx context.Context, d doubted, known mesh.Recorded) (ge
 		return d.generation + 1, false, nil
 	case succeeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
-		next := nextRecord(opReplay, *rec, d.generation, Action{By: "relay", Reason: "the database has lost its success", ResetRetries: true}, s.m.Now())
-		err := s.m.Decide(ctx, next, known.Revision)
+		next := nextRecord(opReplay, *rec, d.generation, Action{By: "relay", Reason: "the database has lost its success", ResetRetries: true}, r.m.Now())
+		err := r.m.Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
 			return -1, false, nil // somebody else decides
 		}
 		if err == nil {
-			err = s.followRecord(ctx, next)
+			err = r.followRecord(ctx, next)
 		}
 		return -1, true, err
 	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:
 		// What another run of it came to is not known, or may be lost.
 		return max(d.generation, rec.Generation) + 1, false, nil
 	case rec.Generation > d.generation:
-		return -1, false, s.followRecord(ctx, rec)
+		return -1, false, r.followRecord(ctx, rec)
 	case d.status == StatusFailed:
 		return -1, false, nil
 	default:
@@ -355,10 +363,10 @@ func (s *session) judge(ctx context.Context, d doubted, known mesh.Recorded) (ge
 }
 
 // followRecord leaves a row that somebody holds to decisionsLoop.
-func (s *session) followRecord(ctx context.Context, rec *mesh.Record) error {
+func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	_, err := s.cfg.Schema.follow(short, s.db, opFollow, rec)
+	_, err := r.cfg.Schema.follow(short, r.db, opFollow, rec)
 	late := (*StateError)(nil)
 	if errors.As(err, &late) || errors.Is(err, ErrNotFound) || short.Err() != nil && ctx.Err() == nil {
 		return nil
@@ -376,11 +384,11 @@ func succeeded(rec *mesh.Record) bool {
 }
 
 // reconsider does the same for an event that the relay has just found to be published before.
-func (s *session) reconsider(ctx context.Context, it *item) (again bool, err error) {
+func (r *recovery) reconsider(ctx context.Context, it *item) (again bool, err error) {
 	e := &it.event
-	if it.streamSeq > s.memory.Unsure[e.Consumer] {
+	if it.streamSeq > r.memory.Unsure[e.Consumer] {
 		return false, nil
 	}
-	n, err := s.deliverAgain(ctx, []doubted{{seq: it.seq, id: e.ID, consumer: e.Consumer, generation: e.Generation, status: StatusPending, streamSeq: int64(it.streamSeq)}})
+	n, err := r.deliverAgain(ctx, []doubted{{seq: it.seq, id: e.ID, consumer: e.Consumer, generation: e.Generation, status: StatusPending, streamSeq: int64(it.streamSeq)}})
 	return n > 0, err
 }

@@ -111,7 +111,7 @@ func (c *meshCollector) look() ([]*jetstream.StreamInfo, map[string]uint64) {
 		c.letters, lettersErr = c.relay.m.DeadLetterDepths(ctx)
 		var durablesErr error
 		if s := c.relay.working.Load(); s != nil {
-			durablesErr = s.lookAnew(ctx)
+			durablesErr = s.lookout.lookAnew(ctx)
 		}
 		if err := errors.Join(streamsErr, lettersErr, durablesErr); err != nil {
 			c.relay.log.Debug().Err(err).Msg("not all streams can be looked at for metrics")

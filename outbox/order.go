@@ -158,10 +158,10 @@ func (p *publisher) sendReady() {
 
 // publishInPlace publishes rows that were read next, each at its place among those that have come into the holes meanwhile, if
 // one of them is of an ordered consumer: a row in a hole may have been committed before them, and between two of them.
-func (s *session) publishInPlace(ctx context.Context, items []*item) error {
-	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publish && s.takers.inOrder(it.event.Consumer) })
-	for more := ordered; more && !s.holes.empty(); {
-		late, left, err := s.lookLocked(ctx)
+func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
+	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publish && r.takers.inOrder(it.event.Consumer) })
+	for more := ordered; more && !r.holes.empty(); {
+		late, left, err := r.lookIntoHoles(ctx)
 		if err != nil {
 			return err
 		}
@@ -172,18 +172,18 @@ func (s *session) publishInPlace(ctx context.Context, items []*item) error {
 		portion := append(late, items[:n]...)
 		items = items[n:]
 		slices.SortFunc(portion, func(a, b *item) int { return cmp.Compare(a.seq, b.seq) })
-		if err := s.publish(ctx, portion); err != nil {
+		if err := r.publish(ctx, portion); err != nil {
 			return err
 		}
 	}
-	return s.publish(ctx, items)
+	return r.publish(ctx, items)
 }
 
 // lookForWaiting sets aside what came into the holes before waiting rows of an ordered consumer are read.
-func (s *session) lookForWaiting(ctx context.Context, consumer string) error {
-	for more := s.takers.inOrder(consumer); more && !s.holes.empty(); {
+func (r *reader) lookForWaiting(ctx context.Context, consumer string) error {
+	for more := r.takers.inOrder(consumer); more && !r.holes.empty(); {
 		var err error
-		if _, more, err = s.readHoles(ctx); err != nil {
+		if _, more, err = r.readHoles(ctx); err != nil {
 			return err
 		}
 	}

@@ -29,7 +29,7 @@ type outcomeReader struct {
 }
 
 // readOutcomes begins to read; the caller stops it.
-func (s *session) readOutcomes(ctx context.Context) (*outcomeReader, error) {
+func (s *settler) readOutcomes(ctx context.Context) (*outcomeReader, error) {
 	sources := s.sources()
 	r := &outcomeReader{queue: make(chan arrived, 64), closed: make(chan error, len(sources)), stopped: make(chan struct{})}
 	for _, source := range sources {
@@ -41,39 +41,8 @@ func (s *session) readOutcomes(ctx context.Context) (*outcomeReader, error) {
 	return r, nil
 }
 
-// bindOutcomes makes the durable of a source id. That of the present one notes how far the database has come.
-func (s *session) bindOutcomes(ctx context.Context, source string) (jetstream.Consumer, error) {
-	var metadata map[string]string
-	if source == s.sourceID {
-		known := s.memory
-		known.Database = *s.lease.position.Load()
-		var err error
-		if metadata, err = known.metadata(); err != nil {
-			return nil, err
-		}
-	}
-	name := s.m.Names.OutcomesDurable(source)
-	durable, err := s.m.JetStream().CreateOrUpdateConsumer(ctx, s.m.Names.OutcomesStream(), jetstream.ConsumerConfig{
-		Durable:       name,
-		Description:   "outcomes of an outbox",
-		FilterSubject: s.m.Names.OutcomeSubject(source),
-		AckPolicy:     jetstream.AckExplicitPolicy,
-		AckWait:       10 * time.Second, // what a relay that was killed held comes to the next one
-		MaxDeliver:    -1,
-		MaxAckPending: 256, // messages, of up to 500 outcomes each
-		Metadata:      metadata,
-	})
-	if err != nil {
-		return nil, fmt.Errorf("bind durable %s: %w", name, err)
-	}
-	if source == s.sourceID {
-		s.lease.noted.Store(true)
-	}
-	return durable, nil
-}
-
-func (s *session) readSource(ctx context.Context, source string, r *outcomeReader) error {
-	durable, err := s.bindOutcomes(ctx, source)
+func (s *settler) readSource(ctx context.Context, source string, r *outcomeReader) error {
+	durable, err := s.recovery.bindOutcomes(ctx, source)
 	if err != nil {
 		return err
 	}
@@ -116,4 +85,35 @@ func (r *outcomeReader) stop() {
 	for a := range r.queue {
 		a.msg.Nak()
 	}
+}
+
+// bindOutcomes makes the durable of a source id. That of the present one notes how far the database has come.
+func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.Consumer, error) {
+	var metadata map[string]string
+	if source == r.sourceID {
+		known := r.memory
+		known.Database = *r.lease.position.Load()
+		var err error
+		if metadata, err = known.metadata(); err != nil {
+			return nil, err
+		}
+	}
+	name := r.m.Names.OutcomesDurable(source)
+	durable, err := r.m.JetStream().CreateOrUpdateConsumer(ctx, r.m.Names.OutcomesStream(), jetstream.ConsumerConfig{
+		Durable:       name,
+		Description:   "outcomes of an outbox",
+		FilterSubject: r.m.Names.OutcomeSubject(source),
+		AckPolicy:     jetstream.AckExplicitPolicy,
+		AckWait:       10 * time.Second, // what a relay that was killed held comes to the next one
+		MaxDeliver:    -1,
+		MaxAckPending: 256, // messages, of up to 500 outcomes each
+		Metadata:      metadata,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("bind durable %s: %w", name, err)
+	}
+	if source == r.sourceID {
+		r.lease.noted.Store(true)
+	}
+	return durable, nil
 }

@@ -26,11 +26,11 @@ func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
 // unanswered is how many messages would come back if all were removed: those that owners have yet to answer for, and what was
 // replayed to taps.
 func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64) {
-	list, _ := t.s.takers.list()
+	list, _ := t.takers.list()
 	for _, o := range list {
 		owners += o.Lag()
 	}
-	for _, tap := range t.s.takers.taps() {
+	for _, tap := range t.takers.taps() {
 		stored := uint64(0)
 		for subject, n := range info.State.Subjects {
 			if matches(t.s.m.Names.ReplayFilter(tap.Subscription), subject) {
@@ -46,7 +46,7 @@ func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64
 // sequence that is left: that of a replay, when there is no room to move it.
 func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, err error) {
 	replays, until := map[string]uint64{}, below
-	for _, tap := range t.s.takers.taps() { // no row knows of what was replayed to them
+	for _, tap := range t.takers.taps() { // no row knows of what was replayed to them
 		replay, err := t.next(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
 		if err != nil {
 			return first, err
@@ -72,12 +72,12 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 // lose removes messages. What this outbox has published of them, and nobody has answered for, is published again at once; that of other
 // outboxes when their relays miss it, and so is what an error leaves: see withoutOutcome.
 func (t *trimmer) lose(ctx context.Context, first, below uint64) error {
-	lost, err := t.s.unsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
+	lost, err := t.reclaimer.unsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
 	if err != nil {
 		return err
 	}
 	for i := range lost {
-		lost[i].tracked = t.s.gone(&lost[i], holdsNone)
+		lost[i].tracked = t.reclaimer.gone(&lost[i], holdsNone)
 	}
 	lost = slices.DeleteFunc(lost, func(u unsettled) bool { return u.tracked == "" })
 	if err := t.trim(ctx, first, below); err != nil {
@@ -85,7 +85,7 @@ func (t *trimmer) lose(ctx context.Context, first, below uint64) error {
 	}
 	select {
 	case <-ctx.Done():
-	case t.s.lost <- lost:
+	case t.reclaimer.lost <- lost:
 	}
 	return nil
 }

@@ -17,13 +17,16 @@ import (
 // A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
 // not acked nothing is known: it is repeated under the same message id.
 type publisher struct {
-	s      *session
-	acks   *acks
-	stream jetstream.Stream
-	verify chan *item
-	done   sync.WaitGroup
-	ctx    context.Context // of the verifications
-	stop   context.CancelFunc
+	s          *session
+	takers     *takers
+	recovery   *recovery
+	streamFull chan struct{} // told when the stream refused a message for want of room
+	acks       *acks
+	stream     jetstream.Stream
+	verify     chan *item
+	done       sync.WaitGroup
+	ctx        context.Context // of the verifications
+	stop       context.CancelFunc
 
 	mu       sync.Mutex
 	room     *sync.Cond
@@ -52,12 +55,13 @@ type refused struct {
 	why error
 }
 
-func newPublisher(ctx context.Context, s *session) (*publisher, error) {
+func newPublisher(ctx context.Context, s *session, takers *takers, recovery *recovery) (*publisher, error) {
 	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.EventsStream())
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
 	}
-	p := &publisher{s: s, stream: stream, verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*item{}, gate: newGate()}
+	p := &publisher{s: s, takers: takers, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
+		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*item{}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	p.acks, err = newAcks(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
@@ -91,7 +95,7 @@ func (p *publisher) knowsEarlier(it *item) bool {
 
 // publish sends an item, waiting for room in the pipeline.
 func (p *publisher) publish(ctx context.Context, it *item) error {
-	it.ordered = p.s.takers.inOrder(it.event.Consumer)
+	it.ordered = p.takers.inOrder(it.event.Consumer)
 	switch {
 	case it.replays() && it.event.Generation > 0:
 		it.msgID = p.replayID(it)
@@ -113,13 +117,13 @@ func (it *item) replays() bool {
 }
 
 func (p *publisher) replayID(it *item) string {
-	return replayID(&it.event, p.s.takers.subscription(it.event.Consumer))
+	return replayID(&it.event, p.takers.subscription(it.event.Consumer))
 }
 
 func (p *publisher) subject(it *item) string {
 	names := p.s.m.Names
 	if it.replays() {
-		return names.ReplaySubject(p.s.takers.subscription(it.event.Consumer), it.event.Consumer, it.event.Type)
+		return names.ReplaySubject(p.takers.subscription(it.event.Consumer), it.event.Consumer, it.event.Type)
 	}
 	return names.EventSubject(it.event.Consumer, it.event.Type)
 }
@@ -272,7 +276,7 @@ func (p *publisher) stored(it *item) {
 		return
 	}
 	it.publishedAt = time.Now()
-	it.done = p.s.takers.tapsOnly(it.event.Consumer)
+	it.done = p.takers.tapsOnly(it.event.Consumer)
 	p.release(it)
 	p.unmarked = append(p.unmarked, it)
 }
@@ -306,7 +310,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 	}
 	if streamFull(err) {
 		select {
-		case p.s.full <- struct{}{}:
+		case p.streamFull <- struct{}{}:
 		default:
 		}
 	}

@@ -47,15 +47,14 @@ type purger struct {
 
 // purgeLoop purges until ctx ends. It disturbs nobody: its statements are small, leave out what somebody
 // holds, and pause for as long as they took.
-func (s *session) purgeLoop(ctx context.Context) error {
-	p := &purger{session: s}
+func (p *purger) purgeLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, purgeInterval) {
 		err := p.rows(ctx)
 		if err == nil && time.Since(p.ledgered) >= min(ledgerInterval, scarce) {
 			err = p.ledger(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("what is past its retention cannot be purged, trying again")
+			p.fault(zerolog.WarnLevel, err).Msg("what is past its retention cannot be purged, trying again")
 		}
 	}
 	return nil

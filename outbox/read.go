@@ -2,46 +2,75 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
+	"sync"
+	"sync/atomic"
 	"time"
-
-	"jetmesh/mesh"
 )
+
+// A frontier says how far the table has been read. The reader advances it, and the sweep follows.
+type frontier struct {
+	progress atomic.Int64 // up to here the rows that were read are with the publisher, or done
+	low      atomic.Int64 // every row below is settled, tracked, or in a hole
+	holes    holes
+	sweeping sync.Mutex // a look into the holes and a sweep exclude each other
+	aside    chan int64 // rows that the reader passed, for the sweep to track early
+	numbers  uint32     // the sequence's file, another one after each restart
+}
+
+// A reader finds the rows to publish.
+type reader struct {
+	*session
+	*frontier
+	takers     *takers
+	publisher  *publisher
+	maxPayload int
+
+	cursor int64 // every seq up to here was read, or is a hole
+	large  bool  // the latest rows had large payloads, so the next read counts bytes
+
+	waiting map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
+	passed  map[string]int64 // by consumer: the first row that was passed
+	ahead   map[string]int64 // by consumer: how far it was read beyond the cursor; see ahead.go
+	served  map[string]bool  // consumers of the latest batch
+	aheads  pacer
+
+	replays, retries, republish, redeliver scan // one for each tracked status that is published again
+}
 
 // read finds rows and publishes them until ctx ends. Each round takes a share of everything
 // there is to do, so that no backlog starves a late row or another consumer's.
-func (s *session) read(ctx context.Context) error {
-	looks := pacer{most: s.cfg.PollInterval}
+func (r *reader) read(ctx context.Context) error {
+	looks := pacer{most: r.cfg.PollInterval}
 	for ctx.Err() == nil {
-		if err := s.publisher.repeat(ctx); err != nil {
+		if err := r.publisher.repeat(ctx); err != nil {
 			return err
 		}
-		if err := s.publisher.mayGoOn(); err != nil {
+		if err := r.publisher.mayGoOn(); err != nil {
 			return err
 		}
 		// First what has waited: younger rows of its consumer wait behind it.
-		waiting, err := s.readAllWaiting(ctx)
+		waiting, err := r.readAllWaiting(ctx)
 		if err != nil {
 			return err
 		}
-		arrived, more, err := s.readNext(ctx)
+		arrived, more, err := r.readNext(ctx)
 		if err != nil {
 			return err
 		}
 		if !more {
-			clear(s.ahead)
-		} else if err := s.readAhead(ctx); err != nil {
+			clear(r.ahead)
+		} else if err := r.readAhead(ctx); err != nil {
 			return err
 		}
 		more = more || waiting
 		if arrived > 0 {
 			looks.hurry()
 		}
-		if !s.holes.empty() && looks.due() {
+		if !r.holes.empty() && looks.due() {
 			began := time.Now()
-			found, cut, err := s.readHoles(ctx)
+			found, cut, err := r.readHoles(ctx)
 			if err != nil {
 				return err
 			}
@@ -51,30 +80,30 @@ func (s *session) read(ctx context.Context) error {
 				more = true
 			}
 		}
-		decided, err := s.readDecided(ctx)
+		decided, err := r.readDecided(ctx)
 		if err != nil {
 			return err
 		}
-		if err := s.wake.arrived(ctx, arrived); err != nil {
+		if err := r.wake.arrived(ctx, arrived); err != nil {
 			return err
 		}
 		if more || decided {
 			continue
 		}
-		most := s.cfg.PollInterval
-		if !s.holes.empty() {
+		most := r.cfg.PollInterval
+		if !r.holes.empty() {
 			most = looks.wait()
 		}
-		if at, waiting := s.publisher.nextRepeat(); waiting {
+		if at, waiting := r.publisher.nextRepeat(); waiting {
 			most = min(most, max(time.Until(at), time.Millisecond))
 		}
-		if s.replays.skipped { // what woke it may be one of them
-			most = min(most, max(time.Until(s.replays.next), time.Millisecond))
+		if r.replays.skipped { // what woke it may be one of them
+			most = min(most, max(time.Until(r.replays.next), time.Millisecond))
 		}
-		if err := s.wake.wait(ctx, most); err != nil {
+		if err := r.wake.wait(ctx, most); err != nil {
 			return err
 		}
-		s.publisher.idle()
+		r.publisher.idle()
 	}
 	return nil
 }
@@ -104,56 +133,52 @@ func (p *pacer) done(took time.Duration, found bool) {
 }
 
 // readNext reads on from the cursor, while the numbers are those that the session knows: see stranded.go.
-func (s *session) readNext(ctx context.Context) (arrived int, more bool, err error) {
+func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err error) {
 	// Of consumers whose rows are passed by now the numbers will do.
 	const now = publishable + ` and r.consumer <> all($4::text[])`
-	items, more, err := s.queryOf(ctx, now, `{{schema}}.outbox r where r.seq > $2 and pg_relation_filenode('{{schema}}.outbox_seq_seq') = $3`, s.cursor, s.numbers, s.passing())
+	items, more, err := r.queryOf(ctx, now, `{{schema}}.outbox r where r.seq > $2 and pg_relation_filenode('{{schema}}.outbox_seq_seq') = $3`, r.cursor, r.numbers, r.passing())
 	if err != nil {
 		return 0, false, err
 	}
-	clear(s.served)
+	clear(r.served)
 	for _, it := range items {
-		s.served[it.event.Consumer] = true
-		if it.seq > s.cursor+1 {
-			s.holes.add(s.cursor+1, it.seq-1)
+		r.served[it.event.Consumer] = true
+		if it.seq > r.cursor+1 {
+			r.holes.add(r.cursor+1, it.seq-1)
 		}
-		s.cursor = it.seq
+		r.cursor = it.seq
 	}
-	if err := s.publishInPlace(ctx, items); err != nil {
+	if err := r.publishInPlace(ctx, items); err != nil {
 		return 0, false, err
 	}
-	s.progress.Store(s.cursor)
+	r.progress.Store(r.cursor)
 	return len(items), more, nil
 }
 
 // readHoles looks whether rows have come where none was.
-func (s *session) readHoles(ctx context.Context) (found int, more bool, err error) {
-	items, more, err := s.lookLocked(ctx)
+func (r *reader) readHoles(ctx context.Context) (found int, more bool, err error) {
+	items, more, err := r.lookIntoHoles(ctx)
 	if err != nil {
 		return 0, false, err
 	}
-	return len(items), more, s.publish(ctx, items)
+	return len(items), more, r.publish(ctx, items)
 }
 
-// lookLocked is a look, during which no sweep may pass by the rows it finds before the holes know of it.
-func (s *session) lookLocked(ctx context.Context) (items []*item, more bool, err error) {
-	s.sweeping.Lock()
-	defer s.sweeping.Unlock()
-	return s.lookIntoHoles(ctx)
-}
-
-func (s *session) lookIntoHoles(ctx context.Context) (items []*item, more bool, err error) {
+// lookIntoHoles is a look, during which no sweep may pass by the rows it finds before the holes know of it.
+func (r *reader) lookIntoHoles(ctx context.Context) (items []*item, more bool, err error) {
+	r.sweeping.Lock()
+	defer r.sweeping.Unlock()
 	// An older snapshot than that of the look: what it calls ended has ended for the look too.
 	// A snapshot's xmax will not do as the next id: transactions with higher ids than that may be open.
 	var oldest, next int64
-	if err := s.db.QueryRow(ctx, `select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
-		s.holes.fresh()).Scan(&oldest, &next); err != nil {
+	if err := r.db.QueryRow(ctx, `select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
+		r.holes.fresh()).Scan(&oldest, &next); err != nil {
 		return nil, false, fmt.Errorf("look for late rows: %w", err)
 	}
-	from, to := s.holes.ranges()
+	from, to := r.holes.ranges()
 	// In order and limited, each hole is looked up in the index. Postgres, which finds next to no row pending, would rather read the
 	// whole table once.
-	items, more, err = s.query(ctx, `unnest($2::bigint[], $3::bigint[]) as hole (a, b)
+	items, more, err = r.query(ctx, `unnest($2::bigint[], $3::bigint[]) as hole (a, b)
 		cross join lateral (select * from {{schema}}.outbox r where r.seq between hole.a and hole.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
 	if err != nil {
 		return nil, false, err
@@ -165,77 +190,57 @@ func (s *session) lookIntoHoles(ctx context.Context) (items []*item, more bool, 
 	var found, below []int64
 	for _, it := range items {
 		found = append(found, it.seq)
-		if it.seq < s.low.Load() {
+		if it.seq < r.low.Load() {
 			below = append(below, it.seq)
 		}
 	}
 	// No sweep comes by here again.
-	if err := s.setAside(ctx, below); err != nil {
+	if err := r.setAside(ctx, below); err != nil {
 		return nil, false, err
 	}
-	s.holes.looked(found, upTo, uint64(oldest), uint64(next))
+	r.holes.looked(found, upTo, uint64(oldest), uint64(next))
 	return items, more, nil
 }
 
 // publish hands rows to the publisher and passes those nobody takes now, and those whose consumer has older ones
 // waiting. Rows that can never be published it parks.
-func (s *session) publish(ctx context.Context, items []*item) error {
+func (r *reader) publish(ctx context.Context, items []*item) error {
 	for _, it := range items {
-		if !it.publish || s.waitsForRetry(it) || s.unowned(it) || s.publisher.knows(it.event.ID) {
+		if !it.publish || r.waitsForRetry(it) || r.unowned(it) || r.publisher.knows(it.event.ID) {
 			continue
 		}
-		_, behind := s.waiting[it.event.Consumer]
-		switch why := it.event.CheckWire(s.maxPayload); {
+		_, behind := r.waiting[it.event.Consumer]
+		switch why := it.event.CheckWire(r.maxPayload); {
 		case why != nil:
-			if err := s.park(ctx, it, why); err != nil {
+			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err
 			}
-		case behind || !s.takers.admit(it.event.Consumer, len(it.event.Payload)):
-			s.pass(it)
+		case behind || !r.takers.admit(it.event.Consumer, len(it.event.Payload)):
+			r.pass(it)
 		default:
-			if err := s.publisher.publish(ctx, it); err != nil {
+			if err := r.publisher.publish(ctx, it); err != nil {
 				return err
 			}
 		}
 	}
-	return s.publisher.flush()
+	return r.publisher.flush()
 }
 
 // send hands rows to the publisher that have waited.
-func (s *session) send(ctx context.Context, items []*item) error {
+func (r *reader) send(ctx context.Context, items []*item) error {
 	for _, it := range items {
-		if !it.publish || s.publisher.knows(it.event.ID) {
+		if !it.publish || r.publisher.knows(it.event.ID) {
 			continue
 		}
-		if why := it.event.CheckWire(s.maxPayload); why != nil {
-			if err := s.park(ctx, it, why); err != nil {
+		if why := it.event.CheckWire(r.maxPayload); why != nil {
+			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := s.publisher.publish(ctx, it); err != nil {
+		if err := r.publisher.publish(ctx, it); err != nil {
 			return err
 		}
 	}
-	return s.publisher.flush()
-}
-
-// park fails a row that can never be published, so that it blocks nobody. Like every failure that is
-// no handler's, it goes into the record first.
-func (s *session) park(ctx context.Context, it *item, why error) error {
-	s.log.Error().Err(why).Str("event_id", it.event.ID).Str("consumer", it.event.Consumer).Str("type", it.event.Type).
-		Msg("event can never be published, parked as failed")
-	_, err := s.operator().do(ctx, opPark, it.event.ID, Action{ErrorCode: mesh.CodeUnpublished, ErrorMessage: why.Error()})
-	if moved := (*StateError)(nil); errors.As(err, &moved) {
-		return nil // an operator was faster
-	}
-	if err != nil {
-		return fmt.Errorf("park event %s: %w", it.event.ID, err)
-	}
-	s.stats.parked.Add(1)
-	return nil
-}
-
-func (s *session) operator() Operator {
-	return Operator{DB: s.db.Pool, Mesh: s.m, Schema: s.cfg.Schema}
+	return r.publisher.flush()
 }

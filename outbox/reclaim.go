@@ -42,6 +42,18 @@ const (
 // errStreamChanged ends a session: what it knows about the stream is void.
 var errStreamChanged = errors.New("the events stream was made anew, or has lost its end")
 
+// A reclaimer finds rows whose message or outcome was lost.
+type reclaimer struct {
+	*session
+	*frontier
+	takers  *takers
+	lookout *lookout
+	lost    chan []unsettled // to the settler
+
+	overdueFrom int64     // the seq at which the search for overdue rows continues
+	began       beginning // at the latest look
+}
+
 // An unsettled is a row that was published and has no final outcome.
 type unsettled struct {
 	seq       int64
@@ -66,8 +78,8 @@ with u as (
 )
 select seq, id::text, consumer, stream_seq from u `
 
-func (s *session) unsettled(ctx context.Context, where string, args ...any) ([]unsettled, error) {
-	rows, err := s.db.Query(ctx, s.cfg.Schema.sql(unsettledRows+where), append([]any{s.low.Load()}, args...)...)
+func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([]unsettled, error) {
+	rows, err := r.db.Query(ctx, r.cfg.Schema.sql(unsettledRows+where), append([]any{r.low.Load()}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
@@ -78,26 +90,16 @@ func (s *session) unsettled(ctx context.Context, where string, args ...any) ([]u
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
 	if len(list) > 0 { // what becomes of them depends on how far their owners are
-		err = s.lookAnew(ctx)
+		err = r.lookout.lookAnew(ctx)
 	}
 	return list, err
 }
 
-// checkStream ends the session when the stream is not the one it began with.
-func (s *session) checkStream(info *jetstream.StreamInfo) error {
-	last := info.State.LastSeq
-	if !info.Created.Equal(s.streamCreated) || last < s.streamLast {
-		return errStreamChanged
-	}
-	s.streamLast = last
-	return nil
-}
-
 // reclaimAtStart finds what the stream has lost while nobody looked, before anything is published to it.
-func (s *session) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
+func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
 	created := info.Created.Truncate(time.Microsecond) // as Postgres keeps it
 	renewed := known != nil && !known.Equal(created)
-	gone, err := s.unsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
+	gone, err := r.unsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
 	if err != nil {
 		return err
 	}
@@ -108,18 +110,18 @@ func (s *session) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo
 	if renewed {
 		below = info.State.FirstSeq
 	}
-	trimmed, err := s.trimmed(ctx, info, below)
+	trimmed, err := r.trimmed(ctx, info, below)
 	if err != nil {
 		return err
 	}
 	gone = append(gone, trimmed...)
 	if renewed {
-		s.log.Warn().Time("created", info.Created).Msg("the events stream was made anew: unsettled events are published again")
-		rest, err := s.unsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
+		r.log.Warn().Time("created", info.Created).Msg("the events stream was made anew: unsettled events are published again")
+		rest, err := r.unsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
 		if err != nil {
 			return err
 		}
-		lost, err := s.verify(ctx, rest, func(u *unsettled, there presence) string {
+		lost, err := r.verify(ctx, rest, func(u *unsettled, there presence) string {
 			if there == holdsIt {
 				return ""
 			}
@@ -130,40 +132,40 @@ func (s *session) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo
 		}
 		gone = append(gone, lost...)
 	} else {
-		lost, err := s.lostEnd(ctx, info)
+		lost, err := r.lostEnd(ctx, info)
 		if err != nil {
 			return err
 		}
 		gone = append(gone, lost...)
 	}
-	if err := s.flag(ctx, gone); err != nil {
+	if err := r.flag(ctx, gone); err != nil {
 		return err
 	}
-	batch := s.lease.fenced(3 * time.Second)
-	batch.Queue(s.cfg.Schema.sql(`update {{schema}}.meta set stream_created = $1 where stream_created is distinct from $1`), created)
-	if err := s.lease.commit(ctx, batch); err != nil {
+	batch := r.lease.fenced(3 * time.Second)
+	batch.Queue(r.cfg.Schema.sql(`update {{schema}}.meta set stream_created = $1 where stream_created is distinct from $1`), created)
+	if err := r.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("note the events stream: %w", err)
 	}
 	return nil
 }
 
-func (s *session) streamInfo(ctx context.Context) (*jetstream.StreamInfo, error) {
-	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.EventsStream())
+func (r *Relay) streamInfo(ctx context.Context) (*jetstream.StreamInfo, error) {
+	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {
-		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
+		return nil, fmt.Errorf("open stream %s: %w", r.m.Names.EventsStream(), err)
 	}
 	return stream.CachedInfo(), nil
 }
 
 // trimmed finds rows whose message lies before what the stream holds. For those below a sequence no outcome is on the way.
-func (s *session) trimmed(ctx context.Context, info *jetstream.StreamInfo, below uint64) ([]unsettled, error) {
-	list, err := s.unsettled(ctx, `where stream_seq < $2`, int64(info.State.FirstSeq))
+func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, below uint64) ([]unsettled, error) {
+	list, err := r.unsettled(ctx, `where stream_seq < $2`, int64(info.State.FirstSeq))
 	if err != nil {
 		return nil, err
 	}
 	var gone []unsettled
 	for _, u := range list {
-		if u.tracked = s.gone(&u, holdsNone); uint64(u.streamSeq) < below {
+		if u.tracked = r.gone(&u, holdsNone); uint64(u.streamSeq) < below {
 			u.tracked = trackRepublish
 		}
 		if u.tracked != "" {
@@ -179,33 +181,33 @@ type beginning struct{ first, outcome uint64 }
 // withoutOutcome is the sequence below which no message is left whose outcome may still come. The owner's floor does not tell, since
 // the server moves it over what is purged. But an outcome is stored before its message is acked: what is not settled when
 // all outcomes are applied that were stored by the last look never will be, if the message was gone by then.
-func (s *session) withoutOutcome(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
-	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.OutcomesStream())
+func (r *reclaimer) withoutOutcome(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
+	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.OutcomesStream())
 	if err != nil {
-		return 0, fmt.Errorf("open stream %s: %w", s.m.Names.OutcomesStream(), err)
+		return 0, fmt.Errorf("open stream %s: %w", r.m.Names.OutcomesStream(), err)
 	}
-	below = s.began.first
-	for _, source := range s.sources() {
-		durable, err := stream.Consumer(ctx, s.m.Names.OutcomesDurable(source))
+	below = r.began.first
+	for _, source := range r.sources() {
+		durable, err := stream.Consumer(ctx, r.m.Names.OutcomesDurable(source))
 		if err != nil {
-			return 0, fmt.Errorf("look up durable %s: %w", s.m.Names.OutcomesDurable(source), err)
+			return 0, fmt.Errorf("look up durable %s: %w", r.m.Names.OutcomesDurable(source), err)
 		}
-		if applied := durable.CachedInfo(); applied.AckFloor.Stream < s.began.outcome && (applied.NumPending > 0 || applied.NumAckPending > 0) {
+		if applied := durable.CachedInfo(); applied.AckFloor.Stream < r.began.outcome && (applied.NumPending > 0 || applied.NumAckPending > 0) {
 			below = 0
 		}
 	}
-	s.began = beginning{info.State.FirstSeq, stream.CachedInfo().State.LastSeq}
+	r.began = beginning{info.State.FirstSeq, stream.CachedInfo().State.LastSeq}
 	return below, nil
 }
 
 // lostEnd walks down from the highest sequence until a whole chunk is intact.
-func (s *session) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lost []unsettled, err error) {
+func (r *reclaimer) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lost []unsettled, err error) {
 	for below := int64(info.State.LastSeq) + 1; ; {
-		list, err := s.unsettled(ctx, `where stream_seq < $2 and stream_seq >= $3 order by stream_seq desc limit $4`, below, int64(info.State.FirstSeq), reclaimChunk)
+		list, err := r.unsettled(ctx, `where stream_seq < $2 and stream_seq >= $3 order by stream_seq desc limit $4`, below, int64(info.State.FirstSeq), reclaimChunk)
 		if err != nil || len(list) == 0 {
 			return lost, err
 		}
-		found, err := s.verify(ctx, list, s.gone)
+		found, err := r.verify(ctx, list, r.gone)
 		if err != nil {
 			return nil, err
 		}
@@ -219,31 +221,31 @@ func (s *session) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lost
 
 // overdue finds, among rows that have waited longer than the claim timeout, those whose message is gone or was
 // answered for. It looks at some and remembers where it was.
-func (s *session) overdue(ctx context.Context) ([]unsettled, error) {
-	list, err := s.unsettled(ctx, `
+func (r *reclaimer) overdue(ctx context.Context) ([]unsettled, error) {
+	list, err := r.unsettled(ctx, `
 		where seq > $2 and (next_retry_at is null and published_at < now() - $3 * interval '1 ms' or next_retry_at < now() - $3 * interval '1 ms')
-		order by seq limit $4`, s.overdueFrom, s.cfg.ClaimTimeout.Milliseconds(), reclaimMost)
+		order by seq limit $4`, r.overdueFrom, r.cfg.ClaimTimeout.Milliseconds(), reclaimMost)
 	if err != nil {
 		return nil, err
 	}
-	s.overdueFrom = 0
+	r.overdueFrom = 0
 	if len(list) == reclaimMost {
-		s.overdueFrom = list[len(list)-1].seq
+		r.overdueFrom = list[len(list)-1].seq
 	}
-	return s.verify(ctx, list, func(u *unsettled, there presence) string {
-		if there == holdsIt && uint64(u.streamSeq) <= s.takers.answered(u.consumer) {
+	return r.verify(ctx, list, func(u *unsettled, there presence) string {
+		if there == holdsIt && uint64(u.streamSeq) <= r.takers.answered(u.consumer) {
 			return trackRedeliver
 		}
-		return s.gone(u, there)
+		return r.gone(u, there)
 	})
 }
 
 // gone is how a row is tracked whose message the stream does not hold. One that its owner has answered for may have been
 // trimmed while its outcome is on the way: it counts as gone a claim timeout later.
-func (s *session) gone(u *unsettled, there presence) string {
+func (r *reclaimer) gone(u *unsettled, there presence) string {
 	seq := uint64(u.streamSeq)
 	switch {
-	case there == holdsOther, there == holdsNone && (seq > s.takers.floor(u.consumer) || seq <= s.takers.answered(u.consumer)):
+	case there == holdsOther, there == holdsNone && (seq > r.takers.floor(u.consumer) || seq <= r.takers.answered(u.consumer)):
 		return trackRepublish
 	default:
 		return ""
@@ -251,10 +253,10 @@ func (s *session) gone(u *unsettled, there presence) string {
 }
 
 // verify asks the stream for the rows' messages and returns the rows that are to be published again.
-func (s *session) verify(ctx context.Context, list []unsettled, judge func(*unsettled, presence) string) ([]unsettled, error) {
-	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.EventsStream())
+func (r *reclaimer) verify(ctx context.Context, list []unsettled, judge func(*unsettled, presence) string) ([]unsettled, error) {
+	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {
-		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
+		return nil, fmt.Errorf("open stream %s: %w", r.m.Names.EventsStream(), err)
 	}
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(reclaimGets)
@@ -307,66 +309,66 @@ func holds(ctx context.Context, stream jetstream.Stream, u *unsettled) (presence
 }
 
 // flag notes that rows are to be published again, unless something has happened to them since.
-func (s *session) flag(ctx context.Context, list []unsettled) error {
+func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
 	for from := 0; from < len(list); from += 1000 {
 		chunk := list[from:min(from+1000, len(list))]
 		seqs, streamSeqs, tracked := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]string, len(chunk))
 		for i, u := range chunk {
 			seqs[i], streamSeqs[i], tracked[i] = u.seq, u.streamSeq, u.tracked
 		}
-		batch := s.lease.fenced(3 * time.Second)
-		batch.Queue(s.cfg.Schema.sql(`
+		batch := r.lease.fenced(3 * time.Second)
+		batch.Queue(r.cfg.Schema.sql(`
 			update {{schema}}.outbox o set tracked_status = u.tracked, updated_at = now()
 			from unnest($1::bigint[], $2::bigint[], $3::text[]) as u (seq, stream_seq, tracked)
 			where o.seq = u.seq and o.stream_seq = u.stream_seq and (o.status = 'dispatching' or o.status = 'failed' and o.next_retry_at is not null)
 				and o.tracked_status is distinct from 'retry'
 				and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1::bigint[]) for update skip locked)`), seqs, streamSeqs, tracked)
-		if err := s.lease.commit(ctx, batch); err != nil {
+		if err := r.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("note lost messages: %w", err)
 		}
 	}
 	if len(list) > 0 {
-		s.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are published again")
-		s.stats.republished.Add(int64(len(list)))
-		s.takers.behind()
-		s.wake.signal()
+		r.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are published again")
+		r.stats.republished.Add(int64(len(list)))
+		r.takers.behind()
+		r.wake.signal()
 	}
 	return nil
 }
 
 // reclaimLoop looks for lost messages now and then, and leaves it to keepLoop to note them.
-func (s *session) reclaimLoop(ctx context.Context) error {
+func (r *reclaimer) reclaimLoop(ctx context.Context) error {
 	for range retry.Every(ctx, reclaimEvery) {
-		lost, err := s.reclaim(ctx)
+		lost, err := r.reclaim(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
-				s.fault(zerolog.WarnLevel, err).Msg("lost messages cannot be looked for")
+				r.fault(zerolog.WarnLevel, err).Msg("lost messages cannot be looked for")
 			}
 			continue
 		}
 		if len(lost) > 0 {
 			select {
 			case <-ctx.Done():
-			case s.lost <- lost:
+			case r.lost <- lost:
 			}
 		}
 	}
 	return nil
 }
 
-func (s *session) reclaim(ctx context.Context) ([]unsettled, error) {
-	info, err := s.streamInfo(ctx)
+func (r *reclaimer) reclaim(ctx context.Context) ([]unsettled, error) {
+	info, err := r.streamInfo(ctx)
 	if err != nil {
 		return nil, err
 	}
-	below, err := s.withoutOutcome(ctx, info)
+	below, err := r.withoutOutcome(ctx, info)
 	if err != nil {
 		return nil, err
 	}
-	gone, err := s.trimmed(ctx, info, below)
+	gone, err := r.trimmed(ctx, info, below)
 	if err != nil {
 		return nil, err
 	}
-	overdue, err := s.overdue(ctx)
+	overdue, err := r.overdue(ctx)
 	return append(gone, overdue...), err
 }

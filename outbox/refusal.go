@@ -1,10 +1,14 @@
 package outbox
 
 import (
+	"context"
 	"errors"
+	"fmt"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh"
 )
 
 // mayPublish: not when another relay may work already, and not to a server that may have lost something while it was
@@ -37,4 +41,20 @@ func refusedItself(err error) bool {
 func streamFull(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && api.ErrorCode == 10077
+}
+
+// park fails a row that can never be published, so that it blocks nobody. Like every failure that is
+// no handler's, it goes into the record first.
+func (p *publisher) park(ctx context.Context, it *item, why error) error {
+	p.s.log.Error().Err(why).Str("event_id", it.event.ID).Str("consumer", it.event.Consumer).Str("type", it.event.Type).
+		Msg("event can never be published, parked as failed")
+	_, err := Operator{DB: p.s.db.Pool, Mesh: p.s.m, Schema: p.s.cfg.Schema}.do(ctx, opPark, it.event.ID, Action{ErrorCode: mesh.CodeUnpublished, ErrorMessage: why.Error()})
+	if moved := (*StateError)(nil); errors.As(err, &moved) {
+		return nil // an operator was faster
+	}
+	if err != nil {
+		return fmt.Errorf("park event %s: %w", it.event.ID, err)
+	}
+	p.s.stats.parked.Add(1)
+	return nil
 }

@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
@@ -69,12 +67,12 @@ type Relay struct {
 	log   zerolog.Logger
 	stats relayStats
 
-	working       atomic.Pointer[session] // nil: none
-	denial        atomic.Pointer[denial]  // that ended the latest session
-	worked        bool                    // a session has begun: what is missing now was there before
-	durables      map[string]*owner       // as the last session knew them; how far they were outlives it
-	subscriptions subscriptions           // for metrics
-	pace          pace                    // the publisher's; what was measured outlives the session
+	working       atomic.Pointer[loops]  // nil: none
+	denial        atomic.Pointer[denial] // that ended the latest session
+	worked        bool                   // a session has begun: what is missing now was there before
+	durables      map[string]*owner      // as the last session knew them; how far they were outlives it
+	subscriptions subscriptions          // for metrics
+	pace          pace                   // the publisher's; what was measured outlives the session
 	clock         dbClock
 	searched      int64 // up to here the search for stranded rows has come; strandedLoop's own
 
@@ -189,142 +187,6 @@ func (r *Relay) Run(ctx context.Context) error {
 // fatalError ends Run instead of being waited out.
 type fatalError struct{ error }
 
-// A session is one uninterrupted time at work: it ends with the first fault, and everything it
-// kept in memory with it. The next one finds all of that in the table again.
-type session struct {
-	*Relay
-	lease      *lease
-	held       context.Context // ends when the lease is lost, or needed no more
-	lose       context.CancelFunc
-	sourceID   string
-	former     []string // source ids that the outbox had before
-	maxPayload int
-	wake       *waker
-	takers     takers
-	lookout    lookout
-	waiting    map[string]int64 // consumers whose waiting rows are being read, and how far; see waiting.go, like the next two
-	passed     map[string]int64
-	aside      chan int64
-	ahead      map[string]int64 // see ahead.go, like the next two
-	served     map[string]bool
-	aheads     pacer
-	holes      holes
-	sweeping   sync.Mutex   // a look into the holes and a sweep exclude each other
-	large      bool         // the rows read last had payloads of which too many could come at once; the reader's own
-	cursor     int64        // every seq up to here was read, or is a hole; the reader's own
-	progress   atomic.Int64 // up to here the rows that were read are with the publisher, or done
-	low        atomic.Int64 // every row below is settled, tracked, or in a hole
-	numbers    uint32       // the sequence's file, another one after each restart
-
-	reconnects    uint64    // of the connection, when the session began
-	streamCreated time.Time // what the session knows of the events stream
-	streamLast    uint64    // the lookout's own
-	memory        memory    // of the database, as NATS has it
-	silent        bool      // durables did not answer at the latest look; that before open, then the lookout's own
-	overdueFrom   int64     // reclaimLoop's own
-	began         beginning // reclaimLoop's own: at its last look
-	lost          chan []unsettled
-	full          chan struct{} // told when the stream refused a message for want of room
-
-	replays, retries, republish, redeliver scan // of the rows that operators decided about, and of those to be published again; the reader's own
-
-	publisher *publisher
-}
-
-// session waits until no other relay works on this outbox, then works until ctx ends or
-// something breaks.
-func (r *Relay) session(ctx context.Context) (err error) {
-	if err := r.validate(ctx); err != nil {
-		return err
-	}
-	if err := r.cfg.Schema.RefuseCopy(ctx, r.db.Pool); errors.Is(err, ErrCopy) {
-		return &fatalError{err}
-	} else if err != nil {
-		return err
-	}
-	l, err := r.takeLease(ctx)
-	if err != nil {
-		return err
-	}
-	defer l.release()
-	w, err := r.newWaker(ctx, l)
-	if err != nil {
-		return err
-	}
-	defer w.close()
-	s := &session{Relay: r, lease: l, wake: w, lookout: lookout{claims: map[string]string{}}, waiting: map[string]int64{}, passed: map[string]int64{}, aside: make(chan int64, asideMost),
-		ahead: map[string]int64{}, served: map[string]bool{}, aheads: pacer{most: aheadEvery}, lost: make(chan []unsettled), full: make(chan struct{}, 1)}
-	s.takers.maxLag, s.takers.claim, s.takers.durables = uint64(r.cfg.MaxLag), r.cfg.ClaimTimeout, r.durables
-	defer func() { r.durables = s.takers.durables }()
-	// The parts end together. Acks of what was published are awaited by the reader;
-	// marking and settling go on until it is done.
-	reading, stopReading := context.WithCancelCause(ctx)
-	defer stopReading(nil)
-	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopServing()
-	s.held, s.lose = context.WithCancel(context.WithoutCancel(ctx))
-	var wg, renewing sync.WaitGroup
-	defer renewing.Wait()
-	defer s.lose()
-	part := func(wg *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
-		wg.Go(func() {
-			if err := run(ctx); err != nil && ctx.Err() == nil {
-				stopReading(fmt.Errorf("%s: %w", name, err))
-				if errors.Is(err, errLeaseLost) { // whatever is under way would change nothing any more
-					stopServing()
-					s.lose()
-				}
-			}
-		})
-	}
-	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
-	part(&renewing, s.held, "lease", l.keep)
-	if err := s.open(reading); err != nil {
-		if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {
-			err = cause
-		}
-		stopServing()
-		wg.Wait()
-		return err
-	}
-	r.stats.active.Store(true)
-	r.working.Store(s)
-	r.stats.epoch.Store(l.epoch)
-	r.worked = true
-	r.log.Info().Str("source", s.sourceID).Int64("epoch", l.epoch).Int64("from_seq", s.cursor+1).Msg("relay works")
-
-	denied := make(chan error, 1)
-	defer r.m.OnDenied(func(e *mesh.PermissionError) bool { return s.denied(e, denied) })()
-	part(&wg, serving, "permissions", func(ctx context.Context) error {
-		select {
-		case <-ctx.Done():
-			return nil
-		case err := <-denied:
-			return err
-		}
-	})
-	part(&wg, serving, "listen", w.listen)
-	part(&wg, serving, "keep", s.keepLoop)
-	part(&wg, serving, "takers", s.takersLoop)
-	part(&wg, serving, "reclaim", s.reclaimLoop)
-	part(&wg, serving, "trim", s.trimLoop)
-	part(&wg, serving, "decisions", s.decisionsLoop)
-	part(&wg, serving, "purge", s.purgeLoop)
-	part(&wg, serving, "dead letters", s.deadSweepLoop)
-	part(&wg, serving, "stranded", s.strandedLoop)
-	part(&wg, serving, "memory", s.memoryLoop)
-	part(&wg, serving, "schedule", s.scheduleLoop)
-	part(&wg, serving, "commands", s.commandsLoop)
-	err = s.read(reading)
-	if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {
-		err = cause
-	}
-	s.publisher.drain()
-	stopServing()
-	wg.Wait()
-	return err
-}
-
 // validate refuses to work on a schema of another version, or a topology that differs.
 func (r *Relay) validate(ctx context.Context) error {
 	conn, err := r.db.Pool.Acquire(ctx)
@@ -346,55 +208,5 @@ func (r *Relay) validate(ctx context.Context) error {
 	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.worked && differs.Missing) {
 		return &fatalError{err}
 	}
-	return err
-}
-
-// open reads what the outbox says about itself and tells it the server's limit.
-func (s *session) open(ctx context.Context) error {
-	s.maxPayload = int(s.m.Conn().MaxPayload())
-	s.reconnects = s.m.Conn().Stats().Reconnects
-	if err := s.openSources(ctx); err != nil {
-		return err
-	}
-	var low int64
-	var stream *time.Time
-	err := s.db.QueryRow(ctx, s.cfg.Schema.sql(`
-		update {{schema}}.meta set max_payload = $1, relay_asleep = false, home = {{schema}}.home(),
-			source_id = case when home = {{schema}}.home() then source_id else gen_random_uuid() end
-		where lease_epoch = $2
-		returning source_id::text, relay_low, stream_created, pg_relation_filenode('{{schema}}.outbox_seq_seq')`), s.maxPayload, s.lease.epoch).
-		Scan(&s.sourceID, &low, &stream, &s.numbers)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return errLeaseLost
-	}
-	if err != nil {
-		return fmt.Errorf("read table meta: %w", err)
-	}
-	if err := s.openNumbers(ctx, low); err != nil {
-		return err
-	}
-	s.cursor = max(low-1, 0)
-	s.low.Store(s.cursor + 1)
-	s.progress.Store(s.cursor)
-	info, err := s.streamInfo(ctx)
-	if err != nil {
-		return err
-	}
-	s.streamCreated, s.streamLast = info.Created, info.State.LastSeq
-	if err := s.look(ctx, true); err != nil {
-		return err
-	}
-	waiting, err := s.cfg.Schema.waitingConsumers(ctx, s.db, 1)
-	if err != nil {
-		return err
-	}
-	s.takers.expect(waiting)
-	if err := s.reclaimAtStart(ctx, info, stream); err != nil {
-		return err
-	}
-	if err := s.recall(ctx); err != nil {
-		return err
-	}
-	s.publisher, err = newPublisher(ctx, s)
 	return err
 }

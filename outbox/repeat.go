@@ -23,7 +23,7 @@ func (p *publisher) repeat(ctx context.Context) error {
 		p.parked, p.repeats = nil, nil
 		p.mu.Unlock()
 		for _, r := range parked {
-			if err := p.s.park(ctx, r.it, r.why); err != nil {
+			if err := p.park(ctx, r.it, r.why); err != nil {
 				return err
 			}
 		}

@@ -59,7 +59,7 @@ const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.i
 // settle applies messages of outcomes. When Postgres refuses them for what they hold, each is tried
 // alone; when somebody locks a row, all but that one are settled, and the messages come again: one
 // outcome must not keep the others from being settled.
-func (s *session) settle(ctx context.Context, got []arrived) error {
+func (s *settler) settle(ctx context.Context, got []arrived) error {
 	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
 	defer cancel()
 	err := s.applyOutcomes(ctx, got, settleRows)
@@ -107,7 +107,7 @@ func refusedContent(err error) bool {
 	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "23"))
 }
 
-func (s *session) applyOutcomes(ctx context.Context, got []arrived, update string) error {
+func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update string) error {
 	most := 0
 	for _, a := range got {
 		most += len(a.batch.Outcomes)
@@ -139,7 +139,7 @@ func (s *session) applyOutcomes(ctx context.Context, got []arrived, update strin
 			}
 			total++
 			s.stats.outcome(o)
-			if s.memory.doubtful(o) {
+			if s.recovery.memory.doubtful(o) {
 				unsure, unsureGenerations, unsureSeqs = append(unsure, o.EventID), append(unsureGenerations, o.Generation), append(unsureSeqs, int64(o.StreamSeq))
 			}
 			for j := range o.Earlier {
@@ -155,7 +155,7 @@ func (s *session) applyOutcomes(ctx context.Context, got []arrived, update strin
 			}
 		}
 	}
-	if err := s.doubtOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
+	if err := s.recovery.doubtOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
 		return err
 	}
 	var settledRows int64

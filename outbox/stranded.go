@@ -20,6 +20,13 @@ import (
 //
 // Statements here name the table before the sequence: a truncate locks them in that order, too.
 
+// A strandedSearch watches the sequence, and finds unsettled rows below the frontier.
+type strandedSearch struct {
+	*session
+	*frontier
+	takers *takers
+}
+
 // errNumbers ends a session: rows may lie where it has been.
 var errNumbers = errors.New("the numbers of the outbox began anew (truncated, restored, or set back)")
 
@@ -29,7 +36,7 @@ const numbersAhead = 10_000
 // openNumbers is for the begin of a session, whose first row is low. After a restart of the numbers rows lie below that, and a transaction that
 // is open may bring more: these numbers are holes, so that its events keep their place before younger ones. Of a large table the search for
 // stranded rows finds them later.
-func (s *session) openNumbers(ctx context.Context, low int64) error {
+func (s *strandedSearch) openNumbers(ctx context.Context, low int64) error {
 	drawn, err := s.setNumbers(ctx)
 	if err != nil {
 		return err
@@ -50,7 +57,7 @@ func (s *session) openNumbers(ctx context.Context, low int64) error {
 
 // setNumbers sets the sequence beyond all rows and beyond meta.relay_low, if it stands below. It returns the number below which some were drawn
 // before then, 0 if it did nothing.
-func (s *session) setNumbers(ctx context.Context) (drawn int64, err error) {
+func (s *strandedSearch) setNumbers(ctx context.Context) (drawn int64, err error) {
 	var set int64
 	err = s.db.QueryRow(ctx, s.cfg.Schema.sql(`
 		select s.last_value, setval('{{schema}}.outbox_seq_seq', p.place + $1)
@@ -70,7 +77,7 @@ func (s *session) setNumbers(ctx context.Context) (drawn int64, err error) {
 
 // checkNumbers compares the sequence with the rows, with the place of the reader, and with the file that it had when the session began: a
 // truncate gives it another one.
-func (s *session) checkNumbers(ctx context.Context) error {
+func (s *strandedSearch) checkNumbers(ctx context.Context) error {
 	progress := s.progress.Load() // from before the look at the sequence: both go on meanwhile
 	var last, highest int64
 	var numbers uint32
@@ -115,7 +122,7 @@ select case when count(*) = $2::int then max(seq) + 1 else 0 end, (select count(
 
 // findStranded looks at the next rows from a number on, and goes on while it finds stranded ones. They are tracked, and published like others that
 // have waited. It returns where the next search begins.
-func (s *session) findStranded(ctx context.Context, from int64) (next, found int64, err error) {
+func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, found int64, err error) {
 	defer func() {
 		if found > 0 {
 			s.log.Warn().Int64("events", found).Int64("from_seq", from).Msg("events were found that no relay would have read: they are published now")
@@ -148,7 +155,7 @@ func (s *session) findStranded(ctx context.Context, from int64) (next, found int
 }
 
 // strandedLoop looks after the numbers, and searches, until ctx ends.
-func (s *session) strandedLoop(ctx context.Context) error {
+func (s *strandedSearch) strandedLoop(ctx context.Context) error {
 	for range retry.Every(ctx, strandedEvery) {
 		err := s.checkNumbers(ctx)
 		if errors.Is(err, errNumbers) {

@@ -13,7 +13,7 @@ import (
 // interval ago, and is unsettled still, becomes tracked. It goes in steps, between which outcomes are applied: a row
 // costs it as much as a settlement, and there may be a million that wait for a consumer that is away.
 type sweep struct {
-	*session
+	*settler
 	reached int64 // when the interval began
 	at      time.Time
 	upTo    int64 // this sweep's end
@@ -45,7 +45,7 @@ func (w *sweep) step(ctx context.Context) error {
 		return err
 	}
 	if now := time.Now(); now.Sub(w.at) >= trackInterval && w.low.Load() >= w.upTo {
-		w.upTo, w.reached, w.at = w.reached, w.session.reached(), now
+		w.upTo, w.reached, w.at = w.reached, w.settler.reached(), now
 	}
 	w.sweeping.Lock()
 	defer w.sweeping.Unlock()

@@ -37,7 +37,12 @@ const (
 // Then what others have answered for goes by subject, the oldest first, for which the server reads the whole stream and takes no message
 // meanwhile: seconds at some GiB.
 type trimmer struct {
-	s      *session
+	s         *session
+	takers    *takers
+	lookout   *lookout
+	reclaimer *reclaimer
+	full      <-chan struct{} // from the publisher
+
 	stream jetstream.Stream
 }
 
@@ -51,24 +56,23 @@ type share struct {
 }
 
 // trimLoop trims now and then. Relays of several outboxes may do so for the same stream, without harm.
-func (s *session) trimLoop(ctx context.Context) error {
+func (t *trimmer) trimLoop(ctx context.Context) error {
 	tick := time.NewTicker(trimEvery)
 	defer tick.Stop()
-	t := &trimmer{s: s}
 	var last time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-		case <-s.full: // told at every refusal
+		case <-t.full: // told at every refusal
 			if time.Since(last) < time.Second {
 				continue
 			}
 		}
 		last = time.Now()
 		if err := t.round(ctx); err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
+			t.s.fault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
 		}
 	}
 }
@@ -95,13 +99,13 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 		return nil
 	}
 	if pressed(info) {
-		if err := t.s.lookAnew(ctx); err != nil {
+		if err := t.lookout.lookAnew(ctx); err != nil {
 			return err
 		}
 	}
 	shares, needed, held, by, err := t.needed(ctx, info, below)
 	if err == nil && len(by) > 0 { // as far as is known: they may have gone on
-		if err = t.s.askFor(ctx, info, by); err == nil {
+		if err = t.lookout.askFor(ctx, info, by); err == nil {
 			shares, needed, held, _, err = t.needed(ctx, info, below)
 		}
 	}
@@ -160,9 +164,9 @@ func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below 
 // shares lists who has answered for how much, and what nobody takes. Of consumers that have only taps all may go.
 func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share) {
 	names := t.s.m.Names
-	owners, tapped := t.s.takers.list()
+	owners, tapped := t.takers.list()
 	for _, o := range owners {
-		if !pressed(info) && t.s.takers.idle(o, below) {
+		if !pressed(info) && t.takers.idle(o, below) {
 			o.AckFloor = max(o.AckFloor, below-1)
 		}
 		all = append(all, share{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
@@ -170,7 +174,7 @@ func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share)
 			all = append(all, share{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
 		}
 	}
-	for _, tap := range t.s.takers.taps() { // only what was replayed to it alone
+	for _, tap := range t.takers.taps() { // only what was replayed to it alone
 		all = append(all, share{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
 	}
 	for _, consumer := range tapped {
@@ -231,7 +235,7 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 			return nil
 		}
 		first = min(first+trimSlice, below)
-		if err := t.s.m.NoteTrim(ctx, first, t.s.takers.withTaps()...); err != nil {
+		if err := t.s.m.NoteTrim(ctx, first, t.takers.withTaps()...); err != nil {
 			return err
 		}
 		began := time.Now()

@@ -59,7 +59,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		return again(p.replayID(it))
 	case parseErr == nil && other.ID == it.event.ID:
 		p.s.stats.duplicateOwn.Add(1)
-		again, err := p.s.reconsider(ctx, it)
+		again, err := p.recovery.reconsider(ctx, it)
 		if err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		return again(own)
 	case parseErr == nil && sameAction(&other, &it.event):
 		// Written to another outbox as well.
-		if err := p.s.skipDuplicate(ctx, it, other.ID); err != nil {
+		if err := p.skipDuplicate(ctx, it, other.ID); err != nil {
 			return err
 		}
 		p.s.stats.duplicateForeign.Add(1)
@@ -102,12 +102,12 @@ func sameAction(a, b *mesh.Event) bool {
 }
 
 // skipDuplicate settles a row whose action another outbox has published.
-func (s *session) skipDuplicate(ctx context.Context, it *item, of string) error {
-	batch := s.lease.fenced(3 * time.Second)
-	batch.Queue(s.cfg.Schema.sql(`
+func (p *publisher) skipDuplicate(ctx context.Context, it *item, of string) error {
+	batch := p.s.lease.fenced(3 * time.Second)
+	batch.Queue(p.s.cfg.Schema.sql(`
 		update {{schema}}.outbox set status = 'skipped', tracked_status = 'skipped', duplicate_of = $2, next_retry_at = null, updated_at = now(), settled_at = now()
 		where id = $1 and generation = $3 and (status = 'pending' or tracked_status = 'retry')`), it.event.ID, of, it.event.Generation)
-	if err := s.lease.commit(ctx, batch); err != nil {
+	if err := p.s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("skip duplicate %s: %w", it.event.ID, err)
 	}
 	return nil

@@ -12,35 +12,35 @@ import (
 
 // A row whose consumer nobody takes now, or whose owner lags, is passed: it stays as it is, and the reader remembers the first one of each
 // consumer. What is still unsettled when the sweep comes by is tracked, see track, and then found by that; what is not, lies between
-// session.low and the cursor. So a consumer that is slow for some seconds costs its rows no update, and a flood for one that is away
+// frontier.low and the cursor. So a consumer that is slow for some seconds costs its rows no update, and a flood for one that is away
 // holds up nobody.
 
 // asideMost is how many passed rows are tracked before the sweep comes by, so that operators see at once whose events wait.
 const asideMost = 200
 
 // pass leaves a row to the time when its consumer is taken again.
-func (s *session) pass(it *item) {
-	if it.seq > s.cursor {
+func (r *reader) pass(it *item) {
+	if it.seq > r.cursor {
 		return // it was read ahead, and comes again
 	}
 	consumer := it.event.Consumer
-	if first, any := s.passed[consumer]; !any || it.seq < first {
-		s.passed[consumer] = it.seq
+	if first, any := r.passed[consumer]; !any || it.seq < first {
+		r.passed[consumer] = it.seq
 	}
-	if upTo, behind := s.waiting[consumer]; behind && it.seq <= upTo {
-		s.waiting[consumer] = it.seq - 1 // it is to be found there
+	if upTo, behind := r.waiting[consumer]; behind && it.seq <= upTo {
+		r.waiting[consumer] = it.seq - 1 // it is to be found there
 	}
 	select {
-	case s.aside <- it.seq:
+	case r.aside <- it.seq:
 	default:
 	}
 }
 
 // passing lists the consumers of which further rows would be passed. One that is taken from now on is so only when readAllWaiting knows.
-func (s *session) passing() []string {
+func (r *reader) passing() []string {
 	consumers := []string{}
-	for consumer := range s.passed {
-		if _, behind := s.waiting[consumer]; behind || !s.takers.takes(consumer) {
+	for consumer := range r.passed {
+		if _, behind := r.waiting[consumer]; behind || !r.takers.takes(consumer) {
 			consumers = append(consumers, consumer)
 		}
 	}
@@ -48,14 +48,14 @@ func (s *session) passing() []string {
 }
 
 // readAllWaiting publishes the next rows of each consumer that is taken again.
-func (s *session) readAllWaiting(ctx context.Context) (more bool, err error) {
-	for _, consumer := range s.takers.takeAppeared() {
-		s.leave(consumer)
-		s.waiting[consumer] = 0
-		delete(s.ahead, consumer)
+func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
+	for _, consumer := range r.takers.takeAppeared() {
+		r.leave(consumer)
+		r.waiting[consumer] = 0
+		delete(r.ahead, consumer)
 	}
-	for consumer := range s.waiting {
-		left, err := s.readWaiting(ctx, consumer)
+	for consumer := range r.waiting {
+		left, err := r.readWaiting(ctx, consumer)
 		if err != nil {
 			return false, err
 		}
@@ -65,44 +65,44 @@ func (s *session) readAllWaiting(ctx context.Context) (more bool, err error) {
 }
 
 // leave ends the reading of a consumer's waiting rows, of which some may be left.
-func (s *session) leave(consumer string) {
-	if upTo, reading := s.waiting[consumer]; reading {
-		if first, any := s.passed[consumer]; any {
-			s.passed[consumer] = max(first, upTo+1)
+func (r *reader) leave(consumer string) {
+	if upTo, reading := r.waiting[consumer]; reading {
+		if first, any := r.passed[consumer]; any {
+			r.passed[consumer] = max(first, upTo+1)
 		}
-		delete(s.waiting, consumer)
+		delete(r.waiting, consumer)
 	}
 }
 
 // readWaiting publishes the next rows of a consumer that had waited for its durable, or for that to catch up. Those above
 // the cursor come with the others around them.
-func (s *session) readWaiting(ctx context.Context, consumer string) (more bool, err error) {
-	if err := s.lookForWaiting(ctx, consumer); err != nil {
+func (r *reader) readWaiting(ctx context.Context, consumer string) (more bool, err error) {
+	if err := r.lookForWaiting(ctx, consumer); err != nil {
 		return false, err
 	}
-	if !s.takers.takes(consumer) {
-		s.leave(consumer)
+	if !r.takers.takes(consumer) {
+		r.leave(consumer)
 		return false, nil
 	}
-	items, err := s.nextWaiting(ctx, consumer)
+	items, err := r.nextWaiting(ctx, consumer)
 	if err != nil {
 		return false, err
 	}
 	if len(items) == 0 {
-		delete(s.waiting, consumer)
-		delete(s.passed, consumer)
+		delete(r.waiting, consumer)
+		delete(r.passed, consumer)
 		return false, nil
 	}
 	early := false
 	for i, it := range items {
 		// One that was published as an earlier generation can go when that is marked. Nobody would find it behind the place that is read.
-		if early = s.publisher.knowsEarlier(it); early || !s.takers.admit(consumer, len(it.event.Payload)) {
+		if early = r.publisher.knowsEarlier(it); early || !r.takers.admit(consumer, len(it.event.Payload)) {
 			items = items[:i]
 			break
 		}
-		s.waiting[consumer] = it.seq
+		r.waiting[consumer] = it.seq
 	}
-	return !early, s.send(ctx, items)
+	return !early, r.send(ctx, items)
 }
 
 // The next tracked rows of a consumer below a number, of each state by itself: a comparison of rows is one range of the index
@@ -123,59 +123,59 @@ const passedWaiting = `(
 	order by r.consumer, r.seq limit $1
 ) r`
 
-// nextWaiting reads the next rows of a consumer that wait. Nothing is read twice: those below session.low are tracked, and between
+// nextWaiting reads the next rows of a consumer that wait. Nothing is read twice: those below frontier.low are tracked, and between
 // the first one that was passed and the cursor all of them wait.
-func (s *session) nextWaiting(ctx context.Context, consumer string) (items []*item, err error) {
+func (r *reader) nextWaiting(ctx context.Context, consumer string) (items []*item, err error) {
 	// Of an ordered consumer that is also what is to be published again, retries before their time among it: what waits
 	// behind them was lost with them.
-	waits, ordered := []string{StatusPending}, s.takers.inOrder(consumer)
+	waits, ordered := []string{StatusPending}, r.takers.inOrder(consumer)
 	if ordered {
 		waits = append(waits, trackRepublish, trackRedeliver)
 	}
-	from, low := s.waiting[consumer], s.low.Load()
+	from, low := r.waiting[consumer], r.low.Load()
 	if from < low-1 {
-		if items, _, err = s.query(ctx, trackedWaiting, consumer, waits, from, low); err != nil || len(items) > 0 {
+		if items, _, err = r.query(ctx, trackedWaiting, consumer, waits, from, low); err != nil || len(items) > 0 {
 			return items, err
 		}
 		from = low - 1
 	}
-	first, any := s.passed[consumer]
+	first, any := r.passed[consumer]
 	if !ordered {
 		if !any {
 			return nil, nil
 		}
 		from = max(from, first-1)
 	}
-	items, _, err = s.query(ctx, passedWaiting, consumer, waits, from, s.cursor)
+	items, _, err = r.query(ctx, passedWaiting, consumer, waits, from, r.cursor)
 	return items, err
 }
 
 // readDecided publishes what an operator replayed, or failed by hand and is due again, and what is to be published once more. Those rows
 // keep their mark until the publish is acked, so they come again after a crash.
-func (s *session) readDecided(ctx context.Context) (any bool, err error) {
-	owned, tapped := s.takers.open()
+func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
+	owned, tapped := r.takers.open()
 	var due []*item
 	for _, c := range []struct {
 		*scan
 		state string
 		pause time.Duration
 	}{
-		{&s.replays, trackReplay, decidedPause}, {&s.retries, trackRetry, decidedPause},
-		{&s.republish, trackRepublish, s.cfg.PollInterval}, {&s.redeliver, trackRedeliver, s.cfg.PollInterval},
+		{&r.replays, trackReplay, decidedPause}, {&r.retries, trackRetry, decidedPause},
+		{&r.republish, trackRepublish, r.cfg.PollInterval}, {&r.redeliver, trackRedeliver, r.cfg.PollInterval},
 	} {
-		items, more, err := s.scan(ctx, c.scan, c.pause, c.state, owned, tapped)
+		items, more, err := r.scan(ctx, c.scan, c.pause, c.state, owned, tapped)
 		if err != nil {
 			return false, err
 		}
 		any = any || more
 		for _, it := range items {
-			again := it.event.Republished && s.takers.inOrder(it.event.Consumer) // see readWaiting
-			if !again && !s.waitsForRetry(it) && s.takers.takes(it.event.Consumer) && !s.unowned(it) && !s.publisher.knows(it.event.ID) {
+			again := it.event.Republished && r.takers.inOrder(it.event.Consumer) // see readWaiting
+			if !again && !r.waitsForRetry(it) && r.takers.takes(it.event.Consumer) && !r.unowned(it) && !r.publisher.knows(it.event.ID) {
 				due = append(due, it)
 			}
 		}
 	}
-	return any || len(due) > 0, s.send(ctx, due)
+	return any || len(due) > 0, r.send(ctx, due)
 }
 
 const decidedPause = 50 * time.Millisecond
@@ -200,7 +200,7 @@ with looked as materialized (
 )
 select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (where due), '{}') from looked`
 
-func (s *session) scan(ctx context.Context, c *scan, pause time.Duration, state string, owned, tapped []string) (items []*item, more bool, err error) {
+func (r *reader) scan(ctx context.Context, c *scan, pause time.Duration, state string, owned, tapped []string) (items []*item, more bool, err error) {
 	began := time.Now()
 	if c.skipped = c.from == 0 && began.Before(c.next); c.skipped {
 		return nil, false, nil
@@ -209,13 +209,13 @@ func (s *session) scan(ctx context.Context, c *scan, pause time.Duration, state 
 	var due []int64
 	batch := readcommitted.NewBatch()
 	batch.Queue(alongIndexes)
-	batch.Queue(s.cfg.Schema.sql(lookForDue), state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&last, &more, &due) })
-	if err := s.db.Send(ctx, batch); err != nil {
+	batch.Queue(r.cfg.Schema.sql(lookForDue), state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&last, &more, &due) })
+	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, false, fmt.Errorf("look for rows to be published again: %w", err)
 	}
 	if len(due) > 0 {
 		var cut bool
-		items, cut, err = s.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
+		items, cut, err = r.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
 		if err != nil {
 			return nil, false, err
 		}
@@ -238,24 +238,24 @@ func (s *session) scan(ctx context.Context, c *scan, pause time.Duration, state 
 }
 
 // unowned reports whether a row is to go to its owner alone, and there is none. It is tracked, and found later.
-func (s *session) unowned(it *item) bool {
-	return it.replays() && s.takers.subscription(it.event.Consumer) == ""
+func (r *reader) unowned(it *item) bool {
+	return it.replays() && r.takers.subscription(it.event.Consumer) == ""
 }
 
 // waitsForRetry reports whether a row is to be published again when its retry is due. Where order is kept that is at
 // once: what waits behind it was lost with it.
-func (s *session) waitsForRetry(it *item) bool {
-	return !it.due && !(it.event.Republished && s.takers.inOrder(it.event.Consumer))
+func (r *reader) waitsForRetry(it *item) bool {
+	return !it.due && !(it.event.Republished && r.takers.inOrder(it.event.Consumer))
 }
 
 // setAside tracks pending rows, so that they are found wherever they lie.
-func (s *session) setAside(ctx context.Context, seqs []int64) error {
+func (r *reader) setAside(ctx context.Context, seqs []int64) error {
 	if len(seqs) == 0 {
 		return nil
 	}
-	batch := s.lease.fenced(30 * time.Second)
-	batch.Queue(s.cfg.Schema.sql(`update {{schema}}.outbox set tracked_status = status where seq = any($1) and status = 'pending' and tracked_status is null`), seqs)
-	if err := s.lease.commit(ctx, batch); err != nil {
+	batch := r.lease.fenced(30 * time.Second)
+	batch.Queue(r.cfg.Schema.sql(`update {{schema}}.outbox set tracked_status = status where seq = any($1) and status = 'pending' and tracked_status is null`), seqs)
+	if err := r.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("set rows aside: %w", err)
 	}
 	return nil
