@@ -3,6 +3,8 @@ package mesh
 import (
 	"context"
 	"time"
+
+	"jetmesh/internal/wire"
 )
 
 // watch keeps unanswered messages alive on the server, settles those whose handler ignores
@@ -54,7 +56,7 @@ func (d *delivery) show(now time.Time) {
 	if d.over || d.source() == "" {
 		return
 	}
-	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &WorkingOn{d.event.Generation, d.attempt}, StartedAt: d.startedAt}
+	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &wire.WorkingOn{d.event.Generation, d.attempt}, StartedAt: d.startedAt}
 	select {
 	case d.r.m.outcomes <- settled{source: d.source(), outcome: o, answer: func() error { return nil }}:
 		d.shown = true

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/leaktest"
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
+	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -88,7 +89,7 @@ type env struct {
 }
 
 type instanceOutcome struct {
-	mesh.Outcome
+	wire.Outcome
 	Instance string
 	Subject  string
 	Batch    uint64 // sequence of the message it came in
@@ -369,7 +370,7 @@ func (e *env) allOutcomes() []instanceOutcome {
 	defer e.mu.Unlock()
 	for _, msg := range e.messages(e.OutcomesStream(), e.read+1) {
 		e.read = msg.Sequence
-		b, err := mesh.ParseOutcomes(msg.Data)
+		b, err := wire.ParseOutcomes(msg.Data)
 		if err != nil {
 			e.t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -238,7 +239,7 @@ func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.awaitSettled("orders", n)
-	last := map[string]mesh.Outcome{}
+	last := map[string]wire.Outcome{}
 	for _, o := range e.allOutcomes() {
 		if o.Attempt >= last[o.EventID].Attempt {
 			last[o.EventID] = o.Outcome

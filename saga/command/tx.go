@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -90,11 +91,11 @@ func Bridge(c Commands) mesh.Subscription {
 		if err != nil || outbox == "" {
 			return err
 		}
-		state := mesh.CommandMade
+		state := wire.CommandMade
 		if e.Command.settled() {
-			state = mesh.CommandEnded
+			state = wire.CommandEnded
 		}
-		return store{c.Mesh}.tell(ctx, outbox, []mesh.Outcome{standing(cmd.ID, state)})
+		return store{c.Mesh}.tell(ctx, outbox, []wire.Outcome{standing(cmd.ID, state)})
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/tally"
 	"jetmesh/mesh"
 )
 
@@ -37,7 +38,7 @@ type View struct {
 	order   []*viewed // by CreatedAt and id
 	sorted  bool
 	groups  groups // of order, once that is sorted
-	tally   mesh.Tally
+	tally   tally.Tally
 	asOf    time.Time // when the view last agreed with the bucket
 	expired time.Time // when the view last forgot what is over
 }
@@ -78,7 +79,7 @@ func (v *View) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.by, v.order, v.sorted, v.asOf = map[string]*viewed{}, nil, true, time.Time{}
-	v.groups, v.tally = groups{}, mesh.Tally{}
+	v.groups, v.tally = groups{}, tally.Tally{}
 	v.trimmed = map[uuid.UUID]times{}
 }
 

@@ -1,4 +1,5 @@
-package mesh
+// Package wire holds the stored format in which handlers report to relays.
+package wire
 
 import (
 	"encoding/json"
@@ -18,7 +19,7 @@ type Outcome struct {
 
 	// Failed with retries left if Code is set and Exhausted is not; succeeded if neither.
 	Code       string        `json:"code,omitempty"`
-	Message    string        `json:"msg,omitempty"`     // of a success its note, see [Delivery.Note]
+	Message    string        `json:"msg,omitempty"`     // of a success its note, see mesh.Delivery.Note
 	RetryCount int           `json:"retries,omitempty"` // of the event, this failure included
 	Exhausted  bool          `json:"exh,omitempty"`
 	RetryIn    time.Duration `json:"in,omitempty"`    // nanoseconds until the next attempt
@@ -58,8 +59,8 @@ const (
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }
 
-// maxSize bounds the outcome's JSON in bytes; a byte of text may take six.
-func (o *Outcome) maxSize() int {
+// MaxSize bounds the outcome's JSON in bytes; a byte of text may take six.
+func (o *Outcome) MaxSize() int {
 	earlier := 0
 	for i := range o.Earlier {
 		earlier += 320 + 6*(len(o.Earlier[i].Instance)+len(o.Earlier[i].ErrorMessage))
@@ -70,8 +71,8 @@ func (o *Outcome) maxSize() int {
 // earlierMost bounds the JSON of Earlier in bytes.
 const earlierMost = 16 << 10
 
-// earlier are the failures among attempts, the latest of them that fit into an outcome.
-func earlier(attempts []Attempt) []Attempt {
+// Earlier returns the failures among attempts, the latest of them that fit into an outcome.
+func Earlier(attempts []Attempt) []Attempt {
 	var failed []Attempt
 	size := len(`,"earlier":[]`)
 	for _, a := range slices.Backward(attempts) {
@@ -222,4 +223,15 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 		}
 	}
 	return rows, nil
+}
+
+// An Attempt is one run of a handler as a failure record and a dead letter keep it.
+type Attempt struct {
+	Number       int           `json:"attempt"` // counts on over generations
+	Generation   int           `json:"generation,omitempty"`
+	Instance     string        `json:"instance"`
+	StartedAt    time.Time     `json:"startedAt"`
+	Duration     time.Duration `json:"durationNs"`
+	ErrorCode    string        `json:"errorCode,omitempty"`
+	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see mesh.Delivery.Note
 }

@@ -1,4 +1,5 @@
-package mesh
+// Package tally keeps the running totals behind the summaries of failed events and commands.
+package tally
 
 import (
 	"cmp"
@@ -28,7 +29,7 @@ type Counted struct {
 	UpdatedAt time.Time
 }
 
-func (c *Counted) counts() bool { return c.Status == RecordFailed || c.Status == RecordSkipped }
+func (c *Counted) counts() bool { return c.Status == "failed" || c.Status == "skipped" }
 
 // Add counts one.
 func (t *Tally) Add(c Counted) {
@@ -66,7 +67,7 @@ func (g *tallied) count(c *Counted, n int) {
 	switch {
 	case c.Exhausted:
 		g.exhausted += n
-	case c.Status == RecordFailed:
+	case c.Status == "failed":
 		g.retryable += n
 	}
 }
@@ -120,4 +121,11 @@ func (t *Tally) refresh(all iter.Seq[Counted]) {
 	for _, g := range t.groups {
 		g.stale = false
 	}
+}
+
+// A Summary is one group of the failure summary.
+type Summary struct {
+	Consumer, EventType, AggregateType, Status string
+	Total, Retryable, Exhausted                int
+	LastUpdatedAt                              time.Time
 }
