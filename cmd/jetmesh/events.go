@@ -21,7 +21,7 @@ func newEvents(s *settings) *cobra.Command {
 		newEventsReplay(s),
 		newEventsSkip(s),
 		newEventsFail(s),
-		newEventsDispatch(s),
+		newEventsMarkDispatched(s), newEventsDispatch(s),
 	)
 	completeNames(s, cmd)
 	return cmd

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
@@ -44,9 +46,17 @@ func newEventsFail(s *settings) *cobra.Command {
 	return cmd
 }
 
+// newEventsDispatch keeps the earlier name, which reads as if it sent events.
 func newEventsDispatch(s *settings) *cobra.Command {
+	cmd := newEventsMarkDispatched(s)
+	cmd.Use = strings.Replace(cmd.Use, cmd.Name(), "dispatch", 1)
+	cmd.Short = "The earlier name of mark-dispatched"
+	return cmd
+}
+
+func newEventsMarkDispatched(s *settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "dispatch", short: "Mark events dispatched: what they stand for was done by other means", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).DispatchEvent, (*actFlags).plain)}
+	one := action{name: "mark-dispatched", short: "Mark events as dispatched without running their handler", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).DispatchEvent, (*actFlags).plain)}
 	cmd := newMarks(s, ofEvents, many{verb: toDispatch, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
 	f.register(cmd, eventMarkable)
 	return cmd

@@ -83,7 +83,7 @@ func TestEventsAreOperated(t *testing.T) {
 	mended.Store(true)
 	o.expect(exitOK, "event "+id+" is ", "", "events replay "+id+" --reason", "template added")
 	o.AwaitStatus(id, "dispatched")
-	for _, action := range []string{"skip", "fail", "replay", "dispatch"} {
+	for _, action := range []string{"skip", "fail", "replay", "mark-dispatched", "dispatch"} {
 		if p := o.problems(operate.ExitConflict, "events "+action+" "+id); len(p) != 1 || p[0].Code != "illegal_transition" || p[0].CurrentStatus != "dispatched" || p[0].Target != "event "+id {
 			t.Errorf("%s: %+v", action, p)
 		}
