@@ -1,0 +1,203 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/readcommitted"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+// An Eraser forgets a person: it removes the payloads, headers and error texts of one aggregate from an outbox and its mesh. Ids,
+// keys, types, times, statuses and error codes stay.
+type Eraser struct {
+	DB     *pgxpool.Pool // as the schema's owner
+	Mesh   *mesh.Mesh    // as the NATS user admin
+	Schema outbox.Schema // default "mesh"
+
+	By, Reason string // for the audit log
+	// SkipUnfinished gives up the events and commands that are not handled yet. Without it they cause [ErrUnfinished].
+	SkipUnfinished bool
+	DryRun         bool // only count
+}
+
+// ErrUnfinished refuses an erasure that would take events or commands from their handlers. Nothing was changed.
+var ErrUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
+
+// An Erasure reports what [Eraser.Erase] found.
+type Erasure struct {
+	Places []ErasedPlace `json:"places"`
+	// Unfinished are the ids of events and commands that are scheduled, under way or failed, also at taps and webhook endpoints.
+	Unfinished []string `json:"unfinished"`
+	// OtherOutboxes are the source ids of outboxes that also have events of the aggregate in NATS. Each needs its own erasure.
+	OtherOutboxes []string `json:"otherOutboxes"`
+	NotReached    []string `json:"notReached"` // for a person to see to
+}
+
+// An ErasedPlace is a table, stream or bucket, and how many of its entries had content to erase.
+type ErasedPlace struct {
+	Name  string `json:"name"`
+	Count int    `json:"count"`
+	Error string `json:"error,omitempty"` // the place was not erased completely
+}
+
+var neverReached = []string{
+	"data that webhook receivers have stored",
+	"backups, WAL archives, and disk blocks that Postgres and NATS have not reused yet",
+	"logs, traces, alerts, and reasons in the audit log",
+	"requests and results of saga steps, and events of other aggregates",
+	"the webhook log of events whose rows were purged; it expires within 30 days",
+}
+
+// erasing is one erasure. It first finds everything, so that it can refuse before it changes anything.
+type erasing struct {
+	Eraser
+	aggregateType, aggregateID string
+
+	sources  []string // of this outbox
+	durables []mesh.Durable
+	// Sets. ids are those of the aggregate's events and commands; takers are the subscriptions of their consumers.
+	ids, unfinished, others, takers map[string]bool
+}
+
+// A finder returns one step for each entry of a place that has content.
+type finder func(context.Context) (steps []func() error, err error)
+
+// Erase erases an aggregate. It reads every stream once. After an error the report says which places are incomplete, and Erase
+// may be repeated. A handler that runs meanwhile can store a new error text, which a repetition removes.
+func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
+	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
+	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: aggregateType, AggregateID: aggregateID, Payload: []byte("0")}
+	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
+		return report, err
+	}
+	x := &erasing{Eraser: e, aggregateType: aggregateType, aggregateID: aggregateID,
+		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, takers: map[string]bool{}}
+	if err := x.db().QueryRow(ctx, e.Schema.SQL(`select (former_sources || source_id)::text[] from {{schema}}.meta`)).Scan(&x.sources); err != nil {
+		return report, fmt.Errorf("admin: read table meta: %w", err)
+	}
+	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
+		return report, err
+	}
+	// Sources come before their copies, and places that know only ids come last.
+	n := e.Mesh.Names
+	var steps [][]func() error
+	for _, place := range []struct {
+		name string
+		find finder
+	}{
+		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
+		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.optional(n.QueuesStream(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+		{"webhook log", x.mentions(n.AttemptsStream())}, {"webhook failure log", x.optional(n.FailedAttemptsStream(), x.mentions)},
+		{"notifications", x.mentions(n.NotificationsStream())}, {"stored API answers", x.answers},
+	} {
+		found, err := place.find(ctx)
+		if err != nil {
+			return Erasure{}, fmt.Errorf("admin: search %s: %w", place.name, err)
+		}
+		steps, report.Places = append(steps, found), append(report.Places, ErasedPlace{Name: place.name, Count: len(found)})
+	}
+	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
+	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.others), append(sorted(x.takers), neverReached...)
+	switch {
+	case e.DryRun:
+		return report, nil
+	case len(x.unfinished) > 0 && !e.SkipUnfinished:
+		return report, ErrUnfinished
+	}
+	return report, x.apply(ctx, report.Places, steps)
+}
+
+// apply runs the steps between two entries of the audit log. It stops at the first error: a message whose row is not settled
+// would be published again.
+func (x *erasing) apply(ctx context.Context, places []ErasedPlace, steps [][]func() error) error {
+	audit, entry := NewAudit(x.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: x.By, Action: "eraseAggregate",
+		Target: x.aggregateType + "/" + x.aggregateID, Reason: x.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun}
+	err := audit.write(ctx, entry)
+	entry.Outcome = outcomeOK
+	for i := range places {
+		for _, step := range steps[i] {
+			if err == nil {
+				err = step()
+			}
+			if err != nil {
+				places[i].Error, entry.Outcome = err.Error(), outcomeFailed
+			}
+		}
+	}
+	return cmp.Or(err, audit.write(ctx, entry))
+}
+
+func (x *erasing) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
+
+// found notes an event of the aggregate.
+func (x *erasing) found(id, consumer string, unfinished bool) {
+	if x.ids[id] = true; unfinished {
+		x.unfinished[id] = true
+	}
+	for _, d := range x.durables {
+		if slices.Contains(d.Consumers, consumer) && consumer != command.BridgeConsumer {
+			x.takers["data that "+d.Kind+" "+d.Subscription+" has stored or sent on"] = true
+		}
+	}
+}
+
+func (x *erasing) scheduled(ctx context.Context) ([]func() error, error) {
+	return x.table(ctx, `true, true from {{schema}}.scheduled`+ofAggregate, func(id string, _ bool) error { return x.Schema.Cancel(ctx, x.DB, id) })
+}
+
+const ofAggregate = ` where aggregate_type = $1 and aggregate_id = $2`
+
+// rowsToErase has the newest first: in an ordered subscription, skipping an event releases the events behind it.
+const rowsToErase = `status not in ('dispatched', 'skipped'), content_type <> '` + mesh.ErasedContentType + `' or coalesce(error_message, '') <> ''
+	or exists (select from {{schema}}.outbox_attempt a where a.event_id = id and a.error_message <> '') from {{schema}}.outbox` + ofAggregate + ` order by seq desc`
+
+// eraseRow also ends the row's command, which the relay would otherwise bring back after a loss of JetStream's store.
+const eraseRow = `
+with attempts as (update {{schema}}.outbox_attempt set error_message = '' where event_id = $1)
+update {{schema}}.outbox set payload = '', headers = '{}', content_type = '` + mesh.ErasedContentType + `', error_message = null,
+	command_ended = case when command_ended is not null then true end, updated_at = now()
+where id = $1`
+
+func (x *erasing) rows(ctx context.Context) ([]func() error, error) {
+	return x.table(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
+		if unfinished {
+			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(ctx, id, outbox.Action{By: x.By})
+		}
+		if err == nil || errors.As(err, new(*outbox.StateError)) { // settled meanwhile
+			_, err = x.db().Exec(ctx, x.Schema.SQL(eraseRow), id)
+		}
+		return err
+	})
+}
+
+// table finds rows. query begins with two columns: whether a row is unfinished, and whether it has content.
+func (x *erasing) table(ctx context.Context, query string, erase func(id string, unfinished bool) error) (steps []func() error, err error) {
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select id::text, consumer, `+query), x.aggregateType, x.aggregateID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var id, consumer string
+		var unfinished, content bool
+		if err := rows.Scan(&id, &consumer, &unfinished, &content); err != nil {
+			return nil, err
+		}
+		if x.found(id, consumer, unfinished); content || unfinished {
+			steps = append(steps, func() error { return erase(id, unfinished) })
+		}
+	}
+	return steps, rows.Err()
+}

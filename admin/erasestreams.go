@@ -1,0 +1,178 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/read"
+	"jetmesh/mesh"
+	"jetmesh/saga/command"
+)
+
+// scan reads a stream and collects the steps that match returns; nil: the message stays.
+func (x *erasing) scan(ctx context.Context, source read.Source, match func(jetstream.Stream, *read.Message) func() error) (steps []func() error, err error) {
+	source.JS = x.Mesh.JetStream()
+	if source.Opened, err = x.Mesh.Open(ctx, source.Stream); err != nil {
+		return nil, err
+	}
+	err = source.All(ctx, func(msg *read.Message) bool {
+		if step := match(source.Opened, msg); step != nil {
+			steps = append(steps, step)
+		}
+		return true
+	})
+	return steps, err
+}
+
+func (x *erasing) optional(stream string, find func(string) finder) finder {
+	return func(ctx context.Context) ([]func() error, error) {
+		if has, err := x.Mesh.HasStream(ctx, stream); !has {
+			return nil, err
+		}
+		return find(stream)(ctx)
+	}
+}
+
+// ours reports whether an event is of the aggregate and of this outbox. Another outbox may mean another thing by the same name,
+// and would publish a deleted message again.
+func (x *erasing) ours(id, source, aggregateType, aggregateID string) bool {
+	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {
+		return false
+	}
+	if x.ids[id] || source == "" || slices.Contains(x.sources, source) {
+		return true
+	}
+	x.others[source] = true
+	return false
+}
+
+// deletion overwrites a message on the server's disk. One that has gone by itself counts as deleted.
+func deletion(ctx context.Context, s jetstream.Stream, seq uint64) func() error {
+	return func() error {
+		err := s.SecureDeleteMsg(ctx, seq)
+		if err != nil {
+			if _, lookErr := s.GetMsg(ctx, seq); errors.Is(lookErr, jetstream.ErrMsgNotFound) {
+				return nil
+			}
+		}
+		return err
+	}
+}
+
+// messages finds events in a stream.
+func (x *erasing) messages(stream string) finder {
+	return func(ctx context.Context) ([]func() error, error) {
+		return x.scan(ctx, read.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *read.Message) func() error {
+			e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message may still name the aggregate
+			if !x.ours(e.ID, e.Source, e.AggregateType, e.AggregateID) {
+				return nil
+			}
+			awaitedByTap := func(d mesh.Durable) bool {
+				return d.Kind == mesh.KindTap && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
+			}
+			x.found(e.ID, e.Consumer, stream == x.Mesh.Names.QueuesStream() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaitedByTap))
+			return deletion(ctx, s, msg.Seq)
+		})
+	}
+}
+
+var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+
+func (x *erasing) mentioned(data []byte) bool {
+	return slices.ContainsFunc(anyUUID.FindAll(data, -1), func(id []byte) bool { return x.ids[string(id)] })
+}
+
+// mentions finds the entries of a log that name one of the events or commands.
+func (x *erasing) mentions(stream string) finder {
+	return func(ctx context.Context) ([]func() error, error) {
+		return x.scan(ctx, read.Source{Stream: stream, Subject: ">"}, func(s jetstream.Stream, msg *read.Message) func() error {
+			if !x.mentioned(msg.Data) {
+				return nil
+			}
+			return deletion(ctx, s, msg.Seq)
+		})
+	}
+}
+
+func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
+	return x.scan(ctx, read.Source{Stream: "KV_" + x.Mesh.Names.CommandsBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *read.Message) func() error {
+		var c command.Command
+		if json.Unmarshal(msg.Data, &c) != nil || !x.ours(c.ID, "", c.AggregateType, c.AggregateID) {
+			return nil
+		}
+		id := c.ID
+		x.takers["data that executor "+c.Consumer+" has stored or sent on"] = true
+		if x.found(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType {
+			return nil
+		}
+		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }
+	})
+}
+
+func (x *erasing) records(ctx context.Context) ([]func() error, error) {
+	return x.scan(ctx, read.Source{Stream: "KV_" + x.Mesh.Names.FailuresBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *read.Message) func() error {
+		var r mesh.Record
+		if json.Unmarshal(msg.Data, &r) != nil || !x.ours(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
+			return nil
+		}
+		if x.found(r.EventID, r.Consumer, !r.Closed()); !eraseTexts(&r) && r.Closed() {
+			return nil
+		}
+		return func() error { return x.eraseRecord(ctx, r.Subscription, r.EventID) }
+	})
+}
+
+func eraseTexts(r *mesh.Record) (had bool) {
+	had, r.ErrorMessage, r.Reason = r.ErrorMessage+r.Reason != "", "", ""
+	for i := range r.Attempts {
+		had, r.Attempts[i].ErrorMessage = had || r.Attempts[i].ErrorMessage != "", ""
+	}
+	return had
+}
+
+// eraseRecord also skips the event at a tap, which has no row to skip it by.
+func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) error {
+	for range 10 {
+		r, revision, err := x.Mesh.Record(ctx, subscription, id)
+		if r == nil {
+			return err
+		}
+		if eraseTexts(r); r.Closed() {
+			data, _ := json.Marshal(r) // it was decoded just now
+			_, err = mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.FailuresBucket()}.Put(ctx, subscription+"."+id, data, revision, 0)
+		} else {
+			r.Generation++
+			r.Status, r.Exhausted, r.NextRetryAt, r.DecidedBy, r.UpdatedAt = mesh.RecordSkipped, false, time.Time{}, x.By, x.Mesh.Now()
+			err = x.Mesh.Decide(ctx, r, revision)
+		}
+		if !errors.Is(err, mesh.ErrConflict) {
+			return err
+		}
+	}
+	return mesh.ErrConflict
+}
+
+// answers finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.
+func (x *erasing) answers(ctx context.Context) ([]func() error, error) {
+	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
+	return x.scan(ctx, read.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *read.Message) func() error {
+		var a answer
+		if json.Unmarshal(msg.Data, &a) != nil || !x.mentioned(a.Body) {
+			return nil
+		}
+		a.Body, a.TooLarge = nil, true
+		key, revision := strings.TrimPrefix(msg.Subject, b.Subject("")), msg.Seq
+		return func() error {
+			data, _ := json.Marshal(a)
+			_, err := b.Put(ctx, key, data, revision, answerKept)
+			return err
+		}
+	})
+}
