@@ -67,7 +67,7 @@ func (s *service) enqueueCommand(ctx context.Context, r in[client.EnqueueCommand
 	}
 	cmd := command.Command{
 		Consumer: b.Consumer, Type: b.CommandType, AggregateType: b.AggregateType, AggregateID: b.AggregateId, IdempotencyKey: b.IdempotencyKey,
-		Payload: payload, ContentType: b.ContentType, Headers: b.Headers, TraceID: b.TraceId, MaxRetries: maxRetriesOf(b.MaxRetries),
+		Payload: payload, ContentType: b.ContentType, Headers: b.Headers, TraceID: b.TraceId, MaxRetries: maxRetriesOf(b.MaxRetries), NotBefore: b.NotBefore,
 	}
 	done, err := s.Commands.Enqueue(ctx, cmd)
 	if err != nil {
@@ -166,7 +166,7 @@ func commandOf(c *command.Command) client.Command {
 	message, _ := apart(c.ErrorMessage) // the attempt has the stack
 	return client.Command{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
-		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt,
+		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
 		ErrorCode: c.ErrorCode, ErrorMessage: message, LockedBy: c.LockedBy, LockedAt: c.LockedAt, CreatedAt: c.CreatedAt, UpdatedAt: c.UpdatedAt,
 		SettledAt: c.SettledAt,
 	}
@@ -176,7 +176,7 @@ func commandDetailOf(c *command.Command) client.CommandDetail {
 	message, _ := apart(c.ErrorMessage)
 	d := client.CommandDetail{
 		Id: c.ID, Consumer: c.Consumer, CommandType: c.Type, AggregateType: c.AggregateType, AggregateId: c.AggregateID, IdempotencyKey: c.IdempotencyKey,
-		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt,
+		TraceId: c.TraceID, Status: client.CommandStatus(c.Status), RetryCount: c.RetryCount, MaxRetries: c.MaxRetries, NextRetryAt: c.NextRetryAt, NotBefore: c.NotBefore,
 		ErrorCode: c.ErrorCode, ErrorMessage: message, LockedBy: c.LockedBy, LockedAt: c.LockedAt, CreatedAt: c.CreatedAt, UpdatedAt: c.UpdatedAt,
 		SettledAt: c.SettledAt, ContentType: c.ContentType, Headers: c.Headers, Epoch: int(c.Epoch), LeaseUntil: c.LeaseUntil, DecidedBy: c.DecidedBy, Reason: c.Reason,
 		Trimmed: c.Digest != "",

@@ -52,7 +52,7 @@ func (s *service) enqueueEvent(ctx context.Context, r in[client.EnqueueEventPara
 	}
 	e := mesh.Event{
 		Consumer: b.Consumer, Type: b.EventType, AggregateType: b.AggregateType, AggregateID: b.AggregateId, IdempotencyKey: b.IdempotencyKey,
-		Payload: payload, ContentType: b.ContentType, Headers: b.Headers, TraceID: b.TraceId, MaxRetries: maxRetriesOf(b.MaxRetries),
+		Payload: payload, ContentType: b.ContentType, Headers: b.Headers, TraceID: b.TraceId, MaxRetries: maxRetriesOf(b.MaxRetries), NotBefore: b.NotBefore,
 	}
 	var written outbox.Written
 	err = s.Schema.InTx(ctx, s.DB, func(tx pgx.Tx) (err error) {
@@ -70,6 +70,9 @@ func (s *service) enqueueEvent(ctx context.Context, r in[client.EnqueueEventPara
 	}
 	body := client.EventEnqueued{Record: eventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
+	if written.Existed && written.Row.Status == outbox.StatusScheduled {
+		return out{ETag: etag(outbox.Version(written.Row, nil)), Body: body}, nil
+	}
 	if written.Existed {
 		// The event that exists, whole, with the version that a decision about it needs.
 		detail, tag, err := s.event(ctx, written.Row.ID)
@@ -190,9 +193,9 @@ func eventOf(r *outbox.Row) client.Event {
 	message, _ := apart(r.ErrorMessage) // the attempt has the stack
 	return client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
-		TraceId: r.TraceID, Status: client.EventStatus(r.Status), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: timeOf(r.NextRetryAt),
+		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: timeOf(r.NextRetryAt),
 		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: timeOf(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
-		PublishedAt: timeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, SettledAt: timeOf(r.SettledAt),
+		PublishedAt: timeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, SettledAt: timeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
 	}
 }
 
@@ -202,7 +205,7 @@ func eventDetailOf(r *outbox.Row) client.EventDetail {
 		Id: e.Id, Consumer: e.Consumer, EventType: e.EventType, AggregateType: e.AggregateType, AggregateId: e.AggregateId, IdempotencyKey: e.IdempotencyKey,
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
-		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, SettledAt: e.SettledAt, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
+		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
 	}
 	d.Payload, d.PayloadBase64 = showPayload(r.Payload, r.ContentType)
 	return d

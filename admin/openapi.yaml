@@ -661,6 +661,75 @@ paths:
         '412': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/scheduled-events:
+    get:
+      operationId: listScheduledEvents
+      tags: [events]
+      summary: "A page of the events that wait for their notBefore, the earliest first"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+        - {$ref: '#/components/parameters/Consumer'}
+        - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/AggregateId'}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/EventPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/scheduled-events/{id}/move:
+    post:
+      operationId: moveScheduledEvent
+      tags: [events]
+      summary: "Give a scheduled event another time; 404 once it is in the outbox"
+      x-permission: outbox:event:replay
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/MoveAction'}}}
+      responses:
+        '200':
+          description: "The event afterwards"
+          content: {application/json: {schema: {$ref: '#/components/schemas/Event'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/scheduled-events/{id}/cancel:
+    post:
+      operationId: cancelScheduledEvent
+      tags: [events]
+      summary: "Delete a scheduled event; 404 once it is in the outbox"
+      x-permission: outbox:event:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "The deleted event"
+          content: {application/json: {schema: {$ref: '#/components/schemas/Event'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/sagas:
     get:
       operationId: listSagas
@@ -1794,6 +1863,11 @@ components:
           items: {type: object, required: [field, detail], properties: {field: {type: string}, detail: {type: string}}}
     EventStatus: {type: string, enum: [pending, dispatching, dispatched, failed, skipped]}
     CommandStatus: {type: string, enum: [pending, running, succeeded, failed, skipped]}
+    MoveAction:
+      type: object
+      additionalProperties: false
+      required: [notBefore]
+      properties: {notBefore: {type: string, format: date-time}, reason: {type: string, maxLength: 1024}}
     Action:
       type: object
       additionalProperties: false
@@ -1867,6 +1941,7 @@ components:
         traceId: {type: string}
         status: {$ref: '#/components/schemas/EventStatus'}
         retryCount: {type: integer}
+        notBefore: {type: string, format: date-time, description: only of an event that waits in /scheduled-events}
         maxRetries: {type: integer}
         nextRetryAt: {type: string, format: date-time}
         errorCode: {type: string}
@@ -1909,6 +1984,7 @@ components:
         aggregateId: {type: string, minLength: 1, maxLength: 255}
         idempotencyKey: {type: string, minLength: 1, maxLength: 128}
         traceId: {type: string, minLength: 1, maxLength: 128}
+        notBefore: {type: string, format: date-time, description: until then the event waits in /scheduled-events}
         maxRetries: {type: integer, minimum: 0, maximum: 1000, x-go-type-skip-optional-pointer: false}
         contentType: {type: string, maxLength: 128}
         headers: {type: object, additionalProperties: {type: string, maxLength: 4096}, maxProperties: 64}
@@ -2018,6 +2094,7 @@ components:
         traceId: {type: string}
         status: {$ref: '#/components/schemas/CommandStatus'}
         retryCount: {type: integer}
+        notBefore: {type: string, format: date-time, description: of a delayed command}
         maxRetries: {type: integer}
         nextRetryAt: {type: string, format: date-time}
         errorCode: {type: string}
@@ -2061,6 +2138,7 @@ components:
         aggregateId: {type: string, minLength: 1, maxLength: 255}
         idempotencyKey: {type: string, minLength: 1, maxLength: 128}
         traceId: {type: string, minLength: 1, maxLength: 128}
+        notBefore: {type: string, format: date-time, description: until then the command stays pending}
         maxRetries: {type: integer, minimum: 0, maximum: 1000, x-go-type-skip-optional-pointer: false}
         contentType: {type: string, maxLength: 128}
         headers: {type: object, additionalProperties: {type: string, maxLength: 4096}, maxProperties: 64}

@@ -111,6 +111,7 @@ func (x *exchange) write(o out) error {
 func (s *service) operations() map[string]handler {
 	return map[string]handler{
 		"cancelJob":                  on(s.cancelJob),
+		"cancelScheduledEvent":       on(s.cancelScheduledEvent),
 		"createNotificationRule":     on(s.createNotificationRule),
 		"createSession":              on(s.createSession),
 		"createWebhookEndpoint":      on(s.createWebhookEndpoint),
@@ -152,10 +153,12 @@ func (s *service) operations() map[string]handler {
 		"listRates":                  on(s.listRates),
 		"listRelays":                 on(s.listRelays),
 		"listSagas":                  on(s.listSagas),
+		"listScheduledEvents":        on(s.listScheduledEvents),
 		"listSubscriptions":          on(s.listSubscriptions),
 		"listWebhookDeliveries":      on(s.listWebhookDeliveries),
 		"listWebhookEndpoints":       on(s.listWebhookEndpoints),
 		"listWebhookEventTypes":      on(s.listWebhookEventTypes),
+		"moveScheduledEvent":         on(s.moveScheduledEvent),
 		"pauseJob":                   on(s.pauseJob),
 		"pauseSubscription":          on(s.pauseSubscription),
 		"pingWebhookEndpoint":        on(s.pingWebhookEndpoint),

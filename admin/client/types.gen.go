@@ -765,24 +765,27 @@ type CauseKind string
 
 // Command defines model for Command.
 type Command struct {
-	AggregateId    string        `json:"aggregateId,omitempty,omitzero"`
-	AggregateType  string        `json:"aggregateType,omitempty,omitzero"`
-	CommandType    string        `json:"commandType"`
-	Consumer       string        `json:"consumer"`
-	CreatedAt      time.Time     `json:"createdAt"`
-	ErrorCode      string        `json:"errorCode,omitempty,omitzero"`
-	ErrorMessage   string        `json:"errorMessage,omitempty,omitzero"`
-	Id             string        `json:"id"`
-	IdempotencyKey string        `json:"idempotencyKey,omitempty,omitzero"`
-	LockedAt       time.Time     `json:"lockedAt,omitempty,omitzero"`
-	LockedBy       string        `json:"lockedBy,omitempty,omitzero"`
-	MaxRetries     int           `json:"maxRetries"`
-	NextRetryAt    time.Time     `json:"nextRetryAt,omitempty,omitzero"`
-	RetryCount     int           `json:"retryCount"`
-	SettledAt      time.Time     `json:"settledAt,omitempty,omitzero"`
-	Status         CommandStatus `json:"status"`
-	TraceId        string        `json:"traceId,omitempty,omitzero"`
-	UpdatedAt      time.Time     `json:"updatedAt"`
+	AggregateId    string    `json:"aggregateId,omitempty,omitzero"`
+	AggregateType  string    `json:"aggregateType,omitempty,omitzero"`
+	CommandType    string    `json:"commandType"`
+	Consumer       string    `json:"consumer"`
+	CreatedAt      time.Time `json:"createdAt"`
+	ErrorCode      string    `json:"errorCode,omitempty,omitzero"`
+	ErrorMessage   string    `json:"errorMessage,omitempty,omitzero"`
+	Id             string    `json:"id"`
+	IdempotencyKey string    `json:"idempotencyKey,omitempty,omitzero"`
+	LockedAt       time.Time `json:"lockedAt,omitempty,omitzero"`
+	LockedBy       string    `json:"lockedBy,omitempty,omitzero"`
+	MaxRetries     int       `json:"maxRetries"`
+	NextRetryAt    time.Time `json:"nextRetryAt,omitempty,omitzero"`
+
+	// NotBefore of a delayed command
+	NotBefore  time.Time     `json:"notBefore,omitempty,omitzero"`
+	RetryCount int           `json:"retryCount"`
+	SettledAt  time.Time     `json:"settledAt,omitempty,omitzero"`
+	Status     CommandStatus `json:"status"`
+	TraceId    string        `json:"traceId,omitempty,omitzero"`
+	UpdatedAt  time.Time     `json:"updatedAt"`
 }
 
 // CommandBatch One of ids, filter and preview
@@ -820,6 +823,9 @@ type CommandDetail struct {
 	LockedBy       string            `json:"lockedBy,omitempty,omitzero"`
 	MaxRetries     int               `json:"maxRetries"`
 	NextRetryAt    time.Time         `json:"nextRetryAt,omitempty,omitzero"`
+
+	// NotBefore of a delayed command
+	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
 
 	// Payload JSON as it was written, byte for byte
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
@@ -892,6 +898,9 @@ type CommandNew struct {
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
 	MaxRetries     *int              `json:"maxRetries,omitempty"`
+
+	// NotBefore until then the command stays pending
+	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
 
 	// Payload any JSON, kept byte for byte; it or payloadBase64 is required unless contentType is another than JSON
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
@@ -1015,26 +1024,29 @@ type DeadLetterReplayBatch struct {
 
 // Event defines model for Event.
 type Event struct {
-	AggregateId    string      `json:"aggregateId,omitempty,omitzero"`
-	AggregateType  string      `json:"aggregateType,omitempty,omitzero"`
-	Consumer       string      `json:"consumer"`
-	CreatedAt      time.Time   `json:"createdAt"`
-	DuplicateOf    string      `json:"duplicateOf,omitempty,omitzero"`
-	ErrorCode      string      `json:"errorCode,omitempty,omitzero"`
-	ErrorMessage   string      `json:"errorMessage,omitempty,omitzero"`
-	EventType      string      `json:"eventType"`
-	Id             string      `json:"id"`
-	IdempotencyKey string      `json:"idempotencyKey,omitempty,omitzero"`
-	LockedAt       time.Time   `json:"lockedAt,omitempty,omitzero"`
-	LockedBy       string      `json:"lockedBy,omitempty,omitzero"`
-	MaxRetries     int         `json:"maxRetries"`
-	NextRetryAt    time.Time   `json:"nextRetryAt,omitempty,omitzero"`
-	PublishedAt    time.Time   `json:"publishedAt,omitempty,omitzero"`
-	RetryCount     int         `json:"retryCount"`
-	SettledAt      time.Time   `json:"settledAt,omitempty,omitzero"`
-	Status         EventStatus `json:"status"`
-	TraceId        string      `json:"traceId,omitempty,omitzero"`
-	UpdatedAt      time.Time   `json:"updatedAt"`
+	AggregateId    string    `json:"aggregateId,omitempty,omitzero"`
+	AggregateType  string    `json:"aggregateType,omitempty,omitzero"`
+	Consumer       string    `json:"consumer"`
+	CreatedAt      time.Time `json:"createdAt"`
+	DuplicateOf    string    `json:"duplicateOf,omitempty,omitzero"`
+	ErrorCode      string    `json:"errorCode,omitempty,omitzero"`
+	ErrorMessage   string    `json:"errorMessage,omitempty,omitzero"`
+	EventType      string    `json:"eventType"`
+	Id             string    `json:"id"`
+	IdempotencyKey string    `json:"idempotencyKey,omitempty,omitzero"`
+	LockedAt       time.Time `json:"lockedAt,omitempty,omitzero"`
+	LockedBy       string    `json:"lockedBy,omitempty,omitzero"`
+	MaxRetries     int       `json:"maxRetries"`
+	NextRetryAt    time.Time `json:"nextRetryAt,omitempty,omitzero"`
+
+	// NotBefore only of an event that waits in /scheduled-events
+	NotBefore   time.Time   `json:"notBefore,omitempty,omitzero"`
+	PublishedAt time.Time   `json:"publishedAt,omitempty,omitzero"`
+	RetryCount  int         `json:"retryCount"`
+	SettledAt   time.Time   `json:"settledAt,omitempty,omitzero"`
+	Status      EventStatus `json:"status"`
+	TraceId     string      `json:"traceId,omitempty,omitzero"`
+	UpdatedAt   time.Time   `json:"updatedAt"`
 }
 
 // EventBatch One of ids, filter and preview
@@ -1073,6 +1085,9 @@ type EventDetail struct {
 	LockedBy       string            `json:"lockedBy,omitempty,omitzero"`
 	MaxRetries     int               `json:"maxRetries"`
 	NextRetryAt    time.Time         `json:"nextRetryAt,omitempty,omitzero"`
+
+	// NotBefore only of an event that waits in /scheduled-events
+	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
 
 	// Payload JSON as it was written, byte for byte
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
@@ -1183,6 +1198,9 @@ type EventNew struct {
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
 	MaxRetries     *int              `json:"maxRetries,omitempty"`
+
+	// NotBefore until then the event waits in /scheduled-events
+	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
 
 	// Payload any JSON, kept byte for byte; it or payloadBase64 is required unless contentType is another than JSON
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
@@ -1383,6 +1401,12 @@ type Me struct {
 	// TraceUrl of a trace, with {traceId} in its place
 	TraceUrl string `json:"traceUrl,omitempty,omitzero"`
 	Version  string `json:"version"`
+}
+
+// MoveAction defines model for MoveAction.
+type MoveAction struct {
+	NotBefore time.Time `json:"notBefore"`
+	Reason    string    `json:"reason,omitempty,omitzero"`
 }
 
 // NotificationReceiver defines model for NotificationReceiver.
@@ -2593,6 +2617,30 @@ type SkipSagaStepParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// ListScheduledEventsParams defines parameters for ListScheduledEvents.
+type ListScheduledEventsParams struct {
+	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor         Cursor         `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
+	Consumer       Consumer       `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
+	EventType      EventType      `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
+	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
+}
+
+// CancelScheduledEventParams defines parameters for CancelScheduledEvent.
+type CancelScheduledEventParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// MoveScheduledEventParams defines parameters for MoveScheduledEvent.
+type MoveScheduledEventParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // PauseSubscriptionParams defines parameters for PauseSubscription.
 type PauseSubscriptionParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
@@ -2815,6 +2863,12 @@ type ReplaySagaJSONRequestBody = Action
 
 // SkipSagaStepJSONRequestBody defines body for SkipSagaStep for application/json ContentType.
 type SkipSagaStepJSONRequestBody = SagaSkipStep
+
+// CancelScheduledEventJSONRequestBody defines body for CancelScheduledEvent for application/json ContentType.
+type CancelScheduledEventJSONRequestBody = Action
+
+// MoveScheduledEventJSONRequestBody defines body for MoveScheduledEvent for application/json ContentType.
+type MoveScheduledEventJSONRequestBody = MoveAction
 
 // PauseSubscriptionJSONRequestBody defines body for PauseSubscription for application/json ContentType.
 type PauseSubscriptionJSONRequestBody = PauseAction

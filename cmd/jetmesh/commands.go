@@ -77,7 +77,7 @@ func newCommandsSummary(s *settings) *cobra.Command {
 func newCommandsEnqueue(s *settings) *cobra.Command {
 	return newEnqueue(s, "command", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
 		e, err := c.EnqueueCommand(ctx, client.CommandNew{Consumer: n.consumer, CommandType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
-			TraceId: n.traceID, MaxRetries: n.retries(), ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
+			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
 			client.EnqueueCommandParams{IdempotencyKey: key})
 		return enqueued{e.Existing, e.Differs, e.Record.Id, standingOf(e.Record)}, err
 	})

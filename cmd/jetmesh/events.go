@@ -94,7 +94,7 @@ func (c *adminCall) noteFreshness(err error, f client.Freshness) {
 func newEventsEnqueue(s *settings) *cobra.Command {
 	return newEnqueue(s, "event", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
 		e, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: n.consumer, EventType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
-			TraceId: n.traceID, MaxRetries: n.retries(), ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
+			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
 			client.EnqueueEventParams{IdempotencyKey: key})
 		return enqueued{e.Existing, e.Differs, e.Record.Id, standingOf(e.Record)}, err
 	})

@@ -27,6 +27,7 @@ type newRecord struct {
 	headerPairs                                              []string
 	maxRetries                                               int
 	requestKey                                               string
+	notBefore                                                operate.Moment
 
 	headers map[string]string
 	json    json.RawMessage
@@ -48,7 +49,9 @@ func (n *newRecord) register(cmd *cobra.Command) {
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file of the payload, - for stdin")
 	flags.StringVar(&n.contentType, "content-type", "", "of a payload that is not JSON")
 	flags.StringVar(&n.requestKey, "idempotency-key", "", "of the request: one that is repeated with its key is not done twice (default: a new one)")
-	argument(cmd, "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
+	n.notBefore.Ahead = true
+	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
+	argument(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
 }
 
 func (n *newRecord) retries() *int {

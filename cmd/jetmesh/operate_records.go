@@ -58,8 +58,14 @@ type action struct {
 func standingOf(record any) string {
 	switch r := record.(type) {
 	case client.EventDetail:
+		if r.Status == "pending" && !r.NotBefore.IsZero() {
+			return "scheduled for " + operate.Time(r.NotBefore)
+		}
 		return standing(string(r.Status), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	case client.CommandDetail:
+		if r.Status == "pending" && !r.NotBefore.IsZero() {
+			return "scheduled for " + operate.Time(r.NotBefore)
+		}
 		return standing(string(r.Status), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	}
 	return ""

@@ -125,6 +125,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	t.Field("trace", e.TraceId)
 	t.Field("status", e.Status)
 	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
+	t.Field("not before", e.NotBefore)
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)
 	t.Field("message", e.ErrorMessage)

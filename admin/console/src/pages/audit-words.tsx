@@ -15,11 +15,12 @@ const verbs: Record<string, string> = {
   createWebhookEndpoint: 'made endpoint', updateWebhookEndpoint: 'changed endpoint', deleteWebhookEndpoint: 'deleted endpoint', enableWebhookEndpoint: 'enabled endpoint',
   disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'sent an event again to endpoint',
   replayToWebhookEndpoint: 'replayed events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
+  moveScheduledEvent: 'moved scheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
   createSession: 'logged in', deleteSession: 'logged out',
 };
 
 const targets: [RegExp, string][] = [
-  [/Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
+  [/(?<!Scheduled)Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
   [/Webhook(?!EventType)/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'],
 ];
 

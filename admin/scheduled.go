@@ -1,0 +1,57 @@
+package admin
+
+import (
+	"context"
+
+	"jetmesh/admin/client"
+	"jetmesh/outbox"
+)
+
+func (s *service) listScheduledEvents(ctx context.Context, r in[client.ListScheduledEventsParams, none]) (out, error) {
+	p := r.Params
+	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
+		IdempotencyKey: p.IdempotencyKey}, p.Limit, p.Cursor)
+	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
+	for i := range page.Items {
+		answer.Items[i] = eventOf(&page.Items[i])
+	}
+	return out{Body: answer}, err
+}
+
+func (s *service) moveScheduledEvent(ctx context.Context, r in[client.MoveScheduledEventParams, client.MoveAction]) (out, error) {
+	e, err := s.scheduledEvent(ctx, r.Id)
+	if err != nil {
+		return out{}, err
+	}
+	e.NotBefore = r.Body.NotBefore.UTC()
+	return out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
+}
+
+func (s *service) cancelScheduledEvent(ctx context.Context, r in[client.CancelScheduledEventParams, client.Action]) (out, error) {
+	e, err := s.scheduledEvent(ctx, r.Id)
+	if err != nil {
+		return out{}, err
+	}
+	e.Status = outbox.StatusSkipped
+	return out{Body: e}, s.Schema.Cancel(ctx, s.DB, e.Id)
+}
+
+// scheduledEvent reads an event that the token may decide about.
+func (s *service) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
+	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: id}, 1, "")
+	if err != nil {
+		return client.Event{}, err
+	}
+	if len(page.Items) == 0 || page.Items[0].ID != id {
+		return client.Event{}, outbox.ErrNotScheduled
+	}
+	return eventOf(&page.Items[0]), decides(ctx, page.Items[0].Consumer)
+}
+
+// eventStatusOf shows a scheduled event as pending, since clients know a closed set of statuses. Its notBefore tells it apart.
+func eventStatusOf(r *outbox.Row) client.EventStatus {
+	if r.Status == outbox.StatusScheduled {
+		return outbox.StatusPending
+	}
+	return client.EventStatus(r.Status)
+}
