@@ -75,7 +75,7 @@ type Tokens struct {
 	used   map[string]time.Time // last uses that were noted, by id
 	uses   chan use
 
-	lookups strangers // of ids that are not known
+	lookups failedLoginLimit // of ids that are not known
 }
 
 type use struct {
@@ -85,7 +85,7 @@ type use struct {
 
 // NewTokens makes the store; without Run it knows only what it looks up.
 func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
-	return &Tokens{bucket: newBucket(m), log: log, now: time.Now, known: map[string]*Token{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newStrangers(20, 50, 4)}
+	return &Tokens{bucket: newBucket(m), log: log, now: time.Now, known: map[string]*Token{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
 
 const (

@@ -54,9 +54,9 @@ func (o *order) take(handlers context.Context, msg *pulled) {
 	}
 	if h.cseq != o.last+1 {
 		o.r.log.Info().Uint64("delivery", h.cseq).Uint64("after", o.last).Msg("deliveries are missing, asking for them again")
-		switch d := o.doubt; {
+		switch d := o.takeover; {
 		case d == nil || !d.foreign:
-			o.doubt = &doubt{since: time.Now()}
+			o.takeover = &takeover{since: time.Now()}
 			o.r.tellFreed()
 		case h.cseq != d.from+1: // the count covers what was lost before it began
 			d.since, d.pending = time.Now(), math.MaxInt
@@ -78,7 +78,7 @@ func (o *order) take(handlers context.Context, msg *pulled) {
 
 // promoteLocked lets the head of a lane wait for a slot, or for its time.
 func (o *order) promoteLocked(ln *lane) {
-	if ln == nil || o.term == nil || o.doubt != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
+	if ln == nil || o.term == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
 		return
 	}
 	if len(ln.queue) == 0 {

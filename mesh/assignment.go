@@ -26,7 +26,7 @@ type assignment struct {
 func assignmentKey(subscription string) string { return "assignment." + subscription }
 
 func (m *Mesh) assignment(ctx context.Context, subscription string) (a assignment, err error) {
-	_, _, err = m.floors.get(ctx, assignmentKey(subscription), &a)
+	_, _, err = m.checkpoints.get(ctx, assignmentKey(subscription), &a)
 	return a, err
 }
 
@@ -36,7 +36,7 @@ const noticeID = "assignment"
 
 // assign changes a subscription's assignment and tells its processes.
 func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assignment)) (assignment, error) {
-	a, err := change(ctx, m.floors, assignmentKey(subscription), func(a *assignment, _ bool) bool {
+	a, err := change(ctx, m.checkpoints, assignmentKey(subscription), func(a *assignment, _ bool) bool {
 		edit(a)
 		a.ID = uuid.NewString()
 		return true
@@ -60,7 +60,7 @@ func (m *Mesh) notice(subject string) {
 
 // unassign lets a subscription's code decide again which consumers it has.
 func (m *Mesh) unassign(ctx context.Context, subscription string) error {
-	_, err := change(ctx, m.floors, assignmentKey(subscription), func(a *assignment, found bool) bool {
+	_, err := change(ctx, m.checkpoints, assignmentKey(subscription), func(a *assignment, found bool) bool {
 		a.ID, a.Lost, a.Gained = uuid.NewString(), nil, nil
 		return found
 	})

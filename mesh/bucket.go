@@ -52,16 +52,16 @@ func (h handle) last(ctx context.Context, subject string) (msg *jetstream.RawStr
 
 // floors is the KV bucket mesh-floors: checkpoints under the durable's name, claims under
 // owner.<consumer> and name.<subscription>. Reads ask the leader, writes are compare-and-set.
-type floors struct {
+type checkpoints struct {
 	js     jetstream.JetStream
 	names  Names
 	opened *atomic.Pointer[jetstream.Stream]
 }
 
-func (f floors) subject(key string) string { return "$KV." + f.names.FloorsBucket() + "." + key }
+func (f checkpoints) subject(key string) string { return "$KV." + f.names.FloorsBucket() + "." + key }
 
 // get decodes what stands under a key into value; the revision is 0 where there never was anything.
-func (f floors) get(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
+func (f checkpoints) get(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
 	msg, err := handle{f.js, "KV_" + f.names.FloorsBucket(), f.opened}.last(ctx, f.subject(key))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return 0, false, nil
@@ -79,7 +79,7 @@ func (f floors) get(ctx context.Context, key string, value any) (revision uint64
 }
 
 // put stores value under a key whose revision is still the given one, else [ErrConflict]; nil deletes.
-func (f floors) put(ctx context.Context, key string, value any, revision uint64) error {
+func (f checkpoints) put(ctx context.Context, key string, value any, revision uint64) error {
 	msg := &nats.Msg{Subject: f.subject(key)}
 	if value == nil {
 		msg.Header = nats.Header{"KV-Operation": {"DEL"}}
@@ -103,7 +103,7 @@ func (f floors) put(ctx context.Context, key string, value any, revision uint64)
 
 // change reads a key, lets fn change its value, and stores it unless fn reports false; again when
 // somebody else was faster.
-func change[T any](ctx context.Context, f floors, key string, fn func(value *T, found bool) (store bool)) (T, error) {
+func change[T any](ctx context.Context, f checkpoints, key string, fn func(value *T, found bool) (store bool)) (T, error) {
 	for range 10 {
 		var value T
 		revision, found, err := f.get(ctx, key, &value)
@@ -118,7 +118,7 @@ func change[T any](ctx context.Context, f floors, key string, fn func(value *T, 
 }
 
 // remove deletes a key unless keep says that it is somebody else's.
-func remove[T any](ctx context.Context, f floors, key string, keep func(T) bool) error {
+func remove[T any](ctx context.Context, f checkpoints, key string, keep func(T) bool) error {
 	for range 10 {
 		var value T
 		revision, found, err := f.get(ctx, key, &value)
@@ -138,7 +138,7 @@ const markersAtOnce = 10_000
 // ForgetDeleted purges what the bucket of checkpoints keeps of keys that were deleted before a time: a marker for each. Without it every process
 // that ever ran leaves one. It needs the rights of the admin.
 func (m *Mesh) ForgetDeleted(ctx context.Context, before time.Time) error {
-	markers := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.floors.subject(">"), HeadersOnly: true}
+	markers := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.subject(">"), HeadersOnly: true}
 	var old []storedKey
 	err := markers.All(ctx, func(msg *read.Message) bool {
 		if msg.Deleted() && msg.Time.Before(before) {
@@ -181,7 +181,7 @@ func (m *Mesh) purgeKeys(ctx context.Context, stream string, keys []storedKey) e
 }
 
 // halfFull reports whether the bucket is known to have less room left than it holds.
-func (f floors) halfFull(ctx context.Context) bool {
+func (f checkpoints) halfFull(ctx context.Context) bool {
 	s, err := f.js.Stream(ctx, "KV_"+f.names.FloorsBucket())
 	if err != nil {
 		return false
@@ -191,7 +191,7 @@ func (f floors) halfFull(ctx context.Context) bool {
 }
 
 // all calls fn with the key and value of everything whose key matches a pattern.
-func (f floors) all(ctx context.Context, pattern string, fn func(key string, data []byte)) error {
+func (f checkpoints) all(ctx context.Context, pattern string, fn func(key string, data []byte)) error {
 	all := read.Source{JS: f.js, Stream: "KV_" + f.names.FloorsBucket(), Subject: f.subject(pattern)}
 	err := all.All(ctx, func(msg *read.Message) bool {
 		if !msg.Deleted() {

@@ -52,7 +52,7 @@ func unfinished(command string) error {
 // UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
 func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error) {
 	var j journal
-	_, _, err = m.floors.get(ctx, journalKey, &j)
+	_, _, err = m.checkpoints.get(ctx, journalKey, &j)
 	return j.Command, err
 }
 
@@ -67,7 +67,7 @@ func (m *Mesh) changing(ctx context.Context, command string, do func(context.Con
 	}
 	defer unlock()
 	j := &journal{Command: command, Pauses: map[string]time.Time{}}
-	if _, _, err := m.floors.get(ctx, journalKey, j); err != nil {
+	if _, _, err := m.checkpoints.get(ctx, journalKey, j); err != nil {
 		return err
 	}
 	if j.Command != command {
@@ -109,12 +109,12 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 	me := uuid.NewString()
 	var first uint64
 	for since := time.Now(); ; {
-		revision, held, err := m.floors.get(ctx, lockKey, new(string))
+		revision, held, err := m.checkpoints.get(ctx, lockKey, new(string))
 		if err != nil {
 			return nil, nil, err
 		}
 		if !held || time.Since(since) > lockTime && revision == first {
-			if err = m.floors.put(ctx, lockKey, me, revision); err == nil {
+			if err = m.checkpoints.put(ctx, lockKey, me, revision); err == nil {
 				break
 			}
 		}
@@ -131,7 +131,7 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
 		for pauseFor(ctx, time.Second) == nil {
-			holder, err := change(ctx, m.floors, lockKey, func(holder *string, _ bool) bool { return *holder == me })
+			holder, err := change(ctx, m.checkpoints, lockKey, func(holder *string, _ bool) bool { return *holder == me })
 			if err == nil && holder == me {
 				expiry.Reset(lockTime * 2 / 3)
 			}
@@ -143,12 +143,12 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 		expiry.Stop()
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
 		defer cancel()
-		_ = remove(ending, m.floors, lockKey, func(holder string) bool { return holder != me }) // or it runs out
+		_ = remove(ending, m.checkpoints, lockKey, func(holder string) bool { return holder != me }) // or it runs out
 	}, nil
 }
 
 func (m *Mesh) saveJournal(ctx context.Context, j *journal) error {
-	_, err := change(ctx, m.floors, journalKey, func(stored *journal, _ bool) bool { *stored = *j; return true })
+	_, err := change(ctx, m.checkpoints, journalKey, func(stored *journal, _ bool) bool { *stored = *j; return true })
 	return err
 }
 
@@ -180,11 +180,11 @@ func (m *Mesh) resume(ctx context.Context, j *journal) error {
 		if _, err := m.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
 			return err
 		}
-		if _, err := m.purgeSubject(ctx, "KV_"+m.Names.FloorsBucket(), m.floors.subject(reportKey(name, "*"))); err != nil {
+		if _, err := m.purgeSubject(ctx, "KV_"+m.Names.FloorsBucket(), m.checkpoints.subject(reportKey(name, "*"))); err != nil {
 			return err
 		}
 	}
-	return remove(ctx, m.floors, journalKey, func(journal) bool { return false })
+	return remove(ctx, m.checkpoints, journalKey, func(journal) bool { return false })
 }
 
 // awaitStopped waits until no process works on a halted subscription, and returns the state of its durable. With idleSuffices,
@@ -243,7 +243,7 @@ func (m *Mesh) stillRunning(ctx context.Context, subscription string, silentToo 
 			running[p.Instance] = silentToo
 		}
 	}
-	err = m.floors.all(ctx, reportKey(subscription, "*"), func(_ string, data []byte) {
+	err = m.checkpoints.all(ctx, reportKey(subscription, "*"), func(_ string, data []byte) {
 		var r stopReport
 		if json.Unmarshal(data, &r) == nil && r.Assignment == a.ID {
 			_, listed := running[r.Instance]

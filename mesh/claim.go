@@ -22,7 +22,7 @@ func nameKey(subscription string) string { return "name." + subscription }
 func ownerKey(consumer string) string    { return "owner." + consumer }
 
 // take makes a key the claim's unless it is somebody else's, whom it returns then.
-func (f floors) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
+func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
 	holder, err = change(ctx, f, key, func(c *claim, found bool) bool {
 		taken = !found
 		if taken {
@@ -34,12 +34,12 @@ func (f floors) take(ctx context.Context, key string, want claim) (taken bool, h
 }
 
 // release ends a claim, unless it is somebody else's.
-func (f floors) release(ctx context.Context, key, subscription string) error {
+func (f checkpoints) release(ctx context.Context, key, subscription string) error {
 	return remove(ctx, f, key, func(c claim) bool { return c.Subscription != subscription })
 }
 
 // claim makes a name, and the consumers of an owner, the subscription's, or says who has them.
-func (f floors) claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
+func (f checkpoints) claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
 	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
 	keys := []string{nameKey(subscription)}
 	if kind == KindOwner {
@@ -96,7 +96,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 	if m.restored {
 		return nil
 	}
-	_, whole, err := m.floors.get(ctx, claimsKey, new(time.Time))
+	_, whole, err := m.checkpoints.get(ctx, claimsKey, new(time.Time))
 	if err != nil {
 		return err
 	}
@@ -106,12 +106,12 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 			return err
 		}
 		for _, d := range list {
-			err := m.floors.claim(ctx, d.Kind, d.Subscription, d.Consumers)
+			err := m.checkpoints.claim(ctx, d.Kind, d.Subscription, d.Consumers)
 			if taken := (*claimedError)(nil); err != nil && !errors.As(err, &taken) {
 				return err
 			}
 		}
-		if _, err := change(ctx, m.floors, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
+		if _, err := change(ctx, m.checkpoints, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
 			return err
 		}
 	}
@@ -123,7 +123,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 // Its durable may be away for the moment.
 func (m *Mesh) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 	var c claim
-	if _, _, err := m.floors.get(ctx, ownerKey(consumer), &c); err != nil {
+	if _, _, err := m.checkpoints.get(ctx, ownerKey(consumer), &c); err != nil {
 		return "", err
 	}
 	return c.Subscription, nil

@@ -24,7 +24,7 @@ func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
 	m.log = zerolog.New(&log)
 	runs := func(name string, since time.Duration, retries int) {
 		p := Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []Subscribed{{Name: "orders", MaxRetries: retries}}}
-		if err := m.floors.put(t.Context(), processKey+name, p, 0); err != nil {
+		if err := m.checkpoints.put(t.Context(), processKey+name, p, 0); err != nil {
 			t.Fatal(err)
 		}
 		m.warnOfClashes(t.Context(), p)

@@ -115,8 +115,8 @@ func (l lineages) of(ctx context.Context, subscription string) (lineage, error) 
 		return found, nil
 	}
 	for _, kind := range []string{KindOwner, KindTap} {
-		var f Floor
-		if _, _, err := l.m.floors.get(ctx, l.m.Names.durableName(kind, subscription), &f); err != nil {
+		var f Checkpoint
+		if _, _, err := l.m.checkpoints.get(ctx, l.m.Names.durableName(kind, subscription), &f); err != nil {
 			return lineage{}, err
 		}
 		if f.Subscription != "" {

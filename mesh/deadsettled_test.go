@@ -45,11 +45,11 @@ func TestSweepFollowsRenamesAndMovesAndIsCheapAtRest(t *testing.T) {
 	m, ev := e.mesh(mesh.Config{}), e.event("orders")
 	ev.Source = e.source
 	// The consumer moved from shop to billing. The taps log and trail were renamed to audit, and a new tap is called trail.
-	for durable, floor := range map[string]string{
+	for durable, checkpoint := range map[string]string{
 		e.OwnerDurable("shop"): `{"subscription":"shop"}`, e.OwnerDurable("billing"): `{"subscription":"billing"}`,
 		e.TapDurable("audit"): `{"subscription":"audit","renames":[{"from":"log"},{"from":"trail"}]}`,
 	} {
-		e.publishRaw("$KV."+e.FloorsBucket()+"."+durable, nil, []byte(floor))
+		e.publishRaw("$KV."+e.FloorsBucket()+"."+durable, nil, []byte(checkpoint))
 	}
 	bury := func(subscription, eventType string) {
 		msg := ev.Message(e.DeadSubject(subscription, "orders", eventType), subscription+eventType)

@@ -121,7 +121,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 	}
 	d.adapt()
 	d.attempt = d.event.LastAttempt + 1
-	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.m.decided.has(d.r.sub.Name, d.event.ID) && !d.r.past.mayHold(d.event.ID, d.signs) {
+	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.m.decided.has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
 		return true
 	}
 	// An earlier attempt may have come to something, or an operator decided.

@@ -101,3 +101,8 @@ type Counted = tally.Counted
 //
 // Deprecated: only jetmesh itself needs it.
 func Tracer(p trace.TracerProvider) trace.Tracer { return spans.Tracer(p) }
+
+// Floor is the stored position of a durable.
+//
+// Deprecated: use [Checkpoint].
+type Floor = Checkpoint

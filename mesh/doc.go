@@ -52,14 +52,14 @@
 //   - A handler that runs while its process is stopped, or loses the lease, may go on beside the next
 //     process's. Its context ends when the process notices. Nothing is started in such a process.
 //
-// # Taps and floors
+// # Taps and checkpoints
 //
 // A subscription owns its consumers: what its handler comes to is the event's status. A tap ([Tap])
 // listens beside the owner, with progress, records, dead letters and retries of its own, and tells
 // the outbox nothing. Nothing is held back for taps; what one missed is counted ([Gap]) and can be
 // published to it again from the outbox.
 //
-// Each subscription has a durable consumer on the server, whose place is checkpointed ([Floor]) every
+// Each subscription has a durable consumer on the server, whose place is checkpointed ([Checkpoint]) every
 // ten seconds and when Run ends; one at rest is looked at every minute. While it is consumed it is looked after: deleted, set back by its
 // server, or beyond the end of a stream that lost its end, it is made again behind its checkpoint; in a
 // stream that took another's place it begins anew. What was answered since the checkpoint runs once

@@ -48,7 +48,7 @@ func (r *runner) bind(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.past.load(ctx, r.m.ledger, r.sub.Name, r.signs()); err != nil {
+	if err := r.failedIDs.load(ctx, r.m.ledger, r.sub.Name, r.signs()); err != nil {
 		return err
 	}
 	if r.sub.tap { // what was removed while nobody took from it
@@ -67,23 +67,23 @@ func (r *runner) bind(ctx context.Context) error {
 // settle claims name and consumers and returns the durable. It refuses one that was made for something else.
 func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
-	floor := new(Floor)
-	switch _, found, err := r.m.floors.get(ctx, want.Durable, floor); {
+	checkpoint := new(Checkpoint)
+	switch _, found, err := r.m.checkpoints.get(ctx, want.Durable, checkpoint); {
 	case err != nil:
 		return nil, err
-	case floor.RenamedTo != "":
+	case checkpoint.RenamedTo != "":
 		return nil, fmt.Errorf("mesh: subscription %s was renamed to %s: use that name, or forget the old one with `jetmesh subs rm %s`",
-			r.sub.Name, floor.RenamedTo, r.sub.Name)
+			r.sub.Name, checkpoint.RenamedTo, r.sub.Name)
 	case !found:
-		floor = nil
+		checkpoint = nil
 	}
 	if err := r.m.restoreClaims(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.m.floors.claim(ctx, r.sub.kind(), r.sub.Name, r.sub.consumers()); err != nil {
+	if err := r.m.checkpoints.claim(ctx, r.sub.kind(), r.sub.Name, r.sub.consumers()); err != nil {
 		return nil, err
 	}
-	return r.place(ctx, stream, want, floor)
+	return r.place(ctx, stream, want, checkpoint)
 }
 
 // PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps the tap's place, and what is trimmed
@@ -99,7 +99,7 @@ func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, st
 }
 
 // place returns the durable, made or put right where that is needed.
-func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, floor *Floor) (jetstream.Consumer, error) {
+func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *Checkpoint) (jetstream.Consumer, error) {
 	c, err := stream.Consumer(ctx, want.Durable)
 	if err == nil {
 		if err := r.compare(want, c.CachedInfo().Config); err != nil {
@@ -113,7 +113,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	}
 	if c != nil {
 		d, _ := durableOf(c.CachedInfo())
-		why, _, err := misplaced(ctx, stream, d, floor)
+		why, _, err := misplaced(ctx, stream, d, checkpoint)
 		if err != nil || why == "" {
 			return c, err
 		}
@@ -123,16 +123,16 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		}
 	}
 	switch {
-	case floor == nil:
+	case checkpoint == nil:
 		r.sub.Start.apply(&want)
-	case !floor.covers(r.sub.consumers()):
-		r.log.Warn().Strs("consumers", floor.Consumers).Msg("the checkpoint knows only these consumers: the subscription begins with the oldest event")
+	case !checkpoint.covers(r.sub.consumers()):
+		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint knows only these consumers: the subscription begins with the oldest event")
 	default:
-		if err := floor.resume(ctx, stream, &want); err != nil {
+		if err := checkpoint.resume(ctx, stream, &want); err != nil {
 			return nil, err
 		}
 	}
-	floor.pause(&want, r.m.Now())
+	checkpoint.pause(&want, r.m.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
 		c, err = stream.Consumer(ctx, want.Durable)
@@ -144,7 +144,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		return nil, err
 	}
 	d, _ := durableOf(c.CachedInfo())
-	_, err = change(ctx, r.m.floors, want.Durable, func(f *Floor, _ bool) bool {
+	_, err = change(ctx, r.m.checkpoints, want.Durable, func(f *Checkpoint, _ bool) bool {
 		f.set(d, stream.CachedInfo())
 		return true
 	})

@@ -47,7 +47,7 @@ type Ahead struct {
 const keptGaps = 100
 
 // addGap joins a gap to one that it touches and that is not refilled.
-func (f *Floor) addGap(g Gap) {
+func (f *Checkpoint) addGap(g Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
 		if old := &f.Gaps[i]; old.RefilledAt.IsZero() && g.From <= old.To+1 && old.From <= g.To+1 && slices.Equal(old.Consumers, g.Consumers) {
@@ -81,8 +81,8 @@ func (g *Gap) join(o Gap) {
 
 // Gaps lists what a tap has missed, the oldest first; see [Gap].
 func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
-	var f Floor
-	_, _, err := m.floors.get(ctx, m.Names.TapDurable(subscription), &f)
+	var f Checkpoint
+	_, _, err := m.checkpoints.get(ctx, m.Names.TapDurable(subscription), &f)
 	return f.Gaps, err
 }
 
@@ -119,7 +119,7 @@ func (m *Mesh) NoteTrim(ctx context.Context, before uint64, consumers ...string)
 func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, before uint64) error {
 	var g Gap
 	var fault error
-	_, err := change(ctx, m.floors, d.Name, func(f *Floor, found bool) bool {
+	_, err := change(ctx, m.checkpoints, d.Name, func(f *Checkpoint, found bool) bool {
 		if !found || !f.of(stream.CachedInfo()) {
 			f.set(d, stream.CachedInfo())
 		}
@@ -185,7 +185,7 @@ func removed(stream jetstream.Stream) uint64 {
 // lookAhead compares what a tap knew of the messages before it with what is there, and notes what it
 // knows now. It reports the gap it found, if any. The stream had lost as many messages as before says
 // when the durable was looked up: what is purged between that and now is looked for the next time.
-func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before uint64, info *jetstream.ConsumerInfo, f *Floor, holds bool) (*Gap, error) {
+func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before uint64, info *jetstream.ConsumerInfo, f *Checkpoint, holds bool) (*Gap, error) {
 	now := Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
 		Last: stream.CachedInfo().State.LastSeq, Removed: before,
@@ -239,7 +239,7 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 // MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
 // that lie within it are closed for that consumer.
 func (m *Mesh) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
-	_, err := change(ctx, m.floors, m.Names.TapDurable(subscription), func(f *Floor, found bool) (changed bool) {
+	_, err := change(ctx, m.checkpoints, m.Names.TapDurable(subscription), func(f *Checkpoint, found bool) (changed bool) {
 		f.Gaps = slices.Clone(f.Gaps)
 		for i := range f.Gaps {
 			g := &f.Gaps[i]

@@ -109,7 +109,7 @@ func TestPurgedEventsAreMissedByTheTap(t *testing.T) {
 	await(t, "the tap to fetch ahead", func() bool { return e.tap("slow").Delivered.Stream == 2 })
 	known := func(pending uint64) func() bool {
 		return func() bool {
-			a := e.floor("tap_slow").Ahead
+			a := e.checkpoint("tap_slow").Ahead
 			return a != nil && a.Pending == pending && a.Deliveries == 2
 		}
 	}
@@ -123,7 +123,7 @@ func TestPurgedEventsAreMissedByTheTap(t *testing.T) {
 	p.cancel()
 	close(g.open)
 	p.stop()
-	a := e.floor("tap_slow").Ahead
+	a := e.checkpoint("tap_slow").Ahead
 	if a == nil {
 		t.Fatal("the checkpoint of a tap that lags does not say what is before it")
 	}

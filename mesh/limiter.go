@@ -169,7 +169,7 @@ func (l *limiter) demand() limitUser {
 func (l *limiter) reserve(ctx context.Context, me limitUser) (n int, first time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	_, err = change(ctx, l.r.m.floors, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+	_, err = change(ctx, l.r.m.checkpoints, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.m.Now()
 		n, first, changed = s.reserve(l.r.sub.Limit, me, l.r.sub.AckWait)
 		return changed

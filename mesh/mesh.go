@@ -27,7 +27,7 @@ type Config struct {
 	Prefix       string        // of streams, subjects and buckets; default "mesh"
 	Instance     string        // names this process in the delivery log; default host-pid-random
 	DrainTimeout time.Duration // how long Run waits for handlers when it ends; default 30s
-	// CheckpointInterval is the time between checkpoints of a durable, see [Floor], and between
+	// CheckpointInterval is the time between checkpoints of a durable, see [Checkpoint], and between
 	// looks at whether it still delivers; default 10s. One that has nothing to deliver is looked at six times as rarely.
 	CheckpointInterval time.Duration
 	Topology           Topology // sizes; a zero size is not compared with what exists
@@ -55,22 +55,22 @@ type Config struct {
 type Mesh struct {
 	Names Names
 
-	nc       *nats.Conn
-	js       jetstream.JetStream
-	denials  *denials
-	cfg      Config
-	log      zerolog.Logger
-	flood    logging.Flood
-	ledger   ledger
-	decided  *decided
-	clock    clock
-	floors   floors
-	outcomes chan settled
-	binding  chan struct{} // has room for bindMost
-	tracing  tracing
-	meters   meters
-	handlers handlers
-	notices  map[string]chan struct{} // by subscription: told when its assignment may have changed
+	nc          *nats.Conn
+	js          jetstream.JetStream
+	denials     *denials
+	cfg         Config
+	log         zerolog.Logger
+	flood       logging.Flood
+	ledger      ledger
+	decided     *decided
+	clock       clock
+	checkpoints checkpoints
+	outcomes    chan settled
+	binding     chan struct{} // has room for bindMost
+	tracing     tracing
+	meters      meters
+	handlers    handlers
+	notices     map[string]chan struct{} // by subscription: told when its assignment may have changed
 
 	restoring sync.Mutex
 	restored  bool // the claims of all durables are there
@@ -121,12 +121,12 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	m := &Mesh{
 		Names: names, nc: nc, js: js, denials: denials, cfg: cfg,
-		log:      cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
-		floors:   floors{js: js, names: names, opened: new(atomic.Pointer[jetstream.Stream])},
-		ledger:   ledger{js: js, names: names, opened: new(atomic.Pointer[jetstream.Stream]), fill: new(fill)},
-		outcomes: make(chan settled, outcomeBatch),
-		binding:  make(chan struct{}, bindMost),
-		meters:   newMeters(),
+		log:         cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
+		checkpoints: checkpoints{js: js, names: names, opened: new(atomic.Pointer[jetstream.Stream])},
+		ledger:      ledger{js: js, names: names, opened: new(atomic.Pointer[jetstream.Stream]), fill: new(fill)},
+		outcomes:    make(chan settled, outcomeBatch),
+		binding:     make(chan struct{}, bindMost),
+		meters:      newMeters(),
 	}
 	m.flood.Log = m.log
 	m.decided = newDecided(m.ledger)

@@ -63,7 +63,7 @@ type movePlan struct {
 }
 
 type plannedOwner struct {
-	Floor   Floor         `json:"floor"` // without consumers the subscription ends
+	Floor   Checkpoint    `json:"floor"` // without consumers the subscription ends
 	AckWait time.Duration `json:"ackWait"`
 }
 
@@ -265,7 +265,7 @@ func (m *Mesh) planOwner(ctx context.Context, s SubscriptionState, consumers []s
 		return plannedOwner{}, err
 	}
 	info := stream.CachedInfo()
-	f := Floor{
+	f := Checkpoint{
 		Subscription: s.Name, Kind: KindOwner, Consumers: consumers, Ordered: like.Metadata[metaOrdered] == "true",
 		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: m.Now().Add(MaxPause).UTC(),
 	}

@@ -25,12 +25,12 @@ func (m *Mesh) checkPlanSize(p *movePlan, from string) error {
 // applyMove replaces the durables by paused ones. Every step may be repeated.
 func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 	from, to := p.From.Floor.Subscription, p.To.Floor.Subscription
-	if err := m.floors.claim(ctx, KindOwner, to, nil); err != nil {
+	if err := m.checkpoints.claim(ctx, KindOwner, to, nil); err != nil {
 		return err
 	}
 	// Claims first: they keep processes of older releases from making the former durable again.
 	for _, consumer := range p.Consumers {
-		_, err := change(ctx, m.floors, ownerKey(consumer), func(c *claim, _ bool) bool {
+		_, err := change(ctx, m.checkpoints, ownerKey(consumer), func(c *claim, _ bool) bool {
 			*c = claim{Subscription: to, Kind: KindOwner, At: time.Now()}
 			return true
 		})
@@ -66,32 +66,32 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 
 // placeOwner gives a subscription its assignment, checkpoint and durable.
 func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
-	name, floor := o.Floor.Subscription, o.Floor
+	name, checkpoint := o.Floor.Subscription, o.Floor
 	_, err := m.assign(ctx, name, func(a *assignment) {
 		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
 		a.Handled = map[string]handled{}
-		for _, consumer := range floor.Consumers {
+		for _, consumer := range checkpoint.Consumers {
 			a.Handled[consumer] = p.Handled[consumer]
 		}
 	})
 	if err != nil {
 		return err
 	}
-	if len(floor.Consumers) == 0 {
-		floor.Consumers, floor.RenamedTo, floor.PausedUntil = lost, p.To.Floor.Subscription, time.Time{}
+	if len(checkpoint.Consumers) == 0 {
+		checkpoint.Consumers, checkpoint.RenamedTo, checkpoint.PausedUntil = lost, p.To.Floor.Subscription, time.Time{}
 	}
 	durable := m.Names.OwnerDurable(name)
 	for try := 1; ; try++ { // a process of an older release may make the durable meanwhile, with the consumers of its code
 		if err := m.deleteDurable(ctx, durable); err != nil {
 			return err
 		}
-		if _, err := change(ctx, m.floors, durable, func(f *Floor, _ bool) bool { *f = floor; return true }); err != nil {
+		if _, err := change(ctx, m.checkpoints, durable, func(f *Checkpoint, _ bool) bool { *f = checkpoint; return true }); err != nil {
 			return err
 		}
-		if floor.RenamedTo != "" {
-			return m.floors.release(ctx, nameKey(name), name)
+		if checkpoint.RenamedTo != "" {
+			return m.checkpoints.release(ctx, nameKey(name), name)
 		}
-		if _, err := m.makeDurable(ctx, floor, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
+		if _, err := m.makeDurable(ctx, checkpoint, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
 			return err
 		}
 	}

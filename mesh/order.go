@@ -25,12 +25,12 @@ const metaOrdered = "mesh.ordered"
 // next attempt here, and its followers behind it. JetStream therefore delivers in the order of
 // the stream, except what a process that ended, or a broken connection, had left unanswered: that
 // comes again, in any order, when the holder recalls it or AckWait has passed. Until all of it has
-// come, the process is in doubt, takes messages and starts none:
+// come, the process is taking over: it takes messages and starts none:
 //
 //   - A new holder notes how many messages wait for an answer, and up to where was delivered. It
 //     has seen them all when it holds as many of that range, or AckWait has passed.
 //   - Deliveries are numbered without a gap. Where one is missing, another process took it, or it
-//     was lost on its way, and doubt begins anew; it ends when as many messages are held as the
+//     was lost on its way, and a takeover begins anew; it ends when as many messages are held as the
 //     server says are unanswered.
 //   - If the count stays short, because a former holder has acked some meanwhile, the holder counts
 //     anew as a new holder would.
@@ -41,17 +41,17 @@ type order struct {
 	lease lease // of the keeping goroutine alone
 	terms chan context.Context
 
-	stream  jetstream.Stream
-	durable time.Time       // when the durable was made
-	term    context.Context // nil: this process is not the active one
-	end     context.CancelFunc
-	ends    leaseEnd
-	lanes   lanes
-	doubt   *doubt
-	last    uint64    // number of the last delivery
-	again   time.Time // when something was delivered again last
-	wake    chan struct{}
-	running map[laneKey]int // handlers, with those that were given up and those of earlier terms
+	stream   jetstream.Stream
+	durable  time.Time       // when the durable was made
+	term     context.Context // nil: this process is not the active one
+	end      context.CancelFunc
+	ends     leaseEnd
+	lanes    lanes
+	takeover *takeover
+	last     uint64    // number of the last delivery
+	again    time.Time // when something was delivered again last
+	wake     chan struct{}
+	running  map[laneKey]int // handlers, with those that were given up and those of earlier terms
 }
 
 func newOrder(r *runner) *order {
@@ -189,7 +189,7 @@ func (o *order) boundTo(created time.Time) bool {
 func (o *order) clear() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	o.term, o.doubt, o.lanes, o.r.waiting = nil, nil, newLanes(), nil
+	o.term, o.takeover, o.lanes, o.r.waiting = nil, nil, newLanes(), nil
 	o.r.tellFreed()
 }
 

@@ -124,7 +124,7 @@ func checkOrderUnderFaults(t *testing.T, faults []string) {
 			if fault == "stop" {
 				await(t, "another process to be active", func() bool { return e.leaseholder("orders") != name })
 				before := count("start")
-				// Sometimes it comes back while the other one is still in doubt.
+				// Sometimes it comes back while the other one is still taking over.
 				await(t, "the other process to work", func() bool { return dice.IntN(100) == 0 || count("start") > before })
 			}
 			if err := process.Signal(syscall.SIGCONT); err != nil {

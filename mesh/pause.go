@@ -48,7 +48,7 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 		return s, err
 	}
 	// The checkpoint first: a durable that is made again between the two is paused by it.
-	_, err = change(ctx, m.floors, durable, func(f *Floor, found bool) bool {
+	_, err = change(ctx, m.checkpoints, durable, func(f *Checkpoint, found bool) bool {
 		changed := found && !f.PausedUntil.Equal(until)
 		f.PausedUntil = until
 		return changed
@@ -65,8 +65,8 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 // applyPause lets a durable follow its checkpoint, also where somebody changes that meanwhile.
 func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 	for range 10 {
-		var f, now Floor
-		if _, found, err := m.floors.get(ctx, durable, &f); err != nil || !found {
+		var f, now Checkpoint
+		if _, found, err := m.checkpoints.get(ctx, durable, &f); err != nil || !found {
 			return err
 		}
 		var err error
@@ -81,7 +81,7 @@ func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 		if err != nil {
 			return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
 		}
-		if _, _, err := m.floors.get(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
+		if _, _, err := m.checkpoints.get(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (m *Mesh) ReconcilePauses(ctx context.Context) error {
 }
 
 // pause sets a durable that is to be made as the checkpoint says.
-func (f *Floor) pause(cfg *jetstream.ConsumerConfig, now time.Time) {
+func (f *Checkpoint) pause(cfg *jetstream.ConsumerConfig, now time.Time) {
 	if f != nil && f.PausedUntil.After(now) {
 		until := f.PausedUntil.UTC()
 		cfg.PauseUntil = &until

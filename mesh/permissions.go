@@ -45,10 +45,10 @@ func inboxOf(user string) string { return "_INBOX_" + user }
 // where a push consumer delivers.
 func (n Names) Permissions(r Role) Permissions {
 	events, dead, outcomes := n.EventsStream(), n.DeadStream(), n.OutcomesStream()
-	failures, floors := "KV_"+n.FailuresBucket(), "KV_"+n.FloorsBucket()
+	failures, checkpoints := "KV_"+n.FailuresBucket(), "KV_"+n.FloorsBucket()
 	hints, commands := n.CommandsStream(), "KV_"+n.CommandsBucket()
 	admin, audit, webhooks := "KV_"+n.AdminBucket(), n.AuditStream(), "KV_"+n.WebhooksBucket()
-	all := []string{events, dead, outcomes, failures, floors, hints, commands, admin, "KV_" + n.RulesBucket(), n.NotificationsStream(),
+	all := []string{events, dead, outcomes, failures, checkpoints, hints, commands, admin, "KV_" + n.RulesBucket(), n.NotificationsStream(),
 		webhooks, n.AttemptsStream()}
 
 	// What the server tells of itself and of the user's own rights.
@@ -95,7 +95,7 @@ func (n Names) Permissions(r Role) Permissions {
 		list(failures)
 		add("$KV."+n.FailuresBucket()+".>", "$JS.API.STREAM.PURGE."+failures)
 		// Gaps that a trim leaves to a tap, in its checkpoint; no claims.
-		read(floors)
+		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".*")
 		// Dead letters end with their rows.
 		read(dead)
@@ -114,13 +114,13 @@ func (n Names) Permissions(r Role) Permissions {
 		list(failures)
 		add("$KV." + n.FailuresBucket() + ".>")
 		// Checkpoints and claims.
-		read(floors)
+		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".>")
 		if r == RoleWebhook {
 			// Endpoints with their secrets, which no other service may read, and whether they are enabled.
 			read(webhooks)
 			list(webhooks)
-			list(floors)
+			list(checkpoints)
 			// What came of each request.
 			add(n.AttemptSubject("*"))
 			break
@@ -153,7 +153,7 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
 		// Notifications of failures: rules, what is on its way, what a subject is told, and how far failures were read.
 		add("$KV."+n.RulesBucket()+".>", n.NotificationSubject(">"), "$JS.ACK."+failures+"."+NotifyDurable+".>", "$JS.ACK."+commands+"."+NotifyDurable+".>",
-			"$JS.ACK."+floors+"."+NotifyDurable+".>")
+			"$JS.ACK."+checkpoints+"."+NotifyDurable+".>")
 		// Webhook endpoints; the tests of them are noted, too.
 		add("$KV."+n.WebhooksBucket()+".>", n.AttemptSubject("*"))
 	case RoleReceiver:

@@ -60,7 +60,7 @@ func (s *Subscribed) handles(e *Event) bool {
 func (m *Mesh) Processes(ctx context.Context) ([]Process, error) {
 	var list []Process
 	now := m.Now()
-	err := m.floors.all(ctx, processKey+"*", func(_ string, data []byte) {
+	err := m.checkpoints.all(ctx, processKey+"*", func(_ string, data []byte) {
 		var p Process
 		if json.Unmarshal(data, &p) == nil && now.Sub(p.SeenAt) < processLost {
 			list = append(list, p)
@@ -74,7 +74,7 @@ func (m *Mesh) Processes(ctx context.Context) ([]Process, error) {
 func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 	now := m.Now()
 	var gone []string
-	err := m.floors.all(ctx, processKey+"*", func(key string, data []byte) {
+	err := m.checkpoints.all(ctx, processKey+"*", func(key string, data []byte) {
 		var p Process
 		if json.Unmarshal(data, &p) != nil || now.Sub(p.SeenAt) > 10*processLost {
 			gone = append(gone, key)
@@ -84,7 +84,7 @@ func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 		return err
 	}
 	for _, key := range gone {
-		if err := remove(ctx, m.floors, key, func(p Process) bool { return now.Sub(p.SeenAt) < processLost }); err != nil {
+		if err := remove(ctx, m.checkpoints, key, func(p Process) bool { return now.Sub(p.SeenAt) < processLost }); err != nil {
 			return err
 		}
 	}
@@ -116,8 +116,8 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 	for shown := false; ; {
 		p.SeenAt = m.Now().UTC()
 		err := errNotForProcesses
-		if shown = shown || !m.floors.halfFull(ctx); shown {
-			_, err = change(ctx, m.floors, key, func(now *Process, _ bool) bool { *now = p; return true })
+		if shown = shown || !m.checkpoints.halfFull(ctx); shown {
+			_, err = change(ctx, m.checkpoints, key, func(now *Process, _ bool) bool { *now = p; return true })
 		}
 		if err != nil && ctx.Err() == nil {
 			m.log.Debug().Err(err).Msg("this process is not shown to operators")
@@ -137,7 +137,7 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 		if shown && m.nc.IsConnected() {
 			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 			defer cancel()
-			_ = remove(ending, m.floors, key, func(Process) bool { return false }) // or it is forgotten later
+			_ = remove(ending, m.checkpoints, key, func(Process) bool { return false }) // or it is forgotten later
 		}
 		return
 	}

@@ -145,13 +145,13 @@ func (p *puller) untilSilent() time.Duration {
 func (p *puller) run(ctx context.Context) error {
 	r := p.r
 	for {
-		room := r.awaitRoom(ctx)
+		room := r.awaitPrefetch(ctx)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		// Only after a filled request: otherwise a reconnect would have all idle subscriptions list their records at once.
-		if signs := r.signs(); p.due.Load() <= 0 && !r.past.of(signs) && r.m.nc.IsConnected() {
-			if err := r.past.load(ctx, r.m.ledger, r.sub.Name, signs); err != nil {
+		if signs := r.signs(); p.due.Load() <= 0 && !r.failedIDs.of(signs) && r.m.nc.IsConnected() {
+			if err := r.failedIDs.load(ctx, r.m.ledger, r.sub.Name, signs); err != nil {
 				return err
 			}
 		}

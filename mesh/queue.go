@@ -28,7 +28,7 @@ func queueKey(name string) string { return "queue." + name }
 
 // PlaceQueue makes a queue known to operators' replays. One that exists stays as it is.
 func (m *Mesh) PlaceQueue(ctx context.Context, name string, consumers []string) error {
-	_, err := change(ctx, m.floors, queueKey(name), func(q *Queue, found bool) bool {
+	_, err := change(ctx, m.checkpoints, queueKey(name), func(q *Queue, found bool) bool {
 		q.Consumers = consumers
 		return !found
 	})
@@ -37,11 +37,11 @@ func (m *Mesh) PlaceQueue(ctx context.Context, name string, consumers []string) 
 
 // Queues lists all queues by name.
 func (m *Mesh) Queues(ctx context.Context) (map[string]Queue, error) {
-	return floorsUnder[Queue](ctx, m.floors, queueKey(""))
+	return checkpointsUnder[Queue](ctx, m.checkpoints, queueKey(""))
 }
 
-// floorsUnder decodes the documents whose key is a prefix and one more token, by that token.
-func floorsUnder[T any](ctx context.Context, f floors, prefix string) (map[string]T, error) {
+// checkpointsUnder decodes the documents whose key is a prefix and one more token, by that token.
+func checkpointsUnder[T any](ctx context.Context, f checkpoints, prefix string) (map[string]T, error) {
 	all := map[string]T{}
 	var broken error
 	err := f.all(ctx, prefix+"*", func(key string, data []byte) {
@@ -60,17 +60,17 @@ func (m *Mesh) RemoveQueue(ctx context.Context, name string) error {
 	if _, err := m.purgeSubject(ctx, m.Names.QueuesStream(), m.Names.QueueSubject(name)); err != nil {
 		return err
 	}
-	if err := remove(ctx, m.floors, queueGapsKey(name), func([]QueueGap) bool { return false }); err != nil {
+	if err := remove(ctx, m.checkpoints, queueGapsKey(name), func([]QueueGap) bool { return false }); err != nil {
 		return err
 	}
-	return remove(ctx, m.floors, queueKey(name), func(Queue) bool { return false })
+	return remove(ctx, m.checkpoints, queueKey(name), func(Queue) bool { return false })
 }
 
 // Destination is [Mesh.Subscription] that also finds queues.
 func (m *Mesh) Destination(ctx context.Context, name string) (SubscriptionState, error) {
 	if strings.HasPrefix(name, QueuePrefix) && validName(name, maxConsumer) {
 		q := new(Queue)
-		if _, found, err := m.floors.get(ctx, queueKey(name), q); err != nil || found {
+		if _, found, err := m.checkpoints.get(ctx, queueKey(name), q); err != nil || found {
 			return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: q}, err
 		}
 	}
@@ -118,7 +118,7 @@ func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (Subs
 	if queue.Queue == nil {
 		return s, err
 	}
-	*queue.Queue, err = change(ctx, m.floors, queueKey(name), func(q *Queue, found bool) bool {
+	*queue.Queue, err = change(ctx, m.checkpoints, queueKey(name), func(q *Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
 	})

@@ -65,8 +65,8 @@ func (m *Mesh) RetireTap(ctx context.Context, name string) error {
 	if err := m.RemoveSubscription(ctx, name, RemoveOptions{}); err != nil {
 		return err
 	}
-	if err := remove(ctx, m.floors, retriesKey(name), func(int) bool { return false }); err != nil {
+	if err := remove(ctx, m.checkpoints, retriesKey(name), func(int) bool { return false }); err != nil {
 		return err
 	}
-	return remove(ctx, m.floors, m.Names.TapDurable(name), func(Floor) bool { return false })
+	return remove(ctx, m.checkpoints, m.Names.TapDurable(name), func(Checkpoint) bool { return false })
 }

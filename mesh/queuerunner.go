@@ -138,7 +138,7 @@ func (r *QueueRunner) followEvents(ctx context.Context) {
 }
 
 func (r *QueueRunner) followPauses(ctx context.Context, current func()) {
-	prefix := r.m.floors.subject(queueKey(""))
+	prefix := r.m.checkpoints.subject(queueKey(""))
 	read.Source{JS: r.m.js, Stream: "KV_" + r.m.Names.FloorsBucket(), Subject: prefix + "*"}.Follow(ctx, read.Follower{
 		Failed:  r.failed,
 		Current: func(at read.Moment) { r.m.clock.set(at.Server); current() },

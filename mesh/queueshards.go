@@ -45,7 +45,7 @@ func (m *Mesh) QueueRunners(ctx context.Context) (instances []string, ever bool,
 		return nil, false, err
 	}
 	var holders map[string]shardHolder
-	_, ever, err = m.floors.get(ctx, shardsKey, &holders)
+	_, ever, err = m.checkpoints.get(ctx, shardsKey, &holders)
 	for _, h := range holders {
 		if m.Now().Sub(h.At) < 4*shardTTL {
 			instances = append(instances, h.Instance)
@@ -72,7 +72,7 @@ func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (sh
 	ctx, cancel := context.WithTimeout(ctx, shardTTL/2)
 	defer cancel()
 	l.beat++
-	_, err = change(ctx, l.m.floors, shardsKey, func(doc *map[string]shardHolder, _ bool) bool {
+	_, err = change(ctx, l.m.checkpoints, shardsKey, func(doc *map[string]shardHolder, _ bool) bool {
 		held, holders := (*doc)[l.id].Shards, l.living(*doc)
 		free := ^held
 		for _, h := range holders {

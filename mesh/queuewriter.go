@@ -45,7 +45,7 @@ func queueGapsKey(name string) string { return "queue-gaps." + name }
 
 // QueueGaps lists the open gaps of all queues that have some, the oldest first.
 func (m *Mesh) QueueGaps(ctx context.Context) (map[string][]QueueGap, error) {
-	gaps, err := floorsUnder[[]QueueGap](ctx, m.floors, queueGapsKey(""))
+	gaps, err := checkpointsUnder[[]QueueGap](ctx, m.checkpoints, queueGapsKey(""))
 	maps.DeleteFunc(gaps, func(_ string, list []QueueGap) bool { return len(list) == 0 })
 	return gaps, err
 }
@@ -60,7 +60,7 @@ const keptQueueGaps = 50
 
 // addQueueGap extends the latest gap if the queue was full ever since, and no refill of that gap has begun.
 func (m *Mesh) addQueueGap(ctx context.Context, name string, g QueueGap, fullSince bool) error {
-	_, err := change(ctx, m.floors, queueGapsKey(name), func(gaps *[]QueueGap, _ bool) bool {
+	_, err := change(ctx, m.checkpoints, queueGapsKey(name), func(gaps *[]QueueGap, _ bool) bool {
 		for i, old := range slices.Backward(*gaps) {
 			if !old.sameOrigin(g) {
 				continue
@@ -83,7 +83,7 @@ func (m *Mesh) addQueueGap(ctx context.Context, name string, g QueueGap, fullSin
 
 // AdvanceQueueGap notes that a gap was refilled up to the row g.After, or wholly. What was added to the gap meanwhile stays open.
 func (m *Mesh) AdvanceQueueGap(ctx context.Context, name string, g QueueGap, done bool) error {
-	_, err := change(ctx, m.floors, queueGapsKey(name), func(gaps *[]QueueGap, _ bool) bool {
+	_, err := change(ctx, m.checkpoints, queueGapsKey(name), func(gaps *[]QueueGap, _ bool) bool {
 		i := slices.IndexFunc(*gaps, func(old QueueGap) bool { return old.covers(g) && old.Since.Equal(g.Since) })
 		if i < 0 {
 			return false

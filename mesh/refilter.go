@@ -57,14 +57,14 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 			return 0, err
 		}
 	}
-	if err := m.floors.claim(ctx, s.Kind, name, consumers); err != nil {
+	if err := m.checkpoints.claim(ctx, s.Kind, name, consumers); err != nil {
 		return 0, err
 	}
 
 	durable := m.Names.durableName(s.Kind, name)
-	floor := Floor{}
+	checkpoint := Checkpoint{}
 	if s.Floor != nil {
-		floor = *s.Floor
+		checkpoint = *s.Floor
 	}
 	var old *jetstream.ConsumerInfo
 	if s.Durable != nil {
@@ -73,15 +73,15 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 			return 0, fmt.Errorf("mesh: look up durable %s: %w", durable, err)
 		}
 		old = c.CachedInfo()
-		if floor, err = m.checkpointNow(ctx, durable); err != nil {
+		if checkpoint, err = m.checkpointNow(ctx, durable); err != nil {
 			return 0, err
 		}
 	}
-	place, again, err := m.placeFor(ctx, stream, floor, consumers, o.KeepPlace)
+	place, again, err := m.placeFor(ctx, stream, checkpoint, consumers, o.KeepPlace)
 	if err != nil {
 		return 0, err
 	}
-	floor, err = change(ctx, m.floors, durable, func(f *Floor, _ bool) bool {
+	checkpoint, err = change(ctx, m.checkpoints, durable, func(f *Checkpoint, _ bool) bool {
 		f.Subscription, f.Kind, f.Consumers = name, s.Kind, consumers
 		f.StreamCreated, f.Seq, f.At = stream.CachedInfo().Created, place, stream.CachedInfo().TimeStamp
 		return true
@@ -96,7 +96,7 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 		if err := m.deleteDurable(ctx, durable); err != nil {
 			return 0, err
 		}
-		if _, err := m.makeDurable(ctx, floor, old.Config.AckWait); err != nil {
+		if _, err := m.makeDurable(ctx, checkpoint, old.Config.AckWait); err != nil {
 			return 0, err
 		}
 	}
@@ -108,17 +108,17 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 
 // placeFor is the sequence behind which a durable must begin that gets other consumers, and the number
 // of messages of those it keeps that it had answered from there on.
-func (m *Mesh) placeFor(ctx context.Context, stream jetstream.Stream, floor Floor, consumers []string, keep bool) (place, again uint64, err error) {
-	if floor.of(stream.CachedInfo()) {
-		place = floor.Seq
+func (m *Mesh) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
+	if checkpoint.of(stream.CachedInfo()) {
+		place = checkpoint.Seq
 	}
 	if keep || place == 0 {
 		return place, 0, nil
 	}
 	answered := place
-	kept := []string{m.Names.ReplayFilter(floor.Subscription)}
+	kept := []string{m.Names.ReplayFilter(checkpoint.Subscription)}
 	for _, c := range consumers {
-		if slices.Contains(floor.Consumers, c) {
+		if slices.Contains(checkpoint.Consumers, c) {
 			kept = append(kept, m.Names.ConsumerFilter(c))
 			continue
 		}

@@ -46,7 +46,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	if err := m.checkIdle(ctx, old, force); err != nil {
 		return err
 	}
-	if err := m.floors.claim(ctx, old.Kind, to, nil); err != nil {
+	if err := m.checkpoints.claim(ctx, old.Kind, to, nil); err != nil {
 		return err
 	}
 
@@ -63,7 +63,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 			return err
 		}
 	}
-	floor, err := change(ctx, m.floors, oldDurable, func(f *Floor, _ bool) bool { f.RenamedTo = to; return true })
+	checkpoint, err := change(ctx, m.checkpoints, oldDurable, func(f *Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	if err != nil {
 		return err
 	}
-	if err := m.moveReplays(ctx, floor, from, to); err != nil {
+	if err := m.moveReplays(ctx, checkpoint, from, to); err != nil {
 		return err
 	}
 	if a, err := m.assignment(ctx, from); err != nil {
@@ -85,11 +85,11 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		}
 	}
 
-	floor.Subscription, floor.RenamedTo = to, ""
-	floor.Renames = append(floor.Renames, Rename{From: from, At: time.Now()})
-	_, err = change(ctx, m.floors, m.Names.durableName(old.Kind, to), func(f *Floor, found bool) bool {
+	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
+	checkpoint.Renames = append(checkpoint.Renames, Rename{From: from, At: time.Now()})
+	_, err = change(ctx, m.checkpoints, m.Names.durableName(old.Kind, to), func(f *Checkpoint, found bool) bool {
 		if !found {
-			*f = floor
+			*f = checkpoint
 		}
 		return !found
 	})
@@ -97,8 +97,8 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		return err
 	}
 	if old.Kind == KindOwner {
-		for _, c := range floor.Consumers {
-			_, err := change(ctx, m.floors, ownerKey(c), func(c *claim, _ bool) bool {
+		for _, c := range checkpoint.Consumers {
+			_, err := change(ctx, m.checkpoints, ownerKey(c), func(c *claim, _ bool) bool {
 				*c = claim{Subscription: to, Kind: old.Kind, At: time.Now()}
 				return true
 			})
@@ -108,7 +108,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		}
 	}
 	if ackWait > 0 {
-		if _, err := m.makeDurable(ctx, floor, ackWait); err != nil {
+		if _, err := m.makeDurable(ctx, checkpoint, ackWait); err != nil {
 			return err
 		}
 	}
@@ -120,7 +120,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	if err := m.purgeKeys(ctx, "KV_"+m.Names.FailuresBucket(), copied); err != nil {
 		return err
 	}
-	return m.floors.release(ctx, nameKey(from), from)
+	return m.checkpoints.release(ctx, nameKey(from), from)
 }
 
 // moveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
@@ -168,14 +168,14 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 }
 
 // moveReplays publishes what was replayed to the old name, and perhaps not answered, to the new one.
-func (m *Mesh) moveReplays(ctx context.Context, floor Floor, from, to string) error {
+func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
 	stream, err := m.Events(ctx)
 	if err != nil {
 		return err
 	}
 	next := uint64(1)
-	if floor.of(stream.CachedInfo()) {
-		next = floor.Seq + 1
+	if checkpoint.of(stream.CachedInfo()) {
+		next = checkpoint.Seq + 1
 	}
 	return m.copyReplays(ctx, stream, next, math.MaxUint64, from, to)
 }
@@ -221,8 +221,8 @@ func (m *Mesh) copyReplays(ctx context.Context, stream jetstream.Stream, next, b
 func (m *Mesh) formerNames(ctx context.Context, subscription string) ([]string, error) {
 	var names []string
 	for _, kind := range []string{KindOwner, KindTap} {
-		var f Floor
-		if _, _, err := m.floors.get(ctx, m.Names.durableName(kind, subscription), &f); err != nil {
+		var f Checkpoint
+		if _, _, err := m.checkpoints.get(ctx, m.Names.durableName(kind, subscription), &f); err != nil {
 			return nil, err
 		}
 		for _, r := range f.Renames {

@@ -16,7 +16,7 @@ func retriesKey(subscription string) string { return "retries." + subscription }
 // noteRetries stores the subscription's number where it is another one.
 func (r *runner) noteRetries(ctx context.Context) {
 	want := r.sub.retries(new(Event))
-	_, err := change(ctx, r.m.floors, retriesKey(r.sub.Name), func(n *int, found bool) bool {
+	_, err := change(ctx, r.m.checkpoints, retriesKey(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want
 		return !same
@@ -32,7 +32,7 @@ func (m *Mesh) Retries(ctx context.Context, subscription string, maxRetries int)
 		return MaxRetries(maxRetries), nil
 	}
 	n := defaultMaxRetries
-	_, _, err := m.floors.get(ctx, retriesKey(subscription), &n)
+	_, _, err := m.checkpoints.get(ctx, retriesKey(subscription), &n)
 	return n, err
 }
 
@@ -43,7 +43,7 @@ type retriesView struct {
 }
 
 func (v *retriesView) follow(ctx context.Context, m *Mesh) {
-	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.floors.subject(retriesKey("*"))}
+	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.subject(retriesKey("*"))}
 	source.Follow(ctx, read.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(m.log, err).Msg("retries of subscriptions cannot be followed, trying again") },
@@ -57,7 +57,7 @@ func (v *retriesView) follow(ctx context.Context, m *Mesh) {
 			if v.of == nil {
 				v.of = map[string]int{}
 			}
-			v.of[strings.TrimPrefix(msg.Subject, m.floors.subject(retriesKey("")))] = n
+			v.of[strings.TrimPrefix(msg.Subject, m.checkpoints.subject(retriesKey("")))] = n
 		},
 	})
 }

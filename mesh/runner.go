@@ -19,15 +19,15 @@ const abandonAfter = 2 * time.Second
 
 // A runner is one subscription at work.
 type runner struct {
-	m        *Mesh
-	sub      *Subscription
-	log      zerolog.Logger
-	began    time.Time
-	consumer jetstream.Consumer
-	past     past
-	order    *order   // nil unless the subscription is ordered
-	limiter  *limiter // nil unless it has a Limit
-	meters   subscriptionMeters
+	m         *Mesh
+	sub       *Subscription
+	log       zerolog.Logger
+	began     time.Time
+	consumer  jetstream.Consumer
+	failedIDs failedIDs
+	order     *order   // nil unless the subscription is ordered
+	limiter   *limiter // nil unless it has a Limit
+	meters    subscriptionMeters
 
 	running  sync.WaitGroup  // what was started and is not settled
 	freed    chan struct{}   // told when there is more room for messages
@@ -37,7 +37,7 @@ type runner struct {
 	round    atomic.Uint64   // of consuming
 	taken    atomic.Uint64   // messages
 	idle     idle            // the supervisor's
-	ahead    ahead
+	prefetch prefetch
 
 	mu        sync.Mutex
 	active    map[*delivery]struct{} // taken and not answered yet
@@ -82,7 +82,7 @@ func (r *runner) run(ctx context.Context) {
 	r.stopping = ctx.Done()
 	watching, stopWatching := context.WithCancel(handlers)
 	var watch sync.WaitGroup
-	watch.Go(func() { r.watch(watching, handlers) })
+	watch.Go(func() { r.heartbeat(watching, handlers) })
 	watch.Go(func() { r.supervise(watching) })
 	if r.order != nil {
 		watch.Go(func() { r.order.keep(watching, handlers) })
@@ -157,7 +157,7 @@ func (r *runner) take(handlers context.Context, msg *pulled) {
 	d := &delivery{r: r, msg: msg, startedAt: time.Now(), signs: r.signs(), stream: r.streamOf()}
 	r.mu.Lock()
 	// A request that was given up for lost may still be answered, and bring more than there is room for.
-	refused := r.stopped || len(r.waiting) >= (2+aheadMost)*r.sub.Concurrency
+	refused := r.stopped || len(r.waiting) >= (2+prefetchMost)*r.sub.Concurrency
 	if !refused {
 		r.active[d] = struct{}{}
 		r.waiting = append(r.waiting, d)
@@ -173,7 +173,7 @@ func (r *runner) take(handlers context.Context, msg *pulled) {
 func (r *runner) startLocked(handlers context.Context) {
 	r.nextSuspectLocked()
 	for r.busy < r.slotsLocked() && !r.stopped && len(r.waiting) > 0 {
-		if r.order != nil && (r.order.doubt != nil || !r.order.liveLocked()) {
+		if r.order != nil && (r.order.takeover != nil || !r.order.liveLocked()) {
 			return
 		}
 		d := r.waiting[0]
@@ -201,7 +201,7 @@ func (r *runner) release(handlers context.Context, givenUp bool, w worker) {
 		return
 	}
 	r.busy--
-	r.ahead.handled++
+	r.prefetch.handled++
 	r.startLocked(handlers)
 	r.tellFreed()
 }

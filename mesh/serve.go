@@ -172,7 +172,7 @@ func reportKey(subscription, instance string) string {
 
 func (m *Mesh) report(ctx context.Context, subscription string, r stopReport) error {
 	r.Instance = m.cfg.Instance
-	_, err := change(ctx, m.floors, reportKey(subscription, KeyToken(r.Instance)), func(stored *stopReport, _ bool) bool { *stored = r; return true })
+	_, err := change(ctx, m.checkpoints, reportKey(subscription, KeyToken(r.Instance)), func(stored *stopReport, _ bool) bool { *stored = r; return true })
 	return err
 }
 

@@ -20,7 +20,7 @@ const maxNotifications, maxNotification = 10_000, 32 << 10
 const maxRules = 128 << 20 // bytes of rules, and of notifications that are remembered
 
 // A subscription's checkpoint and claims take a KiB, a tap's with a hundred gaps 25. Processes describe themselves in half of it at most.
-const maxFloors = 128 << 20
+const maxCheckpoints = 128 << 20
 
 // An endpoint's document has its settings, headers and secrets.
 const maxWebhooks, maxWebhook = 64 << 20, 64 << 10
@@ -90,9 +90,9 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	failures.MaxBytes = t.MaxLedger
 	failures.AllowRollup = true
 
-	floors := bucket(n.FloorsBucket(), "checkpoints of the mesh's durables")
-	floors.AllowRollup = true
-	floors.MaxBytes = min(t.MaxLedger, maxFloors)
+	checkpoints := bucket(n.FloorsBucket(), "checkpoints of the mesh's durables")
+	checkpoints.AllowRollup = true
+	checkpoints.MaxBytes = min(t.MaxLedger, maxCheckpoints)
 
 	// Hints only: what is lost, an executor's sweep hints at again. So what is full drops the oldest.
 	hints := base(n.CommandsStream(), n.prefix+".commands.>")
@@ -143,7 +143,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	attempts.MaxAge = 7 * 24 * time.Hour
 	attempts.Discard = jetstream.DiscardOld
 
-	return []jetstream.StreamConfig{events, dead, outcomes, failures, floors, hints, commands, admin, audit, rules, notifications, webhooks, attempts}
+	return []jetstream.StreamConfig{events, dead, outcomes, failures, checkpoints, hints, commands, admin, audit, rules, notifications, webhooks, attempts}
 }
 
 // Streams looks up the mesh's streams and the streams of its buckets, with their state and, in a cluster, their

@@ -169,9 +169,9 @@ func TestSecondOwnerOfAConsumerIsRefused(t *testing.T) {
 		if e.durable("other") != nil {
 			t.Errorf("claims %s: the refused subscription has a durable", claims)
 		}
-		floors, err := e.js.Stream(t.Context(), "KV_"+e.FloorsBucket())
+		checkpoints, err := e.js.Stream(t.Context(), "KV_"+e.FloorsBucket())
 		if err == nil {
-			err = floors.Purge(t.Context())
+			err = checkpoints.Purge(t.Context())
 		}
 		if err != nil {
 			t.Fatal(err)

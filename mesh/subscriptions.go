@@ -18,12 +18,12 @@ import (
 
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
 type SubscriptionState struct {
-	Name      string   `json:"name"`
-	Kind      string   `json:"kind"` // KindOwner or KindTap
-	Consumers []string `json:"consumers"`
-	Durable   *Durable `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
-	Floor     *Floor   `json:"floor"`           // nil when nothing was checkpointed yet
-	Queue     *Queue   `json:"queue,omitempty"` // in place of a durable, see [Mesh.Destination]
+	Name      string      `json:"name"`
+	Kind      string      `json:"kind"` // KindOwner or KindTap
+	Consumers []string    `json:"consumers"`
+	Durable   *Durable    `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
+	Floor     *Checkpoint `json:"floor"`           // nil when nothing was checkpointed yet
+	Queue     *Queue      `json:"queue,omitempty"` // in place of a durable, see [Mesh.Destination]
 }
 
 // Lag is the number of messages that wait for the subscription, 0 without a durable.
@@ -55,8 +55,8 @@ var ErrInUse = errors.New("mesh: the subscription is being consumed: stop its pr
 func (m *Mesh) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
 	byDurable := map[string]*SubscriptionState{}
 	var broken error
-	err := m.floors.all(ctx, "*", func(key string, data []byte) {
-		f := new(Floor)
+	err := m.checkpoints.all(ctx, "*", func(key string, data []byte) {
+		f := new(Checkpoint)
 		if err := json.Unmarshal(data, f); err != nil {
 			broken = fmt.Errorf("mesh: decode checkpoint %s: %w", key, err)
 			return
@@ -154,7 +154,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 	s, err := m.Subscription(ctx, name)
 	if errors.Is(err, ErrNoSubscription) {
 		var c claim // of one that never got as far as a durable
-		_, claimed, getErr := m.floors.get(ctx, nameKey(name), &c)
+		_, claimed, getErr := m.checkpoints.get(ctx, nameKey(name), &c)
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
@@ -187,16 +187,16 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := remove(ctx, m.floors, m.Names.durableName(s.Kind, name), func(Floor) bool { return false }); err != nil {
+		if err := remove(ctx, m.checkpoints, m.Names.durableName(s.Kind, name), func(Checkpoint) bool { return false }); err != nil {
 			return done, err
 		}
-		if err := remove(ctx, m.floors, limitKey(name), func(limitState) bool { return false }); err != nil {
+		if err := remove(ctx, m.checkpoints, limitKey(name), func(limitState) bool { return false }); err != nil {
 			return done, err
 		}
-		if err := remove(ctx, m.floors, retriesKey(name), func(int) bool { return false }); err != nil {
+		if err := remove(ctx, m.checkpoints, retriesKey(name), func(int) bool { return false }); err != nil {
 			return done, err
 		}
-		if err := remove(ctx, m.floors, assignmentKey(name), func(assignment) bool { return false }); err != nil {
+		if err := remove(ctx, m.checkpoints, assignmentKey(name), func(assignment) bool { return false }); err != nil {
 			return done, err
 		}
 	}
@@ -210,7 +210,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 // consumers that are not kept.
 func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) error {
 	var keys []string
-	err := m.floors.all(ctx, ownerKey("*"), func(key string, _ []byte) {
+	err := m.checkpoints.all(ctx, ownerKey("*"), func(key string, _ []byte) {
 		if consumer := strings.TrimPrefix(key, ownerKey("")); !slices.Contains(keep, consumer) {
 			keys = append(keys, key)
 		}
@@ -222,7 +222,7 @@ func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) er
 		keys = append(keys, nameKey(name))
 	}
 	for _, key := range keys {
-		if err := m.floors.release(ctx, key, name); err != nil {
+		if err := m.checkpoints.release(ctx, key, name); err != nil {
 			return err
 		}
 	}
@@ -230,8 +230,8 @@ func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) er
 }
 
 // checkpointNow stores where a durable stands and returns that.
-func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Floor, error) {
-	return change(ctx, m.floors, durable, func(f *Floor, _ bool) bool {
+func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Checkpoint, error) {
+	return change(ctx, m.checkpoints, durable, func(f *Checkpoint, _ bool) bool {
 		stream, err := m.js.Stream(ctx, m.Names.EventsStream())
 		if err != nil {
 			return false
@@ -256,7 +256,7 @@ func (m *Mesh) deleteDurable(ctx context.Context, name string) error {
 }
 
 // makeDurable makes the durable of a subscription behind its checkpoint.
-func (m *Mesh) makeDurable(ctx context.Context, f Floor, ackWait time.Duration) (*Durable, error) {
+func (m *Mesh) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Duration) (*Durable, error) {
 	stream, err := m.Events(ctx)
 	if err != nil {
 		return nil, err

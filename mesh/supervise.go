@@ -46,8 +46,8 @@ func (r *runner) supervise(ctx context.Context) {
 // stores the new checkpoint.
 func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	name := r.durableName()
-	var floor Floor
-	revision, _, err := r.m.floors.get(ctx, name, &floor)
+	var checkpoint Checkpoint
+	revision, _, err := r.m.checkpoints.get(ctx, name, &checkpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -69,13 +69,13 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	}
 	info := c.CachedInfo()
 	d, ok := durableOf(info)
-	if !ok || floor.RenamedTo != "" {
+	if !ok || checkpoint.RenamedTo != "" {
 		return info, nil // it was changed by other hands; bind says so
 	}
 	if !r.follows(info.Config) {
 		_ = r.outdate()
 	}
-	why, holds, err := misplaced(ctx, stream, d, &floor)
+	why, holds, err := misplaced(ctx, stream, d, &checkpoint)
 	if err != nil {
 		return info, err
 	}
@@ -83,8 +83,8 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		r.bindAgain(fmt.Errorf("mesh: durable %s is out of place: %s", name, why))
 		return info, nil
 	}
-	next := floor
-	moved := !holds || d.AckFloor > floor.Seq || len(floor.Consumers) != len(d.Consumers)
+	next := checkpoint
+	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
 	if moved {
 		next.set(d, stream.CachedInfo())
 	}
@@ -94,10 +94,10 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 			return info, err
 		}
 	}
-	if !moved && next.Ahead == nil && floor.Ahead == nil {
+	if !moved && next.Ahead == nil && checkpoint.Ahead == nil {
 		return info, nil
 	}
-	err = r.m.floors.put(ctx, name, next, revision)
+	err = r.m.checkpoints.put(ctx, name, next, revision)
 	switch {
 	case errors.Is(err, ErrConflict): // another process has just done it
 		return info, nil
@@ -128,7 +128,7 @@ func (r *runner) startRound() {
 func (r *runner) hasRoom() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.stopped && r.roomLocked() >= r.leastRoomLocked()
+	return !r.stopped && r.prefetchLocked() >= r.leastPrefetchLocked()
 }
 
 // idle watches over a durable that has messages and delivers none though there is room for them, as

@@ -32,8 +32,8 @@ func TestDurableThatIsDeletedUnderLoadLosesNothing(t *testing.T) {
 	await(t, "the durables", func() bool { return e.durable("orders") != nil && e.tap("hooks") != nil })
 	first := e.event("orders")
 	seq := e.publish(first)
-	e.awaitFloor("own_orders", seq)
-	e.awaitFloor("tap_hooks", seq)
+	e.awaitCheckpoint("own_orders", seq)
+	e.awaitCheckpoint("tap_hooks", seq)
 	var events []mesh.Event
 	for range 3 {
 		events = append(events, e.publishMany(20, "orders")...)
@@ -61,7 +61,7 @@ func TestSubscriptionWaitsForItsStream(t *testing.T) {
 	h, fn := script()
 	p := e.handleOn(e.mesh(often), orders(fn))
 	e.publishMany(5, "orders")
-	e.awaitFloor("own_orders", 5)
+	e.awaitCheckpoint("own_orders", 5)
 	for _, stream := range []string{e.EventsStream(), e.OutcomesStream(), "KV_" + e.FailuresBucket(), "KV_" + e.FloorsBucket()} {
 		if err := e.js.DeleteStream(t.Context(), stream); err != nil {
 			t.Fatal(err)
@@ -92,7 +92,7 @@ func TestPowerCutThatTakesTheStreamsEndLeavesNoDeafDurable(t *testing.T) {
 	// A server that crashes has forgotten the latest acks too: they are asked for again, quickly.
 	e.handleOn(e.mesh(often), with(orders(fn), func(s *mesh.Subscription) { s.AckWait = ackWait }))
 	e.publishMany(5, "orders")
-	e.awaitFloor("own_orders", 5)
+	e.awaitCheckpoint("own_orders", 5)
 	messages, err := filepath.Glob(store + "/jetstream/*/streams/" + e.EventsStream() + "/msgs")
 	if err != nil || len(messages) != 1 {
 		t.Fatalf("the stream's folder: %v %v", messages, err)
@@ -111,7 +111,7 @@ func TestPowerCutThatTakesTheStreamsEndLeavesNoDeafDurable(t *testing.T) {
 	}
 	back()
 	e.publishMany(20, "orders")
-	e.awaitFloor("own_orders", 25)
+	e.awaitCheckpoint("own_orders", 25)
 	server.Kill()
 	if err := errors.Join(os.RemoveAll(messages[0]), os.CopyFS(messages[0], os.DirFS(copied))); err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestPowerCutThatTakesTheStreamsEndLeavesNoDeafDurable(t *testing.T) {
 			await(t, "event "+ev.ID, func() bool { return len(h.of(ev.ID)) > 0 })
 		}
 	}
-	await(t, "the checkpoint to follow", func() bool { f := e.floor("own_orders"); return f.Seq == 35 })
+	await(t, "the checkpoint to follow", func() bool { f := e.checkpoint("own_orders"); return f.Seq == 35 })
 }
 
 // What the checkpoint tells of a durable that is in use is noticed without a restart.
@@ -132,11 +132,11 @@ func TestDurableOutOfPlaceIsNoticedWhileRunning(t *testing.T) {
 	h, fn := script()
 	e.handleOn(e.mesh(often), orders(fn))
 	events := e.publishMany(3, "orders")
-	e.awaitFloor("own_orders", 3)
+	e.awaitCheckpoint("own_orders", 3)
 	made := e.durable("orders").Created
-	f := e.floor("own_orders")
+	f := e.checkpoint("own_orders")
 	f.At = f.At.Add(-time.Hour) // message 3 is newer than what was answered: it must be another
-	e.putFloor("own_orders", f)
+	e.putCheckpoint("own_orders", f)
 	await(t, "another durable", func() bool { c := e.durable("orders"); return c != nil && c.Created.After(made) })
 	for _, ev := range events {
 		await(t, "event "+ev.ID+" once more", func() bool { return len(h.of(ev.ID)) == 2 })

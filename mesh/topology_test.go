@@ -80,11 +80,11 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 		t.Errorf("retention: %+v", made)
 	}
 	// The first release gave checkpoints no size.
-	floors, err := m.JetStream().Stream(t.Context(), "KV_mesh-floors")
+	checkpoints, err := m.JetStream().Stream(t.Context(), "KV_mesh-floors")
 	if err != nil {
 		t.Fatal(err)
 	}
-	unlimited := floors.CachedInfo().Config
+	unlimited := checkpoints.CachedInfo().Config
 	if unlimited.MaxBytes != 3<<20 {
 		t.Errorf("checkpoints may take %d bytes", unlimited.MaxBytes)
 	}

@@ -30,12 +30,12 @@ func (r *reader) readAhead(ctx context.Context) error {
 	var consumers []string
 	var places []int64
 	var ordered []bool
-	owned, tapped := r.takers.open()
+	owned, tapped := r.routes.open()
 	for _, consumer := range append(owned, tapped...) {
 		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
 		}
-		place, inOrder := r.cursor, r.takers.inOrder(consumer)
+		place, inOrder := r.cursor, r.routes.inOrder(consumer)
 		if !inOrder { // else a row that was committed since may have to go before what follows
 			place = max(place, r.ahead[consumer])
 		}

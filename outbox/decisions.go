@@ -42,7 +42,7 @@ const (
 // A decisionSweeper remembers what became of decisions that stay open: after a batch they may be many.
 type decisionSweeper struct {
 	*session
-	takers *takers
+	routes *routes
 	known  map[mesh.Decision]fate
 }
 
@@ -99,7 +99,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 		switch row, ours := rows[d.EventID]; {
 		case !ours:
 			s.known[d] = foreign
-		case row.Generation >= d.Generation && s.takers.subscription(row.Consumer) == d.Subscription:
+		case row.Generation >= d.Generation && s.routes.subscription(row.Consumer) == d.Subscription:
 			s.known[d] = followed
 		default:
 			behind = append(behind, d)
@@ -117,7 +117,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 		return err
 	}
 	for i, d := range behind {
-		rec, owner := records[i].Record, s.takers.subscription(rows[d.EventID].Consumer)
+		rec, owner := records[i].Record, s.routes.subscription(rows[d.EventID].Consumer)
 		switch {
 		case records[i].Err != nil:
 			continue // by hand, see mesh.ErrUnreadable

@@ -27,7 +27,7 @@
 //
 // The relay reads by seq, from a cursor on. Transactions commit in another order than they
 // drew numbers, so a number that is missing behind the cursor may still come: the relay
-// remembers such holes, looks at them again on every wake-up, and forgets a hole only when
+// remembers such gaps, looks at them again on every wake-up, and forgets a gap only when
 // every transaction that was open when it was seen has ended. A transaction that stays open for
 // hours delays that forgetting and nothing else; nothing waits for it.
 //

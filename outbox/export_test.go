@@ -20,8 +20,8 @@ func SetTrimEvery(d time.Duration)    { trimEvery = d }
 // SetLeaseTime lengthens leases for a machine that is busy.
 func SetLeaseTime(d time.Duration) { leaseTime = d }
 
-// SetKeepTimeout lengthens what a statement of a working relay may wait.
-func SetKeepTimeout(d time.Duration) { keepTimeout = d }
+// SetSettleTimeout lengthens what a statement of a working relay may wait.
+func SetSettleTimeout(d time.Duration) { settleTimeout = d }
 
 // SetPollInterval has a relay that is not running yet poll less often than its settings allow.
 func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }

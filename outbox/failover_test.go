@@ -106,10 +106,10 @@ func (r *runs) count(id string) int {
 // A standby that is promoted has the events, and not what came of them: nothing may be taken for done on the word of NATS alone.
 func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 	t.Parallel()
-	for name, test := range map[string]struct{ stopped, unmarked bool }{
+	for name, test := range map[string]struct{ stopped, inFlightRows bool }{
 		"while the relay works":          {},
 		"with outcomes on their way":     {stopped: true},
-		"with publishes it knows not of": {stopped: true, unmarked: true},
+		"with publishes it knows not of": {stopped: true, inFlightRows: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -174,7 +174,7 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 				t.Fatal(err)
 			}
 			p.failOver(t)
-			if test.unmarked {
+			if test.inFlightRows {
 				exec(t, p.Env, `update mesh.outbox set status = 'pending', tracked_status = null, stream_seq = null, published_at = null where status = 'dispatching'`)
 				exec(t, p.Env, `update mesh.meta set relay_low = 0`)
 			}

@@ -18,7 +18,7 @@ import (
 // it raises the epoch, and every write of a relay begins with a look at that: what a former holder, stopped for a
 // while, still writes changes nothing. What it still publishes is bounded by its own reckoning: it sends
 // nothing once leaseTime has passed, by either of its clocks, since it asked for the latest renewal. It also ends when the database has
-// lost what it had at the latest renewal, see memory.go.
+// lost what it had at the latest renewal, see recovery.go.
 type lease struct {
 	relay    *Relay
 	epoch    int64

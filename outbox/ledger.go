@@ -30,7 +30,7 @@ func (p *purger) recordsKept(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, fmt.Errorf("look how full the failure records are: %w", err)
 	}
-	if pressed(stream.CachedInfo()) {
+	if aboveHighWater(stream.CachedInfo()) {
 		return min(p.cfg.Retention, scarce), nil
 	}
 	return p.cfg.Retention, nil

@@ -13,12 +13,12 @@ import (
 	"jetmesh/mesh"
 )
 
-// A lookout keeps the takers up to date. A listing of all durables is long, and a mesh may have many relays, so there is one only when
-// the stream has another number of consumers, or after listEvery. In between the relay asks for its own alone: see takers.stale. A
+// A lookout keeps the routes up to date. A listing of all durables is long, and a mesh may have many relays, so there is one only when
+// the stream has another number of consumers, or after listEvery. In between the relay asks for its own alone: see routes.stale. A
 // durable that is made in place of another, as by `jetmesh subs filter`, changes no number; but the consumer is claimed first.
 type lookout struct {
 	*session
-	takers *takers
+	routes *routes
 
 	mu        sync.Mutex // one look at a time
 	consumers int        // of the stream, at the latest listing
@@ -32,10 +32,10 @@ type lookout struct {
 }
 
 const (
-	// takersEvery is the time between looks. A relay whose looks failed for natsAway leaves the work to another one, whose
+	// routesEvery is the time between looks. A relay whose looks failed for natsAway leaves the work to another one, whose
 	// connection may be better.
-	takersEvery = time.Second
-	askedFor    = 5 * time.Second // see takers.stale
+	routesEvery = time.Second
+	askedFor    = 5 * time.Second // see routes.stale
 	askedMost   = 50              // durables; to list all is cheaper then
 	claimsMost  = 10              // asked for at each look
 	claimTime   = 5 * time.Second // from a claim to its durable
@@ -60,14 +60,14 @@ func (l *lookout) look(ctx context.Context, fresh bool) error {
 	if err := l.checkStream(info); err != nil {
 		return err
 	}
-	l.takers.divide(info)
+	l.routes.divide(info)
 	if err := l.watchClaims(ctx); err != nil {
 		return err
 	}
 	if fresh || l.silent || info.State.Consumers != l.consumers || time.Since(l.listed) >= listEvery || time.Now().Before(l.until) {
 		return l.list(ctx, info)
 	}
-	return l.ask(ctx, info, l.takers.stale())
+	return l.ask(ctx, info, l.routes.stale())
 }
 
 // askFor is a look at some durables alone.
@@ -88,7 +88,7 @@ func (l *lookout) ask(ctx context.Context, info *jetstream.StreamInfo, durables 
 		if err != nil { // a listing tells whether its leader is away
 			return l.list(ctx, info)
 		}
-		same, news, lags := l.takers.update(d)
+		same, news, lags := l.routes.update(d)
 		if !same {
 			return l.list(ctx, info)
 		}
@@ -102,10 +102,10 @@ func (l *lookout) ask(ctx context.Context, info *jetstream.StreamInfo, durables 
 	return nil
 }
 
-// lookAnew has the takers be no older than two looks, for a judgement about messages.
+// lookAnew has the routes be no older than two looks, for a judgement about messages.
 func (l *lookout) lookAnew(ctx context.Context) error {
 	l.mu.Lock()
-	known := time.Since(l.listed) < takersEvery
+	known := time.Since(l.listed) < routesEvery
 	l.mu.Unlock()
 	if known {
 		return nil
@@ -115,7 +115,7 @@ func (l *lookout) lookAnew(ctx context.Context) error {
 
 // watchClaims notices who has claimed a consumer whose rows wait.
 func (l *lookout) watchClaims(ctx context.Context) error {
-	for _, consumer := range l.takers.missed(claimsMost) {
+	for _, consumer := range l.routes.missed(claimsMost) {
 		name, err := l.m.ClaimedBy(ctx, consumer)
 		if err != nil {
 			return err
@@ -138,7 +138,7 @@ func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
 		return err
 	}
 	if l.silent = unanswered != nil; l.silent {
-		list = l.takers.keep(list, unanswered.Durables)
+		list = l.routes.keep(list, unanswered.Durables)
 	}
 	l.subscriptions.set(list, time.Now())
 	claimed := map[string]bool{}
@@ -149,7 +149,7 @@ func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
 		}
 		claimed[consumer] = name != ""
 	}
-	news, lagging := l.takers.set(list, info.State.LastSeq, claimed)
+	news, lagging := l.routes.set(list, info.State.LastSeq, claimed)
 	if news {
 		l.wake.signal()
 	}
@@ -181,11 +181,11 @@ func tappedOnly(list []mesh.Durable) (consumers []string) {
 	return consumers
 }
 
-// takersLoop keeps the takers up to date. While NATS does not answer the old ones stay, for a while; that the stream is
+// routesLoop keeps the routes up to date. While NATS does not answer the old ones stay, for a while; that the stream is
 // another one, or gone, ends the session.
-func (l *lookout) takersLoop(ctx context.Context) error {
+func (l *lookout) routesLoop(ctx context.Context) error {
 	last := time.Now()
-	for range retry.Every(ctx, takersEvery) {
+	for range retry.Every(ctx, routesEvery) {
 		err := l.look(ctx, false)
 		switch {
 		case err == nil:

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	onceChildMain()
 	limitChildMain()
 	outbox.SetLeaseTime(leaseTime)
-	outbox.SetKeepTimeout(3 * meshtest.Patience) // whoever counts on its end fails
+	outbox.SetSettleTimeout(3 * meshtest.Patience) // whoever counts on its end fails
 	outbox.SetTrackInterval(300 * time.Millisecond)
 	outbox.SetReclaimEvery(300 * time.Millisecond)
 	outbox.SetNATSAway(3 * time.Second)

@@ -29,7 +29,7 @@ func (s *settler) mark(ctx context.Context, items []*item) error {
 	if len(items) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for len(items) > 0 {
 		chunk := items[:min(len(items), 1000)]

@@ -15,10 +15,10 @@ import (
 //     next ones queue here, whatever becomes of its publish: an ack that is lost, a stream that is
 //     full, a duplicate that has to be verified. What can never be published is parked as failed, and
 //     the next ones go on.
-//   - A row with a higher number is published only after a look into the holes, since one with a lower
+//   - A row with a higher number is published only after a look into the gaps, since one with a lower
 //     number may have been committed before it and after the last look.
 //   - While rows wait that were written before the consumer had an owner, later ones wait behind them; of
-//     those, too, none is read before a look into the holes.
+//     those, too, none is read before a look into the gaps.
 //
 // Replays, and what an operator fails by hand, are published when the operator says.
 
@@ -156,12 +156,12 @@ func (p *publisher) sendReady() {
 	}
 }
 
-// publishInPlace publishes rows that were read next, each at its place among those that have come into the holes meanwhile, if
-// one of them is of an ordered consumer: a row in a hole may have been committed before them, and between two of them.
+// publishInPlace publishes rows that were read next, each at its place among those that have come into the gaps meanwhile, if
+// one of them is of an ordered consumer: a row in a gap may have been committed before them, and between two of them.
 func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
-	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publish && r.takers.inOrder(it.event.Consumer) })
-	for more := ordered; more && !r.holes.empty(); {
-		late, left, err := r.lookIntoHoles(ctx)
+	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publish && r.routes.inOrder(it.event.Consumer) })
+	for more := ordered; more && !r.seqGaps.empty(); {
+		late, left, err := r.lookIntoGaps(ctx)
 		if err != nil {
 			return err
 		}
@@ -179,11 +179,11 @@ func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
 	return r.publish(ctx, items)
 }
 
-// lookForWaiting sets aside what came into the holes before waiting rows of an ordered consumer are read.
+// lookForWaiting sets aside what came into the gaps before waiting rows of an ordered consumer are read.
 func (r *reader) lookForWaiting(ctx context.Context, consumer string) error {
-	for more := r.takers.inOrder(consumer); more && !r.holes.empty(); {
+	for more := r.routes.inOrder(consumer); more && !r.seqGaps.empty(); {
 		var err error
-		if _, more, err = r.readHoles(ctx); err != nil {
+		if _, more, err = r.readGaps(ctx); err != nil {
 			return err
 		}
 	}

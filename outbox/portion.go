@@ -16,7 +16,7 @@ type portion struct {
 
 // divide bounds what owners may leave unanswered by the size of the stream: a quarter of it is for all that lag. One that is abandoned
 // never fills the stream for the others, however large its events are, and neither do ten.
-func (t *takers) divide(info *jetstream.StreamInfo) {
+func (t *routes) divide(info *jetstream.StreamInfo) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.part = portion{}
@@ -34,7 +34,7 @@ func (t *takers) divide(info *jetstream.StreamInfo) {
 }
 
 // most is how many messages an owner may leave unanswered.
-func (t *takers) most() uint64 {
+func (t *routes) most() uint64 {
 	if t.part.bytes == 0 || t.part.each == 0 {
 		return t.maxLag
 	}
@@ -43,7 +43,7 @@ func (t *takers) most() uint64 {
 
 // roomOf is how many messages a durable may get until it is asked again. One that was closed opens when it
 // has worked off half of what is allowed, so that it is not opened and closed every second.
-func (t *takers) roomOf(d mesh.Durable) int64 {
+func (t *routes) roomOf(d mesh.Durable) int64 {
 	lag, most := d.Lag(), t.most()
 	open := most
 	if before := t.durables[d.Name]; before != nil && before.room == 0 {

@@ -18,7 +18,7 @@ import (
 // not acked nothing is known: it is repeated under the same message id.
 type publisher struct {
 	s          *session
-	takers     *takers
+	routes     *routes
 	recovery   *recovery
 	streamFull chan struct{} // told when the stream refused a message for want of room
 	acks       *acks
@@ -28,24 +28,24 @@ type publisher struct {
 	ctx        context.Context // of the verifications
 	stop       context.CancelFunc
 
-	mu       sync.Mutex
-	room     *sync.Cond
-	byMsg    map[*nats.Msg]*item      // published, no answer yet
-	batches  map[*nats.Msg][]outgoing // the same of atomic batches, by their last message
-	batched  int                      // events in them
-	byID     map[string]*item         // those, those to be repeated, and those not yet marked
-	gate     gate
-	bytes    int
-	unmarked []*item // in the order of their acks
-	marking  int     // were among them, and are being marked
-	repeats  []*item
-	parked   []refused
-	closed   bool
-	ended    error         // why sendReady sends nothing more: the session is to end
-	checking int           // duplicates being verified
-	settling time.Duration // from publish to settlement, of late
-	warnedAt time.Time
-	spans    publishSpans
+	mu           sync.Mutex
+	room         *sync.Cond
+	byMsg        map[*nats.Msg]*item      // published, no answer yet
+	batches      map[*nats.Msg][]outgoing // the same of atomic batches, by their last message
+	batched      int                      // events in them
+	byID         map[string]*item         // those, those to be repeated, and those not yet marked
+	gate         gate
+	bytes        int
+	inFlightRows []*item // in the order of their acks
+	marking      int     // were among them, and are being marked
+	repeats      []*item
+	parked       []refused
+	closed       bool
+	ended        error         // why sendReady sends nothing more: the session is to end
+	checking     int           // duplicates being verified
+	settling     time.Duration // from publish to settlement, of late
+	warnedAt     time.Time
+	spans        publishSpans
 
 	open []outgoing // not published yet; only the reader changes it
 }
@@ -55,12 +55,12 @@ type refused struct {
 	why error
 }
 
-func newPublisher(ctx context.Context, s *session, takers *takers, recovery *recovery) (*publisher, error) {
+func newPublisher(ctx context.Context, s *session, routes *routes, recovery *recovery) (*publisher, error) {
 	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.EventsStream())
 	if err != nil {
 		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
 	}
-	p := &publisher{s: s, takers: takers, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
+	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
 		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*item{}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
@@ -95,7 +95,7 @@ func (p *publisher) knowsEarlier(it *item) bool {
 
 // publish sends an item, waiting for room in the pipeline.
 func (p *publisher) publish(ctx context.Context, it *item) error {
-	it.ordered = p.takers.inOrder(it.event.Consumer)
+	it.ordered = p.routes.inOrder(it.event.Consumer)
 	switch {
 	case it.replays() && it.event.Generation > 0:
 		it.msgID = p.replayID(it)
@@ -117,13 +117,13 @@ func (it *item) replays() bool {
 }
 
 func (p *publisher) replayID(it *item) string {
-	return replayID(&it.event, p.takers.subscription(it.event.Consumer))
+	return replayID(&it.event, p.routes.subscription(it.event.Consumer))
 }
 
 func (p *publisher) subject(it *item) string {
 	names := p.s.m.Names
 	if it.replays() {
-		return names.ReplaySubject(p.takers.subscription(it.event.Consumer), it.event.Consumer, it.event.Type)
+		return names.ReplaySubject(p.routes.subscription(it.event.Consumer), it.event.Consumer, it.event.Type)
 	}
 	return names.EventSubject(it.event.Consumer, it.event.Type)
 }
@@ -140,7 +140,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 			return err
 		}
 		stop := p.wakeAtEnd(ctx)
-		for ctx.Err() == nil && p.ended == nil && (p.full(it) || p.inFlight() > p.lowWater()) {
+		for ctx.Err() == nil && p.ended == nil && (p.full(it) || p.inFlightMessages() > p.lowWater()) {
 			p.room.Wait()
 		}
 		stop()
@@ -185,17 +185,17 @@ func (p *publisher) start(it *item, msg *nats.Msg) error {
 
 // full: a batch is not begun before there is room for all of it, since each costs the server a flush, of whatever size it is.
 func (p *publisher) full(it *item) bool {
-	if len(p.unmarked)+p.marking >= awaitedMost {
+	if len(p.inFlightRows)+p.marking >= awaitedMost {
 		return true
 	}
-	n, most := p.inFlight(), p.s.pace.window(p.s.cfg.MaxInFlight)
+	n, most := p.inFlightMessages(), p.s.pace.window(p.s.cfg.MaxInFlight)
 	if p.s.pace.batches && len(p.open) == 0 && most >= batchLeast {
 		most -= min(batchMost, most) - 1
 	}
 	return n > 0 && (n >= most || it.size == 0 && p.bytes+len(it.event.Payload) > bytesInFlight)
 }
 
-func (p *publisher) inFlight() int {
+func (p *publisher) inFlightMessages() int {
 	return len(p.byMsg) + p.batched + len(p.open) + p.checking + len(p.gate.ready)
 }
 
@@ -204,7 +204,7 @@ func (p *publisher) lowWater() int { return p.s.pace.window(p.s.cfg.MaxInFlight)
 
 // tellRoom wakes the reader, if it would go on.
 func (p *publisher) tellRoom() {
-	if p.gate.queued > 0 || p.inFlight() <= p.lowWater() {
+	if p.gate.queued > 0 || p.inFlightMessages() <= p.lowWater() {
 		p.room.Signal()
 	}
 }
@@ -276,9 +276,9 @@ func (p *publisher) stored(it *item) {
 		return
 	}
 	it.publishedAt = time.Now()
-	it.done = p.takers.tapsOnly(it.event.Consumer)
+	it.done = p.routes.tapsOnly(it.event.Consumer)
 	p.release(it)
-	p.unmarked = append(p.unmarked, it)
+	p.inFlightRows = append(p.inFlightRows, it)
 }
 
 // fails notes that a message was not acked, or the last one of a batch.

@@ -52,16 +52,16 @@ func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
 	p := &publisher{s: &session{Relay: &Relay{cfg: RelayConfig{MaxInFlight: 64}}}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	published := time.Now().Add(-time.Second)
-	for range unmarkedMost {
-		p.unmarked = append(p.unmarked, &item{publishedAt: published, settled: true}, &item{publishedAt: published})
+	for range inFlightRowsMost {
+		p.inFlightRows = append(p.inFlightRows, &item{publishedAt: published, settled: true}, &item{publishedAt: published})
 	}
-	p.unmarked = p.unmarked[2:] // one too few
+	p.inFlightRows = p.inFlightRows[2:] // one too few
 	if due := p.overdue(); len(due) > 0 {
-		t.Errorf("%d of %d are to be marked", len(due), unmarkedMost-1)
+		t.Errorf("%d of %d are to be marked", len(due), inFlightRowsMost-1)
 	}
-	p.unmarked = append(p.unmarked, &item{publishedAt: published})
-	if due := p.overdue(); len(due) != unmarkedMost {
-		t.Errorf("%d of %d are to be marked", len(due), unmarkedMost)
+	p.inFlightRows = append(p.inFlightRows, &item{publishedAt: published})
+	if due := p.overdue(); len(due) != inFlightRowsMost {
+		t.Errorf("%d of %d are to be marked", len(due), inFlightRowsMost)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestPublishingWaitsForMarks(t *testing.T) {
 		s.pace.fixed = true
 		p.room = sync.NewCond(&p.mu)
 		for range awaitedMost {
-			p.unmarked = append(p.unmarked, &item{publishedAt: time.Now()})
+			p.inFlightRows = append(p.inFlightRows, &item{publishedAt: time.Now()})
 		}
 		sent := make(chan error)
 		go func() {

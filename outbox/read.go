@@ -12,9 +12,9 @@ import (
 // A frontier says how far the table has been read. The reader advances it, and the sweep follows.
 type frontier struct {
 	progress atomic.Int64 // up to here the rows that were read are with the publisher, or done
-	low      atomic.Int64 // every row below is settled, tracked, or in a hole
-	holes    holes
-	sweeping sync.Mutex // a look into the holes and a sweep exclude each other
+	low      atomic.Int64 // every row below is settled, tracked, or in a gap
+	seqGaps  seqGaps
+	sweeping sync.Mutex // a look into the gaps and a sweep exclude each other
 	aside    chan int64 // rows that the reader passed, for the sweep to track early
 	numbers  uint32     // the sequence's file, another one after each restart
 }
@@ -23,11 +23,11 @@ type frontier struct {
 type reader struct {
 	*session
 	*frontier
-	takers     *takers
+	routes     *routes
 	publisher  *publisher
 	maxPayload int
 
-	cursor int64 // every seq up to here was read, or is a hole
+	cursor int64 // every seq up to here was read, or is a gap
 	large  bool  // the latest rows had large payloads, so the next read counts bytes
 
 	waiting map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
@@ -68,9 +68,9 @@ func (r *reader) read(ctx context.Context) error {
 		if arrived > 0 {
 			looks.hurry()
 		}
-		if !r.holes.empty() && looks.due() {
+		if !r.seqGaps.empty() && looks.due() {
 			began := time.Now()
-			found, cut, err := r.readHoles(ctx)
+			found, cut, err := r.readGaps(ctx)
 			if err != nil {
 				return err
 			}
@@ -91,7 +91,7 @@ func (r *reader) read(ctx context.Context) error {
 			continue
 		}
 		most := r.cfg.PollInterval
-		if !r.holes.empty() {
+		if !r.seqGaps.empty() {
 			most = looks.wait()
 		}
 		if at, waiting := r.publisher.nextRepeat(); waiting {
@@ -108,7 +108,7 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// A pacer spaces looks into the holes: soon after rows arrived, at doubling pauses while nothing is
+// A pacer spaces looks into the gaps: soon after rows arrived, at doubling pauses while nothing is
 // found, and never more than a tenth of the time.
 type pacer struct {
 	most, pause time.Duration
@@ -144,7 +144,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	for _, it := range items {
 		r.served[it.event.Consumer] = true
 		if it.seq > r.cursor+1 {
-			r.holes.add(r.cursor+1, it.seq-1)
+			r.seqGaps.add(r.cursor+1, it.seq-1)
 		}
 		r.cursor = it.seq
 	}
@@ -155,31 +155,31 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	return len(items), more, nil
 }
 
-// readHoles looks whether rows have come where none was.
-func (r *reader) readHoles(ctx context.Context) (found int, more bool, err error) {
-	items, more, err := r.lookIntoHoles(ctx)
+// readGaps looks whether rows have come where none was.
+func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error) {
+	items, more, err := r.lookIntoGaps(ctx)
 	if err != nil {
 		return 0, false, err
 	}
 	return len(items), more, r.publish(ctx, items)
 }
 
-// lookIntoHoles is a look, during which no sweep may pass by the rows it finds before the holes know of it.
-func (r *reader) lookIntoHoles(ctx context.Context) (items []*item, more bool, err error) {
+// lookIntoGaps is a look, during which no sweep may pass by the rows it finds before the gaps know of it.
+func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, err error) {
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()
 	// An older snapshot than that of the look: what it calls ended has ended for the look too.
 	// A snapshot's xmax will not do as the next id: transactions with higher ids than that may be open.
 	var oldest, next int64
 	if err := r.db.QueryRow(ctx, `select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
-		r.holes.fresh()).Scan(&oldest, &next); err != nil {
+		r.seqGaps.fresh()).Scan(&oldest, &next); err != nil {
 		return nil, false, fmt.Errorf("look for late rows: %w", err)
 	}
-	from, to := r.holes.ranges()
-	// In order and limited, each hole is looked up in the index. Postgres, which finds next to no row pending, would rather read the
+	from, to := r.seqGaps.ranges()
+	// In order and limited, each gap is looked up in the index. Postgres, which finds next to no row pending, would rather read the
 	// whole table once.
-	items, more, err = r.query(ctx, `unnest($2::bigint[], $3::bigint[]) as hole (a, b)
-		cross join lateral (select * from {{schema}}.outbox r where r.seq between hole.a and hole.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
+	items, more, err = r.query(ctx, `unnest($2::bigint[], $3::bigint[]) as gap (a, b)
+		cross join lateral (select * from {{schema}}.outbox r where r.seq between gap.a and gap.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
 	if err != nil {
 		return nil, false, err
 	}
@@ -198,7 +198,7 @@ func (r *reader) lookIntoHoles(ctx context.Context) (items []*item, more bool, e
 	if err := r.setAside(ctx, below); err != nil {
 		return nil, false, err
 	}
-	r.holes.looked(found, upTo, uint64(oldest), uint64(next))
+	r.seqGaps.looked(found, upTo, uint64(oldest), uint64(next))
 	return items, more, nil
 }
 
@@ -215,7 +215,7 @@ func (r *reader) publish(ctx context.Context, items []*item) error {
 			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err
 			}
-		case behind || !r.takers.admit(it.event.Consumer, len(it.event.Payload)):
+		case behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload)):
 			r.pass(it)
 		default:
 			if err := r.publisher.publish(ctx, it); err != nil {

@@ -46,7 +46,7 @@ var errStreamChanged = errors.New("the events stream was made anew, or has lost 
 type reclaimer struct {
 	*session
 	*frontier
-	takers  *takers
+	routes  *routes
 	lookout *lookout
 	lost    chan []unsettled // to the settler
 
@@ -233,7 +233,7 @@ func (r *reclaimer) overdue(ctx context.Context) ([]unsettled, error) {
 		r.overdueFrom = list[len(list)-1].seq
 	}
 	return r.verify(ctx, list, func(u *unsettled, there presence) string {
-		if there == holdsIt && uint64(u.streamSeq) <= r.takers.answered(u.consumer) {
+		if there == holdsIt && uint64(u.streamSeq) <= r.routes.answered(u.consumer) {
 			return trackRedeliver
 		}
 		return r.gone(u, there)
@@ -245,7 +245,7 @@ func (r *reclaimer) overdue(ctx context.Context) ([]unsettled, error) {
 func (r *reclaimer) gone(u *unsettled, there presence) string {
 	seq := uint64(u.streamSeq)
 	switch {
-	case there == holdsOther, there == holdsNone && (seq > r.takers.floor(u.consumer) || seq <= r.takers.answered(u.consumer)):
+	case there == holdsOther, there == holdsNone && (seq > r.routes.floor(u.consumer) || seq <= r.routes.answered(u.consumer)):
 		return trackRepublish
 	default:
 		return ""
@@ -330,13 +330,13 @@ func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
 	if len(list) > 0 {
 		r.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are published again")
 		r.stats.republished.Add(int64(len(list)))
-		r.takers.behind()
+		r.routes.behind()
 		r.wake.signal()
 	}
 	return nil
 }
 
-// reclaimLoop looks for lost messages now and then, and leaves it to keepLoop to note them.
+// reclaimLoop looks for lost messages now and then, and leaves it to settleLoop to note them.
 func (r *reclaimer) reclaimLoop(ctx context.Context) error {
 	for range retry.Every(ctx, reclaimEvery) {
 		lost, err := r.reclaim(ctx)

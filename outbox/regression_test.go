@@ -83,7 +83,7 @@ func bulk(t *testing.T, env *meshtest.Env, consumer string, bytes, n int) {
 }
 
 // settle sends outcomes as a handler's process would.
-func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...mesh.Outcome) {
+func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...wire.Outcome) {
 	t.Helper()
 	for i := range outcomes {
 		outcomes[i].StartedAt, outcomes[i].PublishedAt = time.Now(), time.Now()
@@ -132,7 +132,7 @@ func TestLateRowIsNotPassedByARunningSweep(t *testing.T) {
 	if err := slow.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(200 * time.Millisecond) // many looks into the holes
+	time.Sleep(200 * time.Millisecond) // many looks into the gaps
 	rollback(t, stranger)
 	meshtest.Await(t, "a sweep to pass by the late row", func() bool {
 		if scan[bool](t, env, lost) {

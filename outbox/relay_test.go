@@ -212,7 +212,7 @@ func TestStrangersLongTransactionStallsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 10 {
-		outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { // leaves a hole each
+		outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error { // leaves a gap each
 			outbox.Write(t.Context(), tx, meshtest.Event("orders"))
 			return errors.New("roll back")
 		})

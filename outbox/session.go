@@ -54,8 +54,8 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	defer w.close()
 	s := &session{Relay: r, lease: l, wake: w}
-	takers := &takers{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
-	defer func() { r.durables = takers.durables }()
+	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
+	defer func() { r.durables = routes.durables }()
 	// The parts end together. Acks of what was published are awaited by the reader;
 	// marking and settling go on until it is done.
 	reading, stopReading := context.WithCancelCause(ctx)
@@ -79,7 +79,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
 	part(&renewing, s.held, "lease", l.keep)
-	loops, err := s.open(reading, takers)
+	loops, err := s.open(reading, routes)
 	if err != nil {
 		if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {
 			err = cause
@@ -116,7 +116,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 }
 
 // open reads table meta, notes the server's payload limit there, repairs what was lost since the last session, and builds the loops.
-func (s *session) open(ctx context.Context, takers *takers) (*loops, error) {
+func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	front := &frontier{aside: make(chan int64, asideMost)}
 	maxPayload := int(s.m.Conn().MaxPayload())
 	s.reconnects = s.m.Conn().Stats().Reconnects
@@ -137,7 +137,7 @@ func (s *session) open(ctx context.Context, takers *takers) (*loops, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read table meta: %w", err)
 	}
-	stranded := &strandedSearch{session: s, frontier: front, takers: takers}
+	stranded := &strandedSearch{session: s, frontier: front, routes: routes}
 	if err := stranded.openNumbers(ctx, low); err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (s *session) open(ctx context.Context, takers *takers) (*loops, error) {
 	if err != nil {
 		return nil, err
 	}
-	lookout := &lookout{session: s, takers: takers, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
+	lookout := &lookout{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
 	if err := lookout.look(ctx, true); err != nil {
 		return nil, err
 	}
@@ -156,28 +156,28 @@ func (s *session) open(ctx context.Context, takers *takers) (*loops, error) {
 	if err != nil {
 		return nil, err
 	}
-	takers.expect(waiting)
-	reclaimer := &reclaimer{session: s, frontier: front, takers: takers, lookout: lookout, lost: make(chan []unsettled)}
+	routes.expect(waiting)
+	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, lookout: lookout, lost: make(chan []unsettled)}
 	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
 		return nil, err
 	}
-	recovery := &recovery{session: s, frontier: front, takers: takers}
+	recovery := &recovery{session: s, frontier: front, routes: routes}
 	if err := recovery.recall(ctx, lookout); err != nil {
 		return nil, err
 	}
-	publisher, err := newPublisher(ctx, s, takers, recovery)
+	publisher, err := newPublisher(ctx, s, routes, recovery)
 	if err != nil {
 		return nil, err
 	}
-	reader := &reader{session: s, frontier: front, takers: takers, publisher: publisher, maxPayload: maxPayload, cursor: cursor,
+	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheads: pacer{most: aheadEvery}}
 	return &loops{reader, lookout, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
-		"settle":       (&settler{session: s, frontier: front, publisher: publisher, recovery: recovery, reclaimer: reclaimer}).keepLoop,
-		"routes":       lookout.takersLoop,
+		"settle":       (&settler{session: s, frontier: front, publisher: publisher, recovery: recovery, reclaimer: reclaimer}).settleLoop,
+		"routes":       lookout.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
-		"trim":         (&trimmer{s: s, takers: takers, lookout: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
-		"decisions":    (&decisionSweeper{session: s, takers: takers}).decisionsLoop,
+		"trim":         (&trimmer{s: s, routes: routes, lookout: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
+		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
 		"purge":        (&purger{session: s}).purgeLoop,
 		"commands":     (&commandsKeeper{session: s}).commandsLoop,
 		"stranded":     stranded.strandedLoop,

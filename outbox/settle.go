@@ -60,7 +60,7 @@ const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.i
 // alone; when somebody locks a row, all but that one are settled, and the messages come again: one
 // outcome must not keep the others from being settled.
 func (s *settler) settle(ctx context.Context, got []arrived) error {
-	ctx, cancel := context.WithTimeout(ctx, keepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := s.applyOutcomes(ctx, got, settleRows)
 	locked := lockTimeout(err)

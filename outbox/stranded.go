@@ -24,7 +24,7 @@ import (
 type strandedSearch struct {
 	*session
 	*frontier
-	takers *takers
+	routes *routes
 }
 
 // errNumbers ends a session: rows may lie where it has been.
@@ -34,7 +34,7 @@ var errNumbers = errors.New("the numbers of the outbox began anew (truncated, re
 const numbersAhead = 10_000
 
 // openNumbers is for the begin of a session, whose first row is low. After a restart of the numbers rows lie below that, and a transaction that
-// is open may bring more: these numbers are holes, so that its events keep their place before younger ones. Of a large table the search for
+// is open may bring more: these numbers are gaps, so that its events keep their place before younger ones. Of a large table the search for
 // stranded rows finds them later.
 func (s *strandedSearch) openNumbers(ctx context.Context, low int64) error {
 	drawn, err := s.setNumbers(ctx)
@@ -50,7 +50,7 @@ func (s *strandedSearch) openNumbers(ctx context.Context, low int64) error {
 		drawn = max(drawn, low-1)
 	}
 	if drawn > 0 {
-		s.holes.add(1, drawn)
+		s.seqGaps.add(1, drawn)
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 		}
 		found += n
 		s.stats.stranded.Add(n)
-		s.takers.wait(consumers)
+		s.routes.wait(consumers)
 		s.wake.signal()
 		if next == 0 {
 			return next, found, nil

@@ -63,7 +63,7 @@ func (w *sweep) step(ctx context.Context) error {
 		w.low.Store(low)
 	}
 	// A row that may still come must be found by a relay that starts anew.
-	if seq, any := w.holes.lowest(); any {
+	if seq, any := w.seqGaps.lowest(); any {
 		low = min(low, seq)
 	}
 	if low <= w.noted {

@@ -15,7 +15,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// trimEvery is the time between rounds of trimming: a pressed stream must not be full before the next one.
+// trimEvery is the time between rounds of trimming: a stream above its high-water mark must not be full before the next one.
 var trimEvery = 10 * time.Second
 
 // The server takes no message during a purge: it goes in slices of so many sequences, and at most for a tenth of the time.
@@ -38,7 +38,7 @@ const (
 // meanwhile: seconds at some GiB.
 type trimmer struct {
 	s         *session
-	takers    *takers
+	routes    *routes
 	lookout   *lookout
 	reclaimer *reclaimer
 	full      <-chan struct{} // from the publisher
@@ -98,7 +98,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	if below <= info.State.FirstSeq {
 		return nil
 	}
-	if pressed(info) {
+	if aboveHighWater(info) {
 		if err := t.lookout.lookAnew(ctx); err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 		return err
 	}
 	owners, replays := t.unanswered(info)
-	if needed == below || !pressed(info) || replays > info.State.Msgs/2 {
+	if needed == below || !aboveHighWater(info) || replays > info.State.Msgs/2 {
 		return t.trim(ctx, info.State.FirstSeq, needed)
 	}
 	left, err := t.cut(ctx, info.State.FirstSeq, held)
@@ -164,9 +164,9 @@ func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below 
 // shares lists who has answered for how much, and what nobody takes. Of consumers that have only taps all may go.
 func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share) {
 	names := t.s.m.Names
-	owners, tapped := t.takers.list()
+	owners, tapped := t.routes.list()
 	for _, o := range owners {
-		if !pressed(info) && t.takers.idle(o, below) {
+		if !aboveHighWater(info) && t.routes.idle(o, below) {
 			o.AckFloor = max(o.AckFloor, below-1)
 		}
 		all = append(all, share{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
@@ -174,7 +174,7 @@ func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share)
 			all = append(all, share{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
 		}
 	}
-	for _, tap := range t.takers.taps() { // only what was replayed to it alone
+	for _, tap := range t.routes.taps() { // only what was replayed to it alone
 		all = append(all, share{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
 	}
 	for _, consumer := range tapped {
@@ -235,7 +235,7 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 			return nil
 		}
 		first = min(first+trimSlice, below)
-		if err := t.s.m.NoteTrim(ctx, first, t.takers.withTaps()...); err != nil {
+		if err := t.s.m.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
 			return err
 		}
 		began := time.Now()

@@ -40,7 +40,7 @@ func (r *reader) pass(it *item) {
 func (r *reader) passing() []string {
 	consumers := []string{}
 	for consumer := range r.passed {
-		if _, behind := r.waiting[consumer]; behind || !r.takers.takes(consumer) {
+		if _, behind := r.waiting[consumer]; behind || !r.routes.takes(consumer) {
 			consumers = append(consumers, consumer)
 		}
 	}
@@ -49,7 +49,7 @@ func (r *reader) passing() []string {
 
 // readAllWaiting publishes the next rows of each consumer that is taken again.
 func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
-	for _, consumer := range r.takers.takeAppeared() {
+	for _, consumer := range r.routes.takeAppeared() {
 		r.leave(consumer)
 		r.waiting[consumer] = 0
 		delete(r.ahead, consumer)
@@ -80,7 +80,7 @@ func (r *reader) readWaiting(ctx context.Context, consumer string) (more bool, e
 	if err := r.lookForWaiting(ctx, consumer); err != nil {
 		return false, err
 	}
-	if !r.takers.takes(consumer) {
+	if !r.routes.takes(consumer) {
 		r.leave(consumer)
 		return false, nil
 	}
@@ -96,7 +96,7 @@ func (r *reader) readWaiting(ctx context.Context, consumer string) (more bool, e
 	early := false
 	for i, it := range items {
 		// One that was published as an earlier generation can go when that is marked. Nobody would find it behind the place that is read.
-		if early = r.publisher.knowsEarlier(it); early || !r.takers.admit(consumer, len(it.event.Payload)) {
+		if early = r.publisher.knowsEarlier(it); early || !r.routes.admit(consumer, len(it.event.Payload)) {
 			items = items[:i]
 			break
 		}
@@ -128,7 +128,7 @@ const passedWaiting = `(
 func (r *reader) nextWaiting(ctx context.Context, consumer string) (items []*item, err error) {
 	// Of an ordered consumer that is also what is to be published again, retries before their time among it: what waits
 	// behind them was lost with them.
-	waits, ordered := []string{StatusPending}, r.takers.inOrder(consumer)
+	waits, ordered := []string{StatusPending}, r.routes.inOrder(consumer)
 	if ordered {
 		waits = append(waits, trackRepublish, trackRedeliver)
 	}
@@ -153,7 +153,7 @@ func (r *reader) nextWaiting(ctx context.Context, consumer string) (items []*ite
 // readDecided publishes what an operator replayed, or failed by hand and is due again, and what is to be published once more. Those rows
 // keep their mark until the publish is acked, so they come again after a crash.
 func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
-	owned, tapped := r.takers.open()
+	owned, tapped := r.routes.open()
 	var due []*item
 	for _, c := range []struct {
 		*scan
@@ -169,8 +169,8 @@ func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 		}
 		any = any || more
 		for _, it := range items {
-			again := it.event.Republished && r.takers.inOrder(it.event.Consumer) // see readWaiting
-			if !again && !r.waitsForRetry(it) && r.takers.takes(it.event.Consumer) && !r.unowned(it) && !r.publisher.knows(it.event.ID) {
+			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // see readWaiting
+			if !again && !r.waitsForRetry(it) && r.routes.takes(it.event.Consumer) && !r.unowned(it) && !r.publisher.knows(it.event.ID) {
 				due = append(due, it)
 			}
 		}
@@ -239,13 +239,13 @@ func (r *reader) scan(ctx context.Context, c *scan, pause time.Duration, state s
 
 // unowned reports whether a row is to go to its owner alone, and there is none. It is tracked, and found later.
 func (r *reader) unowned(it *item) bool {
-	return it.replays() && r.takers.subscription(it.event.Consumer) == ""
+	return it.replays() && r.routes.subscription(it.event.Consumer) == ""
 }
 
 // waitsForRetry reports whether a row is to be published again when its retry is due. Where order is kept that is at
 // once: what waits behind it was lost with it.
 func (r *reader) waitsForRetry(it *item) bool {
-	return !it.due && !(it.event.Republished && r.takers.inOrder(it.event.Consumer))
+	return !it.due && !(it.event.Republished && r.routes.inOrder(it.event.Consumer))
 }
 
 // setAside tracks pending rows, so that they are found wherever they lie.

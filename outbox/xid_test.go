@@ -79,7 +79,7 @@ func TestOpenTransactionAboveAllThatEndedIsRemembered(t *testing.T) {
 			t.Fatal(err)
 		}
 		env.AwaitStatus(second.Row.ID, outbox.StatusDispatched)
-		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched) // with looks into the hole
+		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched) // with looks into the gap
 		if err := late.Commit(t.Context()); err != nil {
 			t.Fatal(err)
 		}

@@ -108,7 +108,7 @@ func newSubsList(s *settings) *cobra.Command {
 }
 
 // oldestGap is the first gap that is not refilled; nil if there is none.
-func oldestGap(f *mesh.Floor) *mesh.Gap {
+func oldestGap(f *mesh.Checkpoint) *mesh.Gap {
 	i := slices.IndexFunc(f.Gaps, func(g mesh.Gap) bool { return g.RefilledAt.IsZero() })
 	if i < 0 {
 		return nil

@@ -10,9 +10,9 @@ import (
 )
 
 // The model: transactions get an id, then draw numbers, and end in any order. A reader advances
-// over the numbers whose rows are visible and looks into the holes it left.
-type holesModel struct {
-	h       holes
+// over the numbers whose rows are visible and looks into the gaps it left.
+type seqGapsModel struct {
+	h       seqGaps
 	cursor  int64
 	nextXID uint64
 	nextSeq int64
@@ -21,7 +21,7 @@ type holesModel struct {
 	found   map[int64]int      // how often the reader came by a row
 }
 
-func (m *holesModel) snapshot() (oldest, next uint64) {
+func (m *seqGapsModel) snapshot() (oldest, next uint64) {
 	oldest = m.nextXID
 	for xid := range m.open {
 		oldest = min(oldest, xid)
@@ -29,7 +29,7 @@ func (m *holesModel) snapshot() (oldest, next uint64) {
 	return oldest, m.nextXID
 }
 
-func (m *holesModel) read(limit int) {
+func (m *seqGapsModel) read(limit int) {
 	i, _ := slices.BinarySearch(m.visible, m.cursor+1)
 	for _, seq := range m.visible[i:min(len(m.visible), i+limit)] {
 		if seq > m.cursor+1 {
@@ -40,7 +40,7 @@ func (m *holesModel) read(limit int) {
 	}
 }
 
-func (m *holesModel) look() {
+func (m *seqGapsModel) look() {
 	from, to := m.h.ranges()
 	var found []int64
 	for i := range from {
@@ -58,7 +58,7 @@ func (m *holesModel) look() {
 	m.h.looked(found, math.MaxInt64, oldest, next)
 }
 
-func (m *holesModel) end(xid uint64, commit bool) {
+func (m *seqGapsModel) end(xid uint64, commit bool) {
 	if commit {
 		m.visible = append(m.visible, m.open[xid]...)
 		slices.Sort(m.visible)
@@ -67,10 +67,10 @@ func (m *holesModel) end(xid uint64, commit bool) {
 }
 
 func TestHolesLoseNoLateRowAndForgetEveryDeadNumber(t *testing.T) {
-	// A hole forgotten one transaction too early shows within some 3,000 histories.
+	// A gap forgotten one transaction too early shows within some 3,000 histories.
 	flag.Set("rapid.checks", "10000")
 	rapid.Check(t, func(t *rapid.T) {
-		m := &holesModel{nextXID: 1, nextSeq: 1, open: map[uint64][]int64{}, found: map[int64]int{}}
+		m := &seqGapsModel{nextXID: 1, nextSeq: 1, open: map[uint64][]int64{}, found: map[int64]int{}}
 		pick := func(t *rapid.T) (uint64, bool) {
 			if len(m.open) == 0 {
 				return 0, false
@@ -137,16 +137,16 @@ func TestHolesLoseNoLateRowAndForgetEveryDeadNumber(t *testing.T) {
 
 func TestHolesAreBounded(t *testing.T) {
 	t.Parallel()
-	var h holes
-	for i := range int64(5 * maxHoles) {
+	var h seqGaps
+	for i := range int64(5 * maxSeqGaps) {
 		h.add(10*i+1, 10*i+5)
 	}
-	if len(h.list) > maxHoles {
+	if len(h.list) > maxSeqGaps {
 		t.Errorf("%d holes", len(h.list))
 	}
 	from, to := h.ranges()
 	i := 0
-	for n := range int64(5 * maxHoles) { // every number is still covered
+	for n := range int64(5 * maxSeqGaps) { // every number is still covered
 		for to[i] < 10*n+1 {
 			i++
 		}

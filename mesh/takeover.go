@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A doubt is the time in which unanswered messages may exist that are not here.
-type doubt struct {
+// A takeover is the time in which unanswered messages may exist that are not here.
+type takeover struct {
 	since   time.Time
 	foreign bool   // another process's, which may still answer some
 	pending int    // unanswered when it began,
@@ -25,10 +25,10 @@ type doubt struct {
 	recalled time.Time // when the last recall ended
 }
 
-// doubtMargin is added to AckWait: the server looks for what is overdue a moment late.
-const doubtMargin = 2 * time.Second
+// takeoverMargin is added to AckWait: the server looks for what is overdue a moment late.
+const takeoverMargin = 2 * time.Second
 
-const doubtLook = 100 * time.Millisecond
+const takeoverLook = 100 * time.Millisecond
 
 // handOverGrace lets a process that handed the lease over send its last acks. Recalled sooner, those events would run twice.
 const handOverGrace = 5 * time.Second
@@ -36,7 +36,7 @@ const handOverGrace = 5 * time.Second
 // recountAfter is the time without a redelivery after which a recall is repeated. It doubles with each repetition.
 const recountAfter = time.Second
 
-// begin opens the term with the doubt about what earlier holders left.
+// begin opens the term with the takeover of what earlier holders left.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
 	if !o.r.m.persist(ctx, "ask for the durable of an ordered subscription", func() (err error) {
@@ -52,9 +52,9 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 	}
 	o.term, o.end, o.lanes = term, end, newLanes()
 	o.last, o.again = info.Delivered.Consumer, time.Now()
-	o.doubt = &doubt{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.last}
+	o.takeover = &takeover{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.last}
 	if orderly {
-		o.doubt.grace = handOverGrace
+		o.takeover.grace = handOverGrace
 	}
 	return true
 }
@@ -74,12 +74,12 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	return c.CachedInfo(), nil
 }
 
-// resolve ends doubts.
+// resolve ends takeovers.
 func (o *order) resolve(ctx context.Context) {
 	reconnects := o.r.m.nc.Stats().Reconnects
-	for retry.Sleep(ctx, doubtLook) == nil {
+	for retry.Sleep(ctx, takeoverLook) == nil {
 		o.r.mu.Lock()
-		d := o.doubt
+		d := o.takeover
 		o.r.mu.Unlock()
 		if d == nil && reconnects == o.r.m.nc.Stats().Reconnects {
 			continue
@@ -89,7 +89,7 @@ func (o *order) resolve(ctx context.Context) {
 		if d == nil {
 			if err == nil {
 				reconnects = now
-				o.doubtLostDeliveries(info)
+				o.takeOverLostDeliveries(info)
 			}
 			continue
 		}
@@ -98,8 +98,8 @@ func (o *order) resolve(ctx context.Context) {
 			reconnects = now
 			d.since = time.Now() // nothing was delivered meanwhile
 		}
-		if err == nil && d == o.doubt && o.resolvedLocked(d, info) {
-			o.doubt = nil
+		if err == nil && d == o.takeover && o.resolvedLocked(d, info) {
+			o.takeover = nil
 			o.r.log.Debug().Dur("after", time.Since(d.since)).Int("held", len(o.lanes.bySeq)).Msg("no unanswered message is elsewhere")
 			for _, ln := range o.lanes.byKey {
 				o.promoteLocked(ln)
@@ -113,21 +113,21 @@ func (o *order) resolve(ctx context.Context) {
 	}
 }
 
-// doubtLostDeliveries begins a doubt if the last deliveries were lost with a connection. No later delivery may come to show the gap.
-func (o *order) doubtLostDeliveries(info *jetstream.ConsumerInfo) {
+// takeOverLostDeliveries begins a takeover if the last deliveries were lost with a connection. No later delivery may come to show the gap.
+func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
-	if o.doubt == nil && o.last < info.Delivered.Consumer {
-		o.doubt = &doubt{since: time.Now()}
+	if o.takeover == nil && o.last < info.Delivered.Consumer {
+		o.takeover = &takeover{since: time.Now()}
 		o.r.tellFreed()
 	}
 }
 
-// shorten recalls the missing messages of a doubt. If that did not end it, it recalls all unacked messages and counts them anew.
-func (o *order) shorten(ctx context.Context, d *doubt, info *jetstream.ConsumerInfo) {
+// shorten recalls the missing messages of a takeover. If that did not end it, it recalls all unacked messages and counts them anew.
+func (o *order) shorten(ctx context.Context, d *takeover, info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
 	recount := d.recalls > 0
-	due := d == o.doubt && time.Since(d.since) >= d.grace
+	due := d == o.takeover && time.Since(d.since) >= d.grace
 	if recount {
 		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
 		due = due && len(o.r.active) == 0 && min(time.Since(d.recalled), time.Since(o.again)) > recountAfter<<min(d.recalls-1, 5)
@@ -142,7 +142,7 @@ func (o *order) shorten(ctx context.Context, d *doubt, info *jetstream.ConsumerI
 	if !recount {
 		select { // deliveries that are still on their way need no recall
 		case <-ctx.Done():
-		case <-time.After(doubtLook):
+		case <-time.After(takeoverLook):
 		}
 	}
 	o.recall(ctx, info, recount)
@@ -151,8 +151,8 @@ func (o *order) shorten(ctx context.Context, d *doubt, info *jetstream.ConsumerI
 }
 
 // resolvedLocked reports whether everything unanswered is here.
-func (o *order) resolvedLocked(d *doubt, info *jetstream.ConsumerInfo) bool {
-	if quiet := o.r.sub.AckWait + doubtMargin; time.Since(d.since) > quiet && time.Since(o.again) > doubtMargin/2 {
+func (o *order) resolvedLocked(d *takeover, info *jetstream.ConsumerInfo) bool {
+	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(d.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
 		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed, what has not come again was answered")
 		return true
 	}

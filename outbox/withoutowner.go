@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// unrecordedMost is the number of rows counted of a consumer and state.
-const unrecordedMost = 20_000
+// withoutOwnerMost is the number of rows counted of a consumer and state.
+const withoutOwnerMost = 20_000
 
 // Unrecorded sums up failed and skipped events of consumers that nobody owns, by consumer, type, aggregate type and status:
 // an operator's word about them stands in the row alone, since no subscription has a record. It counts at most 20,000 of a
@@ -54,7 +54,7 @@ func (o Operator) Unrecorded(ctx context.Context) ([]mesh.Summary, error) {
 		}
 		unowned = slices.DeleteFunc(unowned, func(c string) bool { return owners[c] != "" })
 		for _, consumer := range unowned {
-			rows, err := tx.Query(ctx, o.Schema.sql(unrecordedQuery), append(trackedAs(StatusFailed), StatusSkipped), consumer, unrecordedMost)
+			rows, err := tx.Query(ctx, o.Schema.sql(withoutOwnerQuery), append(trackedAs(StatusFailed), StatusSkipped), consumer, withoutOwnerMost)
 			if err != nil {
 				return err
 			}
@@ -87,7 +87,7 @@ with recursive c (consumer, n) as (
 )
 select consumer from c where consumer is not null`
 
-const unrecordedQuery = `
+const withoutOwnerQuery = `
 select o.event_type, o.aggregate_type, o.status, count(*), count(*) filter (where o.status = 'failed' and o.next_retry_at is not null),
 	count(*) filter (where o.status = 'failed' and o.next_retry_at is null), max(o.updated_at)
 from unnest($1::text[]) t (state), lateral (

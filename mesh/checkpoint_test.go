@@ -18,9 +18,9 @@ import (
 var often = mesh.Config{CheckpointInterval: soon}
 
 // floor is the checkpoint of a durable.
-func (e *env) floor(durable string) mesh.Floor {
+func (e *env) checkpoint(durable string) mesh.Checkpoint {
 	e.t.Helper()
-	var f mesh.Floor
+	var f mesh.Checkpoint
 	s, err := e.js.Stream(e.t.Context(), "KV_"+e.FloorsBucket())
 	if err != nil {
 		return f
@@ -35,7 +35,7 @@ func (e *env) floor(durable string) mesh.Floor {
 	return f
 }
 
-func (e *env) putFloor(durable string, f mesh.Floor) {
+func (e *env) putCheckpoint(durable string, f mesh.Checkpoint) {
 	e.t.Helper()
 	data, err := json.Marshal(f)
 	if err != nil {
@@ -44,9 +44,9 @@ func (e *env) putFloor(durable string, f mesh.Floor) {
 	e.publishRaw("$KV."+e.FloorsBucket()+"."+durable, nil, data)
 }
 
-func (e *env) awaitFloor(durable string, seq uint64) {
+func (e *env) awaitCheckpoint(durable string, seq uint64) {
 	e.t.Helper()
-	await(e.t, fmt.Sprintf("checkpoint %d of %s", seq, durable), func() bool { return e.floor(durable).Seq >= seq })
+	await(e.t, fmt.Sprintf("checkpoint %d of %s", seq, durable), func() bool { return e.checkpoint(durable).Seq >= seq })
 }
 
 func (e *env) deleteDurable(name string) {
@@ -79,8 +79,8 @@ func TestFloorIsCheckpointedWhileRunningAndAtTheEnd(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	p := e.handleOn(e.mesh(often), orders(nothing))
-	e.awaitFloor("own_orders", e.publish(e.event("orders")))
-	f := e.floor("own_orders")
+	e.awaitCheckpoint("own_orders", e.publish(e.event("orders")))
+	f := e.checkpoint("own_orders")
 	if f.Subscription != "orders" || f.Kind != mesh.KindOwner || fmt.Sprint(f.Consumers) != "[orders]" ||
 		!f.StreamCreated.Equal(e.stream().CachedInfo().Created) || f.At.IsZero() {
 		t.Errorf("checkpoint %+v", f)
@@ -89,7 +89,7 @@ func TestFloorIsCheckpointedWhileRunningAndAtTheEnd(t *testing.T) {
 	p = e.handle(orders(nothing)) // whose next checkpoint is 10 s away
 	e.awaitSettled("orders", e.publish(e.event("orders")))
 	p.stop()
-	if f := e.floor("own_orders"); f.Seq != 2 {
+	if f := e.checkpoint("own_orders"); f.Seq != 2 {
 		t.Errorf("checkpoint %d after the end, want 2", f.Seq)
 	}
 }
@@ -120,7 +120,7 @@ func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 		e.awaitRecord("orders", parked.ID, 1)
 		await(t, "the server to have the acks", func() bool { return e.consumer(name).AckFloor.Stream == 2 })
 		p.stop()
-		if f := e.floor(name); f.Seq != 2 {
+		if f := e.checkpoint(name); f.Seq != 2 {
 			t.Errorf("%s: checkpoint %d, want 2, below the event that failed", kind, f.Seq)
 		}
 		e.deleteDurable(name)
@@ -174,27 +174,27 @@ func TestDurableOutOfPlaceIsPutRight(t *testing.T) {
 	at := func(seq uint64) func(*config) {
 		return func(c *config) { c.DeliverPolicy, c.OptStartSeq = jetstream.DeliverByStartSequencePolicy, seq }
 	}
-	hour := func(hours int) func(*mesh.Floor) {
-		return func(f *mesh.Floor) { f.Seq, f.At = 4, f.At.Add(time.Duration(hours)*time.Hour) }
+	hour := func(hours int) func(*mesh.Checkpoint) {
+		return func(f *mesh.Checkpoint) { f.Seq, f.At = 4, f.At.Add(time.Duration(hours)*time.Hour) }
 	}
-	same := func(*mesh.Floor) {}
+	same := func(*mesh.Checkpoint) {}
 	for name, c := range map[string]struct {
-		durable func(*config) // as the server has it
-		floor   func(*mesh.Floor)
-		runs    []int // which of the events 1 to 6 run, 4 of which had been answered
+		durable    func(*config) // as the server has it
+		checkpoint func(*mesh.Checkpoint)
+		runs       []int // which of the events 1 to 6 run, 4 of which had been answered
 	}{
 		"well":                                        {at(5), same, []int{5, 6}},
 		"set back to the start":                       {at(1), same, []int{5, 6}},
-		"set back a little, delivered again":          {at(5), func(f *mesh.Floor) { f.Seq = 3 }, []int{5, 6}},
+		"set back a little, delivered again":          {at(5), func(f *mesh.Checkpoint) { f.Seq = 3 }, []int{5, 6}},
 		"beyond the end of the stream":                {at(100), same, []int{5, 6}},
-		"beyond the end, and so is the checkpoint":    {at(100), func(f *mesh.Floor) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
-		"beyond the end, without a checkpoint":        {at(100), func(f *mesh.Floor) { *f = mesh.Floor{} }, []int{1, 2, 3, 4, 5, 6}},
+		"beyond the end, and so is the checkpoint":    {at(100), func(f *mesh.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
+		"beyond the end, without a checkpoint":        {at(100), func(f *mesh.Checkpoint) { *f = mesh.Checkpoint{} }, []int{1, 2, 3, 4, 5, 6}},
 		"the numbers were taken by other messages":    {at(5), hour(-1), []int{1, 2, 3, 4, 5, 6}},
 		"the numbers were taken, the durable is gone": {nil, hour(-1), []int{1, 2, 3, 4, 5, 6}},
 		"gone": {nil, same, []int{5, 6}},
-		"gone, and the checkpoint is beyond the end":    {nil, func(f *mesh.Floor) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
-		"gone, and the checkpoint is of another stream": {nil, func(f *mesh.Floor) { f.StreamCreated = f.StreamCreated.Add(1) }, []int{1, 2, 3, 4, 5, 6}},
-		"gone, and the checkpoint knows others":         {nil, func(f *mesh.Floor) { f.Consumers = []string{"stock"} }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint is beyond the end":    {nil, func(f *mesh.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint is of another stream": {nil, func(f *mesh.Checkpoint) { f.StreamCreated = f.StreamCreated.Add(1) }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint knows others":         {nil, func(f *mesh.Checkpoint) { f.Consumers = []string{"stock"} }, []int{1, 2, 3, 4, 5, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -205,12 +205,12 @@ func TestDurableOutOfPlaceIsPutRight(t *testing.T) {
 			p.stop()
 			config := e.durable("orders").Config
 			events = append(events, e.publishMany(2, "orders")...)
-			f := e.floor("own_orders")
+			f := e.checkpoint("own_orders")
 			if f.Seq != 4 {
 				t.Fatalf("checkpoint %+v", f)
 			}
-			c.floor(&f)
-			e.putFloor("own_orders", f)
+			c.checkpoint(&f)
+			e.putCheckpoint("own_orders", f)
 			e.deleteDurable("own_orders")
 			if c.durable != nil {
 				e.makeDurable(config, c.durable)

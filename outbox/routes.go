@@ -8,10 +8,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// takers are the durables that take events from the stream, as the server told of them last, see lookout. The rows of a
+// routes are the durables that take events from the stream, as the server told of them last, see lookout. The rows of a
 // consumer that nobody takes wait in the table, and so do those of an owner that lags too far behind:
 // one absent consumer never fills the stream for the others.
-type takers struct {
+type routes struct {
 	maxLag uint64
 	part   portion
 	claim  time.Duration
@@ -39,7 +39,7 @@ type owner struct {
 }
 
 // newOwner is what the server says of a durable now.
-func (t *takers) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
+func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
 	before, room := t.durables[d.Name], t.roomOf(d)
 	o = &owner{durable: d, asked: time.Now(), given: room, room: room, bytes: t.part.bytes - int64(float64(d.Lag())*t.part.each), lags: room == 0, floors: floorsOf(before, d, t.claim)}
 	return o, o.lags && (before == nil || !before.lags)
@@ -52,7 +52,7 @@ type floorAt struct {
 }
 
 // takes reports whether events of a consumer may be published now.
-func (t *takers) takes(consumer string) bool {
+func (t *routes) takes(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if o := t.owners[consumer]; o != nil {
@@ -62,7 +62,7 @@ func (t *takers) takes(consumer string) bool {
 }
 
 // open lists the consumers whose owner takes events now, and those that only taps take.
-func (t *takers) open() (owned, tapped []string) {
+func (t *routes) open() (owned, tapped []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer, o := range t.owners {
@@ -79,7 +79,7 @@ func (t *takers) open() (owned, tapped []string) {
 }
 
 // admit is takes for one event of so many bytes that is then published; not while older rows of the consumer are about to be read.
-func (t *takers) admit(consumer string, bytes int) bool {
+func (t *routes) admit(consumer string, bytes int) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	o := t.owners[consumer]
@@ -105,7 +105,7 @@ func (t *takers) admit(consumer string, bytes int) bool {
 // missingMost bounds the consumers that are known to be missing: an outbox can name any number.
 const missingMost = 1000
 
-func (t *takers) miss(consumer string) {
+func (t *routes) miss(consumer string) {
 	if t.missing == nil {
 		t.missing = map[string]bool{}
 	}
@@ -115,7 +115,7 @@ func (t *takers) miss(consumer string) {
 }
 
 // expect notes whose rows have waited since before the session.
-func (t *takers) expect(waiting []WaitingConsumer) {
+func (t *routes) expect(waiting []WaitingConsumer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, w := range waiting {
@@ -127,7 +127,7 @@ func (t *takers) expect(waiting []WaitingConsumer) {
 
 // behind has the waiting rows of all ordered consumers read again: rows are to be published once more, and younger ones
 // must not overtake them.
-func (t *takers) behind() {
+func (t *routes) behind() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer, o := range t.owners {
@@ -138,7 +138,7 @@ func (t *takers) behind() {
 }
 
 // wait has the waiting rows of consumers read again: there are more of them than were read.
-func (t *takers) wait(consumers []string) {
+func (t *routes) wait(consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, consumer := range consumers {
@@ -150,21 +150,21 @@ func (t *takers) wait(consumers []string) {
 
 // inOrder reports whether the owner of a consumer keeps the order of its aggregates, or did when it was listed last: a
 // listing may lack it for a moment.
-func (t *takers) inOrder(consumer string) bool {
+func (t *routes) inOrder(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.ordered[consumer]
 }
 
 // tapsOnly reports whether nobody's outcome settles a consumer's events.
-func (t *takers) tapsOnly(consumer string) bool {
+func (t *routes) tapsOnly(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.tapped[consumer]
 }
 
 // subscription is the name of the subscription that owns a consumer, "" if none does.
-func (t *takers) subscription(consumer string) string {
+func (t *routes) subscription(consumer string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if o := t.owners[consumer]; o != nil {
@@ -174,7 +174,7 @@ func (t *takers) subscription(consumer string) string {
 }
 
 // withTaps lists the consumers that taps take, beside an owner or without one.
-func (t *takers) withTaps() (consumers []string) {
+func (t *routes) withTaps() (consumers []string) {
 	for _, tap := range t.taps() {
 		consumers = append(consumers, tap.Consumers...)
 	}
@@ -183,7 +183,7 @@ func (t *takers) withTaps() (consumers []string) {
 }
 
 // takeAppeared returns the consumers whose events are taken again since the last call.
-func (t *takers) takeAppeared() []string {
+func (t *routes) takeAppeared() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := t.appeared
@@ -193,7 +193,7 @@ func (t *takers) takeAppeared() []string {
 
 // answered is the sequence up to which a consumer's owner had answered everything a claim timeout ago; 0 while
 // that is not known.
-func (t *takers) answered(consumer string) uint64 {
+func (t *routes) answered(consumer string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	o := t.owners[consumer]
@@ -204,7 +204,7 @@ func (t *takers) answered(consumer string) uint64 {
 }
 
 // floor is the sequence up to which a consumer's owner has answered everything; 0 if there is no owner.
-func (t *takers) floor(consumer string) uint64 {
+func (t *routes) floor(consumer string) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if o := t.owners[consumer]; o != nil {
@@ -214,14 +214,14 @@ func (t *takers) floor(consumer string) uint64 {
 }
 
 // idle reports whether an owner had answered everything below a sequence when durables were listed.
-func (t *takers) idle(d mesh.Durable, below uint64) bool {
+func (t *routes) idle(d mesh.Durable, below uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return d.Lag() == 0 && below <= t.upTo+1
 }
 
 // list returns the durables listed last, and the consumers that have taps only.
-func (t *takers) list() (owners []mesh.Durable, tapped []string) {
+func (t *routes) list() (owners []mesh.Durable, tapped []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, o := range t.durables {
@@ -236,7 +236,7 @@ func (t *takers) list() (owners []mesh.Durable, tapped []string) {
 }
 
 // taps returns the taps' durables listed last.
-func (t *takers) taps() (taps []mesh.Durable) {
+func (t *routes) taps() (taps []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, d := range t.all {
@@ -248,7 +248,7 @@ func (t *takers) taps() (taps []mesh.Durable) {
 }
 
 // keep adds to a listing what was known of durables that do not answer now: they are not gone.
-func (t *takers) keep(list []mesh.Durable, unanswered []string) []mesh.Durable {
+func (t *routes) keep(list []mesh.Durable, unanswered []string) []mesh.Durable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []mesh.Durable // first, so that what was listed now counts
@@ -262,7 +262,7 @@ func (t *takers) keep(list []mesh.Durable, unanswered []string) []mesh.Durable {
 
 // set takes over a listing, with the consumers among those tapped that an owner has claimed. It reports whether rows
 // that waited may go, and which owners lag that did not before.
-func (t *takers) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
+func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was := func(consumer string) bool {
@@ -312,7 +312,7 @@ func (t *takers) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 
 // stale lists the owners of which the relay should know more now: those that are closed, and those that it has published to since it asked, when
 // their room runs out or for askedFor.
-func (t *takers) stale() (durables []string) {
+func (t *routes) stale() (durables []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name, o := range t.durables {
@@ -324,7 +324,7 @@ func (t *takers) stale() (durables []string) {
 }
 
 // update takes over what the server says of one durable, if that has changed in nothing but its place. It reports what set does.
-func (t *takers) update(d mesh.Durable) (same, news, lags bool) {
+func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if i := slices.IndexFunc(t.all, func(known mesh.Durable) bool { return known.Name == d.Name }); i >= 0 {
@@ -349,7 +349,7 @@ func (t *takers) update(d mesh.Durable) (same, news, lags bool) {
 }
 
 // missed lists up to n consumers whose rows wait, and that nobody takes.
-func (t *takers) missed(n int) (consumers []string) {
+func (t *routes) missed(n int) (consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer := range t.missing { // in another order each time

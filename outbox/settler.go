@@ -8,8 +8,8 @@ import (
 // settleMost bounds the outcomes that one statement applies.
 const settleMost = 4000
 
-// keepTimeout bounds what one of keepLoop's statements waits for Postgres.
-var keepTimeout = 30 * time.Second
+// settleTimeout bounds what one of settleLoop's statements waits for Postgres.
+var settleTimeout = 30 * time.Second
 
 // A settler writes the outcomes of published events to their rows.
 type settler struct {
@@ -20,11 +20,11 @@ type settler struct {
 	reclaimer *reclaimer
 }
 
-// keepLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks
+// settleLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks
 // what stays unsettled, and tracks what stays so for long. It is one loop because these statements
 // take many rows in different orders and would deadlock; and so that marks, which a waiting outcome
 // is about to make needless, come last.
-func (s *settler) keepLoop(ctx context.Context) error {
+func (s *settler) settleLoop(ctx context.Context) error {
 	outcomes, err := s.readOutcomes(ctx)
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ func TestFastHandlersAreGivenMoreAtOnce(t *testing.T) {
 		handlesNow int
 	}{
 		{0, 0, 200, 50, 0},                    // the first request
-		{5_000, time.Second, 600, 150, 0},     // 500 in aheadTime
+		{5_000, time.Second, 600, 150, 0},     // 500 in prefetchTime
 		{1_000_000, time.Second, 900, 225, 0}, // bounded
 		{5_000, time.Second, 500, 150, 100},   // what runs takes room
 		{500, time.Second, 200, 50, 0},        // no more than as many again
@@ -24,9 +24,9 @@ func TestFastHandlersAreGivenMoreAtOnce(t *testing.T) {
 		{1, 0, 200, 50, 0},                    // in no time: says nothing
 	} {
 		now = now.Add(c.took)
-		r.ahead.handled, r.busy = c.handled, c.handlesNow
-		r.ahead.ask(r.sub.Concurrency, now)
-		if room, least := r.roomLocked(), r.leastRoomLocked(); room != c.room || least != c.ask {
+		r.prefetch.handled, r.busy = c.handled, c.handlesNow
+		r.prefetch.ask(r.sub.Concurrency, now)
+		if room, least := r.prefetchLocked(), r.leastPrefetchLocked(); room != c.room || least != c.ask {
 			t.Errorf("%d handled in %s: room for %d, asked for from %d on", c.handled, c.took, room, least)
 		}
 	}
@@ -35,8 +35,8 @@ func TestFastHandlersAreGivenMoreAtOnce(t *testing.T) {
 // Handlers that were fast and have become slow are given no more than slow ones.
 func TestSlowHandlersAreGivenNoMoreThanTheyNeed(t *testing.T) {
 	r := &runner{sub: &Subscription{Concurrency: 100}, freed: make(chan struct{}, 1)}
-	r.ahead = ahead{handled: 1, asked: time.Now().Add(-time.Hour), more: 700}
-	if room := r.awaitRoom(t.Context()); room != 200 {
+	r.prefetch = prefetch{handled: 1, asked: time.Now().Add(-time.Hour), more: 700}
+	if room := r.awaitPrefetch(t.Context()); room != 200 {
 		t.Errorf("%d messages are asked for, want 200", room)
 	}
 }

@@ -48,7 +48,7 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 	if len(q.Statuses) == 0 {
 		q.Statuses = []string{StatusFailed}
 	}
-	query, args := q.choice()
+	query, args := q.selectStatement()
 	var stopped error
 	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // it takes longer than the statement
@@ -74,8 +74,8 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 	return nil
 }
 
-// choice is the statement that finds the events, whatever the planner thinks of the tables.
-func (q *Query) choice() (query string, args []any) {
+// selectStatement is the statement that finds the events, whatever the planner thinks of the tables.
+func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
 	if q.ofFailures() {
 		q.addFailures(&c)

@@ -6,34 +6,34 @@ import (
 	"sync"
 )
 
-// holes are the numbers behind the cursor that no row was seen for: drawn by a transaction that
+// seqGaps are the numbers behind the cursor that no row was seen for: drawn by a transaction that
 // is still open, or that rolled back. Which of the two cannot be known, until every
 // transaction that was open at the time has ended. They are told by their ids, so one must have its id before it draws a
 // number; a plain insert would get it a moment later, with its first change.
-type holes struct {
+type seqGaps struct {
 	mu   sync.Mutex
-	list []hole
+	list []seqGap
 }
 
-// A hole is a range of numbers.
-type hole struct {
+// A seqGap is a range of numbers.
+type seqGap struct {
 	from, to int64  // both inclusive
-	horizon  uint64 // transactions from this id on began after the hole was seen; 0: not yet known
+	horizon  uint64 // transactions from this id on began after the gap was seen; 0: not yet known
 }
 
-// maxHoles bounds the memory; beyond it neighbours are joined, which only means that rows
+// maxSeqGaps bounds the memory; beyond it neighbours are joined, which only means that rows
 // between them, long dealt with, are looked at again.
-const maxHoles = 2_000
+const maxSeqGaps = 2_000
 
-func (h *holes) add(from, to int64) {
+func (h *seqGaps) add(from, to int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.list = bound(append(h.list, hole{from: from, to: to}))
+	h.list = bound(append(h.list, seqGap{from: from, to: to}))
 }
 
 // bound joins neighbours, which are in order, until there are few enough.
-func bound(list []hole) []hole {
-	for len(list) > maxHoles {
+func bound(list []seqGap) []seqGap {
+	for len(list) > maxSeqGaps {
 		joined := list[:0]
 		for i := 0; i < len(list); i += 2 {
 			x := list[i]
@@ -53,8 +53,8 @@ func bound(list []hole) []hole {
 	return list
 }
 
-// ranges returns all holes for a look into the table.
-func (h *holes) ranges() (from, to []int64) {
+// ranges returns all gaps for a look into the table.
+func (h *seqGaps) ranges() (from, to []int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range h.list {
@@ -65,16 +65,16 @@ func (h *holes) ranges() (from, to []int64) {
 
 // looked records the result of a look: found are the numbers up to upTo that have a pending row
 // now, in order; oldest is the id of the oldest transaction that was open just before the look,
-// next an id given out just before it, if there is a fresh hole. A hole whose transactions had all ended by then, and
+// next an id given out just before it, if there is a fresh gap. A gap whose transactions had all ended by then, and
 // that still has no row, never will have one.
-func (h *holes) looked(found []int64, upTo int64, oldest, next uint64) {
+func (h *seqGaps) looked(found []int64, upTo int64, oldest, next uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	var left []hole
-	var rest []hole // not looked at
+	var left []seqGap
+	var rest []seqGap // not looked at
 	for _, x := range h.list {
 		if x.to > upTo {
-			rest = append(rest, hole{max(x.from, upTo+1), x.to, x.horizon})
+			rest = append(rest, seqGap{max(x.from, upTo+1), x.to, x.horizon})
 			x.to = upTo
 		}
 		if x.horizon != 0 && x.horizon <= oldest {
@@ -87,7 +87,7 @@ func (h *holes) looked(found []int64, upTo int64, oldest, next uint64) {
 		i := sort.Search(len(found), func(i int) bool { return found[i] >= x.from })
 		for ; i < len(found) && found[i] <= x.to; i++ {
 			if found[i] > x.from {
-				left = append(left, hole{x.from, found[i] - 1, x.horizon})
+				left = append(left, seqGap{x.from, found[i] - 1, x.horizon})
 			}
 			x.from = found[i] + 1
 		}
@@ -99,23 +99,23 @@ func (h *holes) looked(found []int64, upTo int64, oldest, next uint64) {
 }
 
 // lowest is the lowest number that may still come.
-func (h *holes) lowest() (seq int64, any bool) {
+func (h *seqGaps) lowest() (seq int64, any bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.list) == 0 {
 		return 0, false
 	}
-	return slices.MinFunc(h.list, func(a, b hole) int { return int(min(max(a.from-b.from, -1), 1)) }).from, true
+	return slices.MinFunc(h.list, func(a, b seqGap) int { return int(min(max(a.from-b.from, -1), 1)) }).from, true
 }
 
-// fresh reports whether a hole has not been looked at yet.
-func (h *holes) fresh() bool {
+// fresh reports whether a gap has not been looked at yet.
+func (h *seqGaps) fresh() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.ContainsFunc(h.list, func(x hole) bool { return x.horizon == 0 })
+	return slices.ContainsFunc(h.list, func(x seqGap) bool { return x.horizon == 0 })
 }
 
-func (h *holes) empty() bool {
+func (h *seqGaps) empty() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.list) == 0

@@ -11,32 +11,32 @@ import (
 	"jetmesh/internal/read"
 )
 
-// past are the events of a subscription that had a record when its durable was bound, and after
+// failedIDs are the events of a subscription that had a record when its durable was bound, and after
 // each reconnect. A server that crashes forgets the deliveries of its last moments (its state of
 // a durable reaches the disk up to 100 ms late: measured), and a durable that was made again
 // forgets all of them: what has failed before is delivered as if for the first time.
-type past struct {
+type failedIDs struct {
 	mu    sync.Mutex
 	signs uint64 // of the runner, when the records were listed
 	ids   map[string]bool
 }
 
 // of reports whether the records were listed under these signs.
-func (p *past) of(signs uint64) bool {
+func (p *failedIDs) of(signs uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.signs == signs
 }
 
 // mayHold reports whether an event, delivered under these signs, may have an older record.
-func (p *past) mayHold(eventID string, signs uint64) bool {
+func (p *failedIDs) mayHold(eventID string, signs uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.signs != signs || p.ids[eventID]
 }
 
 // load lists the records.
-func (p *past) load(ctx context.Context, l ledger, subscription string, signs uint64) error {
+func (p *failedIDs) load(ctx context.Context, l ledger, subscription string, signs uint64) error {
 	ids, err := l.ids(ctx, subscription)
 	if err != nil {
 		return err

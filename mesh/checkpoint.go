@@ -10,11 +10,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A Floor is the checkpoint of a durable, in the KV bucket mesh-floors under the durable's name. A
+// A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. A
 // durable that was deleted, or that its server set back, goes on behind it instead of running
 // everything again, as long as the stream is the same one. What happened since the checkpoint runs
 // once more.
-type Floor struct {
+type Checkpoint struct {
 	Subscription  string    `json:"subscription"`
 	Kind          string    `json:"kind"`
 	Consumers     []string  `json:"consumers"`
@@ -41,7 +41,7 @@ type Rename struct {
 const clockSkew = 5 * time.Second
 
 // set takes over where a durable stands; what it counts as answered is true of every later time.
-func (f *Floor) set(d Durable, stream *jetstream.StreamInfo) {
+func (f *Checkpoint) set(d Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
 	if !f.of(stream) {
 		f.Counted = nil
@@ -50,18 +50,18 @@ func (f *Floor) set(d Durable, stream *jetstream.StreamInfo) {
 }
 
 // of reports whether the checkpoint speaks of this stream.
-func (f *Floor) of(stream *jetstream.StreamInfo) bool {
+func (f *Checkpoint) of(stream *jetstream.StreamInfo) bool {
 	return !f.StreamCreated.IsZero() && f.StreamCreated.Equal(stream.Created)
 }
 
 // covers reports whether everything of these consumers was answered up to the checkpoint.
-func (f *Floor) covers(consumers []string) bool {
+func (f *Checkpoint) covers(consumers []string) bool {
 	return !slices.ContainsFunc(consumers, func(c string) bool { return !slices.Contains(f.Consumers, c) })
 }
 
 // cut reports whether the stream has lost its end since the checkpoint, as in a power cut: then the
 // numbers up to the checkpoint belong, or will belong, to messages that nobody has seen.
-func (f *Floor) cut(ctx context.Context, stream jetstream.Stream) (bool, error) {
+func (f *Checkpoint) cut(ctx context.Context, stream jetstream.Stream) (bool, error) {
 	switch last := stream.CachedInfo().State.LastSeq; {
 	case f.Seq == 0:
 		return false, nil
@@ -79,7 +79,7 @@ func (f *Floor) cut(ctx context.Context, stream jetstream.Stream) (bool, error) 
 }
 
 // resume sets a durable that is to be made behind the checkpoint.
-func (f *Floor) resume(ctx context.Context, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
+func (f *Checkpoint) resume(ctx context.Context, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
 	cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverAllPolicy, 0, nil
 	if !f.of(stream.CachedInfo()) {
 		return nil
@@ -101,25 +101,25 @@ func (f *Floor) resume(ctx context.Context, stream jetstream.Stream, cfg *jetstr
 // misplaced says what is wrong with the place of a durable, "" if nothing is, and whether the
 // checkpoint is still true. The checkpoint must have been read before the durable's state, and that
 // before the stream's.
-func misplaced(ctx context.Context, stream jetstream.Stream, d Durable, floor *Floor) (why string, holds bool, err error) {
+func misplaced(ctx context.Context, stream jetstream.Stream, d Durable, checkpoint *Checkpoint) (why string, holds bool, err error) {
 	info := stream.CachedInfo()
-	holds = floor != nil && floor.of(info) && floor.covers(d.Consumers)
+	holds = checkpoint != nil && checkpoint.of(info) && checkpoint.covers(d.Consumers)
 	if holds {
-		cut, err := floor.cut(ctx, stream)
+		cut, err := checkpoint.cut(ctx, stream)
 		if err != nil {
 			return "", false, err
 		}
 		holds = !cut
-		if cut && d.AckFloor >= floor.Seq {
-			why = fmt.Sprintf("the stream has lost its end since message %d was answered, and other messages have taken the numbers", floor.Seq)
+		if cut && d.AckFloor >= checkpoint.Seq {
+			why = fmt.Sprintf("the stream has lost its end since message %d was answered, and other messages have taken the numbers", checkpoint.Seq)
 		}
 	}
 	switch {
 	case d.Delivered > info.State.LastSeq:
 		why = fmt.Sprintf("it stands at message %d beyond the stream's last, %d, and would not deliver what comes next", d.Delivered, info.State.LastSeq)
-	case holds && d.Delivered < floor.Seq:
+	case holds && d.Delivered < checkpoint.Seq:
 		// Delivered but not answered is another matter: that much a crash may take, and is delivered again.
-		why = fmt.Sprintf("its server set it back to message %d, which was past %d", d.Delivered, floor.Seq)
+		why = fmt.Sprintf("its server set it back to message %d, which was past %d", d.Delivered, checkpoint.Seq)
 	}
 	return why, holds, nil
 }

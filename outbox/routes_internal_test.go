@@ -13,35 +13,35 @@ func ownerOf(name string, lag uint64, consumers ...string) mesh.Durable {
 
 // Owners whose durables do not answer are kept; those that are gone, or own something else now, are not.
 func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
-	takers := takers{maxLag: 10, claim: time.Minute}
-	takers.set([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
-	takers.takeAppeared()
-	takers.set(takers.keep([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
+	routes := routes{maxLag: 10, claim: time.Minute}
+	routes.set([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
+	routes.takeAppeared()
+	routes.set(routes.keep([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
 	for consumer, want := range map[string]string{"stock": "audit", "mail": "mail", "orders": "", "gone": ""} {
-		if got := takers.subscription(consumer); got != want {
+		if got := routes.subscription(consumer); got != want {
 			t.Errorf("%s is owned by %q, want %q", consumer, got, want)
 		}
 	}
-	if a := takers.takeAppeared(); len(a) != 0 {
+	if a := routes.takeAppeared(); len(a) != 0 {
 		t.Errorf("%v appeared", a)
 	}
 }
 
 // An owner that lags is closed at the bound, and opens when it has worked off half of it.
 func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
-	takers := takers{maxLag: 10, claim: time.Minute}
+	routes := routes{maxLag: 10, claim: time.Minute}
 	for _, step := range []struct {
 		lag      uint64
 		admitted int
 		appeared int
 	}{{0, 10, 1}, {8, 0, 0}, {5, 0, 0}, {4, 6, 1}, {3, 7, 1}, {10, 0, 0}, {9, 0, 0}} {
-		takers.set([]mesh.Durable{ownerOf("orders", step.lag, "orders")}, 0, nil)
-		a := takers.takeAppeared()
+		routes.set([]mesh.Durable{ownerOf("orders", step.lag, "orders")}, 0, nil)
+		a := routes.takeAppeared()
 		n := 0
-		for takers.admit("orders", 1) {
+		for routes.admit("orders", 1) {
 			n++
 		}
-		if n != step.admitted || len(a) != step.appeared || takers.takes("orders") {
+		if n != step.admitted || len(a) != step.appeared || routes.takes("orders") {
 			t.Errorf("lag %d: admitted %d, want %d; appeared %v", step.lag, n, step.admitted, a)
 		}
 	}
@@ -49,24 +49,24 @@ func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
 
 // What an owner had answered is known only a claim timeout later, and begins anew with another durable.
 func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
-	takers := takers{maxLag: 10}
+	routes := routes{maxLag: 10}
 	at := func(floor uint64, created int64) mesh.Durable {
 		d := ownerOf("orders", 0, "orders")
 		d.AckFloor, d.Created = floor, time.Unix(created, 0)
 		return d
 	}
-	takers.claim = time.Hour
-	takers.set([]mesh.Durable{at(5, 1)}, 0, nil)
-	if n := takers.answered("orders"); n != 0 {
+	routes.claim = time.Hour
+	routes.set([]mesh.Durable{at(5, 1)}, 0, nil)
+	if n := routes.answered("orders"); n != 0 {
 		t.Errorf("answered %d at once", n)
 	}
-	takers.claim = 0
-	takers.set([]mesh.Durable{at(7, 1)}, 0, nil)
-	if n := takers.answered("orders"); n != 5 && n != 7 {
+	routes.claim = 0
+	routes.set([]mesh.Durable{at(7, 1)}, 0, nil)
+	if n := routes.answered("orders"); n != 5 && n != 7 {
 		t.Errorf("answered %d", n)
 	}
-	takers.set([]mesh.Durable{at(3, 2)}, 0, nil)
-	if n := takers.answered("orders"); n != 3 {
+	routes.set([]mesh.Durable{at(3, 2)}, 0, nil)
+	if n := routes.answered("orders"); n != 3 {
 		t.Errorf("answered %d by another durable", n)
 	}
 }

@@ -78,7 +78,7 @@ func (m memory) metadata() (map[string]string, error) {
 type recovery struct {
 	*session
 	*frontier
-	takers *takers
+	routes *routes
 	memory memory // constant after recall
 }
 
@@ -104,7 +104,7 @@ func (r *recovery) recall(ctx context.Context, seen *lookout) error {
 	if seen.silent {
 		return errors.New("the database lacks its latest transactions, and not all durables tell how far they are")
 	}
-	owners, _ := r.takers.list()
+	owners, _ := r.routes.list()
 	r.memory.Unsure = map[string]uint64{}
 	for _, d := range owners {
 		for _, consumer := range d.Consumers {
@@ -203,7 +203,7 @@ func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
 func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	err = r.m.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
-		if r.owns(rec.Source) && rec.Subscription == r.takers.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
+		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
 			ids = append(ids, rec.EventID)
 		}
 	})
@@ -271,7 +271,7 @@ func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]do
 func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int, err error) {
 	byOwner := map[string][]doubted{}
 	for _, d := range rows {
-		if owner := r.takers.subscription(d.consumer); owner != "" {
+		if owner := r.routes.subscription(d.consumer); owner != "" {
 			byOwner[owner] = append(byOwner[owner], d)
 		}
 	}
@@ -326,7 +326,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 		return again, fmt.Errorf("deliver events again whose effect may be lost: %w", err)
 	}
 	r.stats.republished.Add(int64(again))
-	r.takers.behind()
+	r.routes.behind()
 	r.wake.signal()
 	return again, nil
 }

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// unmarkedMost is how many events may be published and neither settled nor marked before some are marked at once, and awaitedMost
+// inFlightRowsMost is how many events may be published and neither settled nor marked before some are marked at once, and awaitedMost
 // how many before no more are published: a relay publishes faster than it marks.
 const (
-	unmarkedMost = 50_000
-	awaitedMost  = unmarkedMost + 10_000
+	inFlightRowsMost = 50_000
+	awaitedMost      = inFlightRowsMost + 10_000
 )
 
 // A mark that an outcome makes needless a moment later costs as much as the settlement itself. So marks wait for twice
@@ -61,7 +61,7 @@ func (p *publisher) due(before time.Time) []*item {
 	defer p.mu.Unlock()
 	var due []*item
 	n := 0
-	for _, it := range p.unmarked {
+	for _, it := range p.inFlightRows {
 		if !it.publishedAt.Before(before) {
 			break
 		}
@@ -70,7 +70,7 @@ func (p *publisher) due(before time.Time) []*item {
 			due = append(due, it)
 		}
 	}
-	p.unmarked = append(p.unmarked[:0:0], p.unmarked[n:]...)
+	p.inFlightRows = append(p.inFlightRows[:0:0], p.inFlightRows[n:]...)
 	p.marking += len(due)
 	p.tellRoom()
 	return due
@@ -79,13 +79,13 @@ func (p *publisher) due(before time.Time) []*item {
 // overdue is what cannot stay unmarked even while outcomes keep arriving: the memory is bounded.
 func (p *publisher) overdue() []*item {
 	p.mu.Lock()
-	if len(p.unmarked) >= unmarkedMost {
-		p.unmarked = slices.DeleteFunc(p.unmarked, func(it *item) bool { return it.settled })
+	if len(p.inFlightRows) >= inFlightRowsMost {
+		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(it *item) bool { return it.settled })
 		p.tellRoom()
 	}
-	n := len(p.unmarked)
+	n := len(p.inFlightRows)
 	p.mu.Unlock()
-	if n < unmarkedMost {
+	if n < inFlightRowsMost {
 		return nil
 	}
 	return p.due(time.Now().Add(-markLeast))

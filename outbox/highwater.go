@@ -7,15 +7,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// pressed reports that the stream is filled so far that it keeps less for late taps.
-func pressed(info *jetstream.StreamInfo) bool {
+// aboveHighWater reports that the stream is filled so far that it keeps less for late taps.
+func aboveHighWater(info *jetstream.StreamInfo) bool {
 	most := info.Config.MaxBytes
 	return most > 0 && info.State.Bytes > uint64(most)/5*4
 }
 
-// excess is the sequence below which a pressed stream is to lose its messages, so that it is filled to three fifths though some stay.
+// excess is the sequence below which a stream above its high-water mark is to lose its messages, so that it is filled to three fifths though some stay.
 func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
-	if !pressed(info) {
+	if !aboveHighWater(info) {
 		return 0
 	}
 	// By the newest ones: at the beginning, where something is kept, others may be missing.
@@ -26,11 +26,11 @@ func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
 // unanswered is how many messages would come back if all were removed: those that owners have yet to answer for, and what was
 // replayed to taps.
 func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64) {
-	list, _ := t.takers.list()
+	list, _ := t.routes.list()
 	for _, o := range list {
 		owners += o.Lag()
 	}
-	for _, tap := range t.takers.taps() {
+	for _, tap := range t.routes.taps() {
 		stored := uint64(0)
 		for subject, n := range info.State.Subjects {
 			if matches(t.s.m.Names.ReplayFilter(tap.Subscription), subject) {
@@ -46,7 +46,7 @@ func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64
 // sequence that is left: that of a replay, when there is no room to move it.
 func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, err error) {
 	replays, until := map[string]uint64{}, below
-	for _, tap := range t.takers.taps() { // no row knows of what was replayed to them
+	for _, tap := range t.routes.taps() { // no row knows of what was replayed to them
 		replay, err := t.next(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
 		if err != nil {
 			return first, err

@@ -7,9 +7,9 @@ import (
 	"jetmesh/internal/wire"
 )
 
-// watch keeps unanswered messages alive on the server, settles those whose handler ignores
+// heartbeat keeps unanswered messages alive on the server, settles those whose handler ignores
 // its timeout, and hands back those that no handler gets to.
-func (r *runner) watch(ctx, handlers context.Context) {
+func (r *runner) heartbeat(ctx, handlers context.Context) {
 	beat := time.NewTicker(r.sub.AckWait / 3)
 	defer beat.Stop()
 	overdue := time.NewTicker(min(time.Second, r.sub.AckWait/3))
@@ -56,7 +56,7 @@ func (d *delivery) show(now time.Time) {
 	if d.over || d.source() == "" {
 		return
 	}
-	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &wire.WorkingOn{d.event.Generation, d.attempt}, StartedAt: d.startedAt}
+	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &wire.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
 	select {
 	case d.r.m.outcomes <- settled{source: d.source(), outcome: o, answer: func() error { return nil }}:
 		d.shown = true
