@@ -117,16 +117,22 @@ func (r *Runner) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	all.Go(func() { r.registry.documents.Watch(ctx, keyPrefix+"*", tell) })
 	var statesRead atomic.Bool
+	shown := map[string]bool{} // guarded by r.mu
 	all.Go(func() {
 		webhook.NewStates(r.m).Follow(ctx, func(k webhook.Known) {
 			if id, ok := IDOf(k.Subscription); ok {
+				switched := k.Disabled != r.disabled(id)
 				r.takeState(id, k.State)
-				tell()
+				if switched {
+					tell()
+				} else { // an outage changes many states, and no plan
+					r.showState(shown, id)
+				}
 			}
 		}, sync.OnceFunc(func() { statesRead.Store(true); tell() }))
 	})
 	startQueues := sync.OnceFunc(func() { all.Go(func() { r.runQueues(ctx) }) })
-	works, shown := map[string]*work{}, map[string]bool{}
+	works := map[string]*work{}
 	for ctx.Err() == nil {
 		next := lookAgain
 		if err := r.look(ctx); err != nil && ctx.Err() == nil {
@@ -177,17 +183,21 @@ func (r *Runner) look(ctx context.Context) error {
 // showStates puts into the metrics the states that no running subscription reports. shown are the ids that have some there.
 func (r *Runner) showStates(shown map[string]bool) {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	gone := maps.Clone(shown)
-	for id, st := range r.states {
-		e := r.registry.directory.get(id)
-		if e != nil && (st.Disabled || e.Queued() && (!st.FailingSince.IsZero() || st.PausedUntil.After(r.m.Now()))) {
-			r.cfg.Metrics.SetState(SubscriptionOf(id), st)
-			shown[id] = true
-			delete(gone, id)
-		}
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(shown)), maps.Keys(r.states))
+	r.mu.Unlock()
+	for _, id := range ids {
+		r.showState(shown, id)
 	}
-	for id := range gone {
+}
+
+func (r *Runner) showState(shown map[string]bool, id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e, st := r.registry.directory.get(id), r.states[id]
+	if e != nil && (st.Disabled || e.Queued() && (!st.FailingSince.IsZero() || st.PausedUntil.After(r.m.Now()))) {
+		r.cfg.Metrics.SetState(SubscriptionOf(id), st)
+		shown[id] = true
+	} else if shown[id] {
 		r.cfg.Metrics.SetState(SubscriptionOf(id), webhook.State{})
 		delete(shown, id)
 	}
