@@ -38,8 +38,23 @@ func (c *AggregateRoot) TakeChanges() (events []mesh.Event, requirements []any) 
 	return events, requirements
 }
 
-// Work is a change of one aggregate.
-type Work[A Aggregate] struct {
+// Work is a change of one aggregate. Aggregate and Save are required:
+//
+//	Name      string                                 // of the use case, for operators
+//	ID        string                                 // a repeated ID gets the first outcome, and does not run again
+//	Result    any                                    // a pointer to the value that a repeated ID gets back
+//	Aggregate A
+//	Logic     func(context.Context, A) error         // calls domain methods, before the actions
+//	Rules     func(context.Context, A) error         // returns broken rules, after the actions
+//	Save      func(context.Context, pgx.Tx, A) error // writes the aggregate, and checks its version
+type Work[A Aggregate] = Command[A]
+
+// The struct keeps its old name, because apidiff reports the renaming of a generic type as a breaking change.
+
+// Command is the old name of [Work].
+//
+// Deprecated: use [Work].
+type Command[A Aggregate] struct {
 	// Name of the use case, such as place-order. At most 256 bytes. Default: Config.Name.
 	Name string
 	// ID makes the work run at most once, such as for the Idempotency-Key of an HTTP request. If the service has executed a work
@@ -83,31 +98,31 @@ type entry interface {
 	check() error
 }
 
-func (c *Work[A]) name() string     { return c.Name }
-func (c *Work[A]) request() request { return request{c.ID, c.Result} }
-func (c *Work[A]) aggregate() any   { return c.Aggregate }
+func (c *Command[A]) name() string     { return c.Name }
+func (c *Command[A]) request() request { return request{c.ID, c.Result} }
+func (c *Command[A]) aggregate() any   { return c.Aggregate }
 
-func (c *Work[A]) logic(ctx context.Context) error {
+func (c *Command[A]) logic(ctx context.Context) error {
 	if c.Logic == nil {
 		return nil
 	}
 	return c.Logic(ctx, c.Aggregate)
 }
 
-func (c *Work[A]) rules(ctx context.Context) error {
+func (c *Command[A]) rules(ctx context.Context) error {
 	if c.Rules == nil {
 		return nil
 	}
 	return c.Rules(ctx, c.Aggregate)
 }
 
-func (c *Work[A]) save(ctx context.Context, tx pgx.Tx) error {
+func (c *Command[A]) save(ctx context.Context, tx pgx.Tx) error {
 	return c.Save(ctx, tx, c.Aggregate)
 }
 
-func (c *Work[A]) take() ([]mesh.Event, []any) { return c.Aggregate.TakeChanges() }
+func (c *Command[A]) take() ([]mesh.Event, []any) { return c.Aggregate.TakeChanges() }
 
-func (c *Work[A]) check() error {
+func (c *Command[A]) check() error {
 	if c.Save == nil {
 		return errNoSave
 	}

@@ -7,13 +7,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-
-	"jetmesh/saga/internal/sagalog"
 )
 
 // A claim is a saga that a relay took over.
 type claim struct {
-	sagalog.Ref
+	Ref
 	name, traceID string
 	attempts      int // this pass included
 	spent         bool

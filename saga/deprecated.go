@@ -9,11 +9,7 @@ import (
 
 	"jetmesh/internal/readcommitted"
 	"jetmesh/outbox"
-	"jetmesh/saga/internal/sagalog"
 )
-
-// Deprecated: use [Work].
-type Command[A Aggregate] = Work[A]
 
 // Deprecated: use [AggregateRoot].
 type Changes = AggregateRoot
@@ -38,12 +34,12 @@ type DeadStep = DeadEventStep
 
 // Deprecated: the log is internal. Set Config.Durable.
 type (
-	Log     = sagalog.Log
-	Ref     = sagalog.Ref
-	Header  = sagalog.Header
-	Step    = sagalog.Step
-	Done    = sagalog.Done
-	Settled = sagalog.Settled
+	Log     = sagaLog
+	Ref     = sagaRef
+	Header  = sagaHeader
+	Step    = loggedStep
+	Done    = callOutcome
+	Settled = settlement
 )
 
 // NewLog returns a value for Config.Log. The pool must reach the database of the business transactions. schema "" means "mesh".

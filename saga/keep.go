@@ -5,13 +5,11 @@ import (
 	"errors"
 	"sync"
 	"time"
-
-	"jetmesh/saga/internal/sagalog"
 )
 
 // keep renews a saga's lease until stop is called, which waits. When another process has taken the saga over the context ends,
 // with ErrFenced as its cause. That saves time; safety rests on the epoch in each write.
-func keep(ctx context.Context, log sagalog.Log, ref sagalog.Ref, lease time.Duration) (_ context.Context, stop func()) {
+func keep(ctx context.Context, log sagaLog, ref sagaRef, lease time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	if _, alone := log.(*memory); alone {
 		return ctx, func() { cancel(nil) }

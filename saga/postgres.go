@@ -12,7 +12,6 @@ import (
 
 	"jetmesh/internal/readcommitted"
 	"jetmesh/outbox"
-	"jetmesh/saga/internal/sagalog"
 )
 
 // postgres is the durable log.
@@ -27,7 +26,7 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
 
-func (p *postgres) Begin(ctx context.Context, h sagalog.Header, first sagalog.Step) error {
+func (p *postgres) Begin(ctx context.Context, h sagaHeader, first loggedStep) error {
 	return p.change(ctx, "begin a saga", beginSaga, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, text(first.Request))
 }
 
@@ -40,7 +39,7 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $7::int, $8::text, 'PENDING', $9::json from h`
 
-func (p *postgres) Append(ctx context.Context, ref sagalog.Ref, before *sagalog.Done, next sagalog.Step) error {
+func (p *postgres) Append(ctx context.Context, ref sagaRef, before *callOutcome, next loggedStep) error {
 	return p.change(ctx, "append a step", appendStep, ref.ID, ref.Epoch, before.State, text(before.Result), none(before.Error), before.Seq,
 		next.Seq, next.Code, text(next.Request))
 }
@@ -53,7 +52,7 @@ with h as (
 update {{schema}}.saga_step s set state = 'CONFIRMED', result = case when s.seq = $3 then $4::json else s.result end, updated_at = now()
 from h where s.saga_id = h.id`
 
-func (p *postgres) Decide(ctx context.Context, tx pgx.Tx, ref sagalog.Ref, last *sagalog.Done) error {
+func (p *postgres) Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error {
 	tag, err := tx.Exec(ctx, p.schema.SQL(decideSaga), ref.ID, ref.Epoch, last.Seq, text(last.Result))
 	switch {
 	case err != nil:
@@ -73,11 +72,11 @@ with h as (
 )
 select outcome, epoch from h`
 
-func (p *postgres) Settle(ctx context.Context, h sagalog.Header, last *sagalog.Done, cause string) (sagalog.Settled, error) {
+func (p *postgres) Settle(ctx context.Context, h sagaHeader, last *callOutcome, cause string) (settlement, error) {
 	if last == nil {
-		last = &sagalog.Done{State: StepPending}
+		last = &callOutcome{State: StepPending}
 	}
-	var s sagalog.Settled
+	var s settlement
 	err := p.db.QueryRow(ctx, p.schema.SQL(settleSaga), h.ID, h.Epoch, cause, h.Lease, last.State, text(last.Result), none(last.Error), last.Seq).
 		Scan(&s.Outcome, &s.Epoch)
 	if err == nil {
@@ -100,12 +99,12 @@ func (p *postgres) Settle(ctx context.Context, h sagalog.Header, last *sagalog.D
 	return s, nil
 }
 
-func (p *postgres) Steps(ctx context.Context, ref sagalog.Ref) ([]sagalog.Step, error) {
+func (p *postgres) Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error) {
 	rows, err := p.db.Query(ctx, p.schema.SQL(`select seq, code, state, request::text, result::text from {{schema}}.saga_step where saga_id = $1::uuid order by seq`), ref.ID)
 	if err != nil {
 		return nil, fmt.Errorf("saga: read the steps: %w", err)
 	}
-	steps, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s sagalog.Step, err error) {
+	steps, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s loggedStep, err error) {
 		var request string
 		var result *string
 		err = row.Scan(&s.Seq, &s.Code, &s.State, &request, &result)
@@ -126,7 +125,7 @@ with h as (
 )
 update {{schema}}.saga_step s set state = 'COMPENSATING', attempts = attempts + 1, updated_at = now() from h where s.saga_id = h.id and s.seq = $3`
 
-func (p *postgres) Start(ctx context.Context, ref sagalog.Ref, seq int) error {
+func (p *postgres) Start(ctx context.Context, ref sagaRef, seq int) error {
 	return p.change(ctx, "start a compensation", startStep, ref.ID, ref.Epoch, seq)
 }
 
@@ -136,7 +135,7 @@ with h as (
 )
 update {{schema}}.saga_step s set state = $4, error = coalesce($5, error), updated_at = now() from h where s.saga_id = h.id and s.seq = $3`
 
-func (p *postgres) End(ctx context.Context, ref sagalog.Ref, seq int, state, failure string) error {
+func (p *postgres) End(ctx context.Context, ref sagaRef, seq int, state, failure string) error {
 	return p.change(ctx, "end a compensation", endStep, ref.ID, ref.Epoch, seq, state, none(failure))
 }
 
@@ -146,7 +145,7 @@ where id = $1::uuid and outcome = 'aborting' and epoch = $2 and not exists (
 	select from {{schema}}.saga_step s where s.saga_id = h.id and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED', 'DEAD', 'CONFIRMED')
 )`
 
-func (p *postgres) Close(ctx context.Context, ref sagalog.Ref, done bool) error {
+func (p *postgres) Close(ctx context.Context, ref sagaRef, done bool) error {
 	if done {
 		return p.change(ctx, "close a saga", closeSaga, ref.ID, ref.Epoch)
 	}
@@ -154,7 +153,7 @@ func (p *postgres) Close(ctx context.Context, ref sagalog.Ref, done bool) error 
 		`update {{schema}}.saga set owner = '', due_at = now(), updated_at = now() where id = $1::uuid and outcome = 'aborting' and epoch = $2`, ref.ID, ref.Epoch)
 }
 
-func (p *postgres) Extend(ctx context.Context, ref sagalog.Ref, lease time.Duration) error {
+func (p *postgres) Extend(ctx context.Context, ref sagaRef, lease time.Duration) error {
 	return p.change(ctx, "extend a lease",
 		`update {{schema}}.saga set due_at = now() + $3::interval where id = $1::uuid and outcome in ('running', 'aborting') and epoch = $2`, ref.ID, ref.Epoch, lease)
 }

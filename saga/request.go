@@ -7,8 +7,6 @@ import (
 	"reflect"
 
 	"github.com/jackc/pgx/v5"
-
-	"jetmesh/saga/internal/sagalog"
 )
 
 // A request is the ID and the Result of a [Work].
@@ -152,7 +150,7 @@ with h as (
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, 1, $8::text, 'PENDING', $9::json from h`
 
 // beginRequest is the log's Begin for a saga with a request.
-func (r *run) beginRequest(ctx context.Context, first sagalog.Step) error {
+func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
 	err := r.x.store.change(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.x.cfg.Service,
 		first.Code, text(first.Request))

@@ -9,7 +9,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/mesh"
-	"jetmesh/saga/internal/sagalog"
 )
 
 // A run is one execution of a unit.
@@ -18,12 +17,12 @@ type run struct {
 	entries []entry
 	request request
 	logger  zerolog.Logger
-	header  sagalog.Header
-	log     sagalog.Log
+	header  sagaHeader
+	log     sagaLog
 	queue   []required
 	events  []mesh.Event
-	steps   int           // that the log may know
-	last    *sagalog.Done // how the last step ended, not in the log yet
+	steps   int          // that the log may know
+	last    *callOutcome // how the last step ended, not in the log yet
 
 	checkedRequirements, checkedEvents int // by preflight
 
@@ -147,8 +146,8 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	}
 	var traced mesh.Event
 	traced.Trace(ctx)
-	r.header = sagalog.Header{
-		Ref: sagalog.Ref{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
+	r.header = sagaHeader{
+		Ref: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
 	r.logger = r.x.cfg.Logger.With().Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
@@ -213,13 +212,13 @@ func (r *run) encode(q required) (*action, []byte, error) {
 }
 
 // appendStep logs the next step before its call.
-func (r *run) appendStep(ctx context.Context) (*action, sagalog.Step, error) {
+func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 	// The requirement is encoded again: it may point to a value that an earlier Apply has set.
 	act, request, err := r.encode(r.queue[r.steps])
 	if err != nil {
-		return nil, sagalog.Step{}, err
+		return nil, loggedStep{}, err
 	}
-	next := sagalog.Step{Seq: r.steps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
+	next := loggedStep{Seq: r.steps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
 	fault("append")
 	switch {
 	case r.steps > 0:
@@ -238,14 +237,14 @@ func (r *run) appendStep(ctx context.Context) (*action, sagalog.Step, error) {
 }
 
 // call runs Forward, and remembers how it ended.
-func (r *run) call(ctx context.Context, act *action, s sagalog.Step, q required) (answer any, err error) {
+func (r *run) call(ctx context.Context, act *action, s loggedStep, q required) (answer any, err error) {
 	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.by.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)
 	}
 	fault("called")
 	if reply.err != nil {
-		r.last = &sagalog.Done{Seq: s.Seq, State: StepPending, Error: short(reply.err.Error())}
+		r.last = &callOutcome{Seq: s.Seq, State: StepPending, Error: short(reply.err.Error())}
 		if IsNotApplied(reply.err) {
 			r.last.State = StepNotApplied
 		}
@@ -255,6 +254,6 @@ func (r *run) call(ctx context.Context, act *action, s sagalog.Step, q required)
 	if err != nil {
 		return nil, fmt.Errorf("saga: encode the result of action %q: %w", act.code, err)
 	}
-	r.last = &sagalog.Done{Seq: s.Seq, State: StepExecuted, Result: result}
+	r.last = &callOutcome{Seq: s.Seq, State: StepExecuted, Result: result}
 	return reply.answer, nil
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-
-	"jetmesh/saga/internal/sagalog"
 )
 
 // undo follows every failure of a saga: what was decided is settled first, then what was done is compensated. It returns what the
@@ -44,7 +42,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		return r.left(cause, ErrFenced)
 	}
 	fault("settled")
-	ref := sagalog.Ref{ID: r.header.ID, Epoch: decided.Epoch}
+	ref := sagaRef{ID: r.header.ID, Epoch: decided.Epoch}
 	failed, err := (&walker{
 		log: r.log, actions: r.x.actions, logger: log, lease: r.x.cfg.Lease, metrics: r.x.metrics, retry: true, uncalled: r.steps + 1,
 	}).walk(ctx, ref)
@@ -71,7 +69,7 @@ func (r *run) left(cause error, failed ...error) error {
 }
 
 // settle asks until Postgres answers, or the time is over. It waits for a transaction that is under way.
-func (r *run) settle(ctx context.Context, cause error) (decided sagalog.Settled, err error) {
+func (r *run) settle(ctx context.Context, cause error) (decided settlement, err error) {
 	fault("settle")
 	err = r.insist(ctx, func(ctx context.Context) (err error) {
 		if err = r.storeFailure(ctx, cause); err == nil {

@@ -9,12 +9,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
-	"jetmesh/saga/internal/sagalog"
 )
 
 // A walker compensates the steps of a saga, in reverse order: in the caller's goroutine, and in the relay.
 type walker struct {
-	log      sagalog.Log
+	log      sagaLog
 	actions  serviceActions
 	logger   zerolog.Logger
 	lease    time.Duration
@@ -26,7 +25,7 @@ type walker struct {
 
 // walk tries every step that is to be undone. The failures are those of compensations; the error is one of the log, ErrFenced
 // above all, after which nothing more may be done.
-func (w *walker) walk(ctx context.Context, ref sagalog.Ref) (failed []error, err error) {
+func (w *walker) walk(ctx context.Context, ref sagaRef) (failed []error, err error) {
 	ctx, stop := keep(ctx, w.log, ref, w.lease)
 	defer stop()
 	defer func() {
@@ -61,7 +60,7 @@ func (w *walker) walk(ctx context.Context, ref sagalog.Ref) (failed []error, err
 }
 
 // step compensates one step, and logs how that ended.
-func (w *walker) step(ctx context.Context, ref sagalog.Ref, s sagalog.Step) (failure, err error) {
+func (w *walker) step(ctx context.Context, ref sagaRef, s loggedStep) (failure, err error) {
 	if s.Seq == w.uncalled {
 		return nil, w.log.End(ctx, ref, s.Seq, StepNotApplied, "the call was never made")
 	}
@@ -106,7 +105,7 @@ var errSpent = errors.New("no pass is left")
 // errNoHandler: the program that knew the action is no more, or is another one.
 var errNoHandler = errors.New("no handler: no action of this code is registered in this process")
 
-func (w *walker) compensate(ctx context.Context, c caller, s sagalog.Step) error {
+func (w *walker) compensate(ctx context.Context, c caller, s loggedStep) error {
 	calling := ctx
 	if w.inMemory() && ctx.Err() != nil { // no relay will follow, so this is the step's only try
 		calling = context.WithoutCancel(ctx)
