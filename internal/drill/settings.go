@@ -77,9 +77,10 @@ func (s *servers) withNATSSettings(ctx context.Context, node *natscluster.Node, 
 		return err
 	}
 	restart := func(config string) error {
-		return errors.Join(os.WriteFile(s.natsConfig, []byte(config), 0o600), node.Restart(context.WithoutCancel(ctx)), s.awaitCurrent(ctx))
+		return errors.Join(os.WriteFile(s.natsConfig, []byte(config), 0o600), node.Restart(context.WithoutCancel(ctx)))
 	}
 	err = restart(strings.Replace(string(own), "jetstream {", "jetstream {\n"+settings+"\n", 1))
 	during()
-	return errors.Join(err, restart(string(own)))
+	// Not earlier: a member of a cluster does not load durables that exceed its limits, so it is not current under them.
+	return errors.Join(err, restart(string(own)), s.awaitCurrent(ctx))
 }
