@@ -78,8 +78,14 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	var sequences []uint64
 	o.r.mu.Lock()
 	live := o.liveLocked()
+	handled := map[uint64]bool{} // also under an earlier lease: their acks follow, and a recall would run them twice
+	for d := range o.r.active {
+		if d.held.passed {
+			handled[d.held.seq] = true
+		}
+	}
 	for seq := first; seq <= last; seq++ {
-		if all || o.lanes.bySeq[seq] == nil {
+		if !handled[seq] && (all || o.lanes.bySeq[seq] == nil) {
 			sequences = append(sequences, seq)
 		}
 	}
