@@ -125,7 +125,7 @@ func TestDeniedWorkOfHandlersIsLogged(t *testing.T) {
 	} {
 		t.Run(denied, func(t *testing.T) {
 			t.Parallel()
-			e, _ := denying(t, `"$SYS.REQ.USER.INFO", "`+denied+`"`, "") // so Run cannot refuse the user at its start
+			e, _ := denying(t, `"$SYS.REQ.USER.INFO", "`+denied+`"`, "") // so the check at Run's start logs nothing
 			log := &logtest.Log{}
 			nc, err := e.connect(userInfo("less"))
 			if err != nil {

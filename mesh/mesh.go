@@ -174,7 +174,7 @@ func (m *Mesh) Handle(subs ...Subscription) {
 // acks, and returns nil. A handler that was cut off counts no attempt; its event is
 // delivered again.
 //
-// It returns an error when a setting, the topology or a durable is wrong, a [*PermissionError] when the user may not settle events, and
+// It returns an error when a setting, the topology or a durable is wrong, a [*PermissionError] when the user may neither ack events nor store their outcomes, and
 // [nats.ErrConnectionClosed] when the connection was closed for good: see [KeepConnected]. Other
 // faults of the network and the server it waits out.
 func (m *Mesh) Run(ctx context.Context) error {

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -58,19 +59,30 @@ func (m *Mesh) CheckRights(ctx context.Context) error {
 	default:
 		return nil
 	}
-	return m.need(ctx, m.cfg.Role, append(needed, "$KV."+n.FailuresBucket()+".>"))
+	return m.need(m.rights(ctx), m.cfg.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
 }
 
-// checkSettling refuses a user whose handlers would run again and again, because it cannot settle their events.
+// checkSettling refuses a user of the wrong role, who may neither store an owner's outcomes nor ack its events. Other missing rights
+// are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
 func (m *Mesh) checkSettling(ctx context.Context, subs []*Subscription) error {
-	var needed []string
+	rights := m.rights(ctx)
+	storing := m.need(rights, RoleHandler, m.Names.OutcomeSubject("*"))
+	var missing error
 	for _, s := range subs {
-		needed = append(needed, consuming(m.Names.EventsStream(), m.Names.durableName(s.kind(), s.Name))...)
-		if !s.tap {
-			needed = append(needed, m.Names.OutcomeSubject("*"))
+		acking := m.need(rights, RoleHandler, consuming(m.Names.EventsStream(), m.Names.durableName(s.kind(), s.Name))...)
+		switch {
+		case s.tap:
+			missing = cmp.Or(missing, acking)
+		case acking != nil && storing != nil:
+			return acking
+		default:
+			missing = cmp.Or(missing, acking, storing)
 		}
 	}
-	return m.need(ctx, RoleHandler, needed)
+	if missing != nil {
+		logFault(m.log, missing).Msg("the server denies what the mesh needs")
+	}
+	return nil
 }
 
 // consuming are the subjects by which a durable's messages are pulled and acked.
@@ -78,11 +90,9 @@ func consuming(stream, durable string) []string {
 	return []string{jsAPI + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
-func (m *Mesh) need(ctx context.Context, role Role, subjects []string) error {
-	rights := m.rights(ctx)
+func (m *Mesh) need(rights natsrights.Rights, role Role, subjects ...string) error {
 	for _, subject := range subjects {
-		// A server can put a domain and an account's hash into the subjects of acks.
-		if !rights.Some(subject) && !(strings.HasPrefix(subject, "$JS.ACK.") && slices.ContainsFunc(rights.Allow, longAck)) {
+		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
 			denied := &PermissionError{Subject: subject, User: userOf(m.nc.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.Names.User(role))
 		}
@@ -90,4 +100,12 @@ func (m *Mesh) need(ctx context.Context, role Role, subjects []string) error {
 	return nil
 }
 
-func longAck(rule string) bool { return strings.HasPrefix(rule, "$JS.ACK.*.*.") }
+// allowsLongAck reports whether a rule allows an ack on a server that puts its domain and the account's hash before the stream.
+func (m *Mesh) allowsLongAck(rights natsrights.Rights, subject string) bool {
+	rest, isAck := strings.CutPrefix(subject, "$JS.ACK.")
+	return isAck && slices.ContainsFunc(rights.Allow, func(rule string) bool {
+		tokens := strings.Split(rule, ".")
+		return len(tokens) > 3 && !m.Names.mentionedIn(tokens[2]) && // a stream's name is no domain
+			natsrights.Rights{Allow: []string{rule}, Deny: rights.Deny}.Some("$JS.ACK.*.*."+rest)
+	})
+}

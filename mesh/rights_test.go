@@ -1,0 +1,56 @@
+package mesh_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/logtest"
+	"jetmesh/internal/natsd"
+	"jetmesh/internal/natstest"
+	"jetmesh/mesh"
+)
+
+func TestSubscriptionThatLacksARightStopsNoOther(t *testing.T) {
+	t.Parallel()
+	const denied = "$JS.ACK.MESH_EVENTS.own_mail.>"
+	e, _ := denying(t, `"`+denied+`"`, "")
+	log := &logtest.Log{}
+	nc, err := e.connect(userInfo("less"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	m, err := mesh.New(nc, mesh.Config{Logger: zerolog.New(log)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.handleOn(m, orders(succeed), mesh.OnRaw("mail", mesh.AnyType, succeed))
+	e.awaitSettled("orders", e.publish(e.event("orders")))
+	if !log.Has(`"level":"error"`, `"subject":"`+denied) {
+		t.Errorf("the missing right was not named at the start:\n%s", log)
+	}
+}
+
+func TestRightToAckMayNameTheServersDomain(t *testing.T) {
+	t.Parallel()
+	const user = `{ user: %s, password: p, permissions: { publish: ["$SYS.>", "$JS.API.>", "$KV.>", "mesh.>", "$JS.ACK.%s.>"] } }`
+	s := natstest.Run(t, natsd.Config{ConfigText: fmt.Appendf(nil, `
+		feature_flags { js_ack_fc_v2: true }
+		jetstream { domain: hub, max_memory_store: 64MB, max_file_store: 4GB }
+		authorization { users: [ `+user+`, `+user+` ] }`, "all", "hub.*.MESH_EVENTS", "less", "MESH_OUTCOMES")})
+	e := on(t, small, func(opts ...nats.Option) (*nats.Conn, error) {
+		return mesh.Connect(s.URL(), append([]nats.Option{userInfo("all")}, opts...)...)
+	})
+	handler := mesh.Config{Role: mesh.RoleHandler}
+	if e.mesh(handler, userInfo("less")).CheckRights(t.Context()) == nil {
+		t.Error("a user passes who may ack only in another stream")
+	}
+	if err := e.mesh(handler).CheckRights(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	e.handle(orders(succeed))
+	e.awaitSettled("orders", e.publish(e.event("orders")))
+}
