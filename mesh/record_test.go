@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// lossy is a server that drops the acks of the user "deaf" for stream sequence 1. Run refuses a user that may ack nothing.
+// lossy is a server on which the user "deaf" acks in vain.
 func lossy(t *testing.T) *env {
 	t.Helper()
 	const config = `
@@ -24,7 +24,7 @@ func lossy(t *testing.T) *env {
 		no_auth_user: all
 		authorization { users = [
 			{ user: all, password: p }
-			{ user: deaf, password: p, permissions: { publish: { allow: ">", deny: "$JS.ACK.*.*.*.1.>" } } }
+			{ user: deaf, password: p, permissions: { publish: { allow: ">", deny: "$JS.ACK.>" } } }
 		] }`
 	return startWith(t, natsd.Config{ConfigText: []byte(config)}, small)
 }
