@@ -112,7 +112,7 @@ func problemOf(err error) *problem {
 		return problemf(422, codeCursor, plain(err)+": begin again without it").field("cursor", "is none that this list has returned")
 	case errors.Is(err, errNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
 		return problemf(404, codeNotFound, plain(err))
-	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse):
+	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
 		return problemf(409, codeConflict, plain(err))
 	case errors.Is(err, command.ErrFull), errors.Is(err, mesh.ErrQueueFull):
 		return problemf(503, codeUnavailable, plain(err)).header(fiber.HeaderRetryAfter, "60")

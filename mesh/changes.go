@@ -22,8 +22,9 @@ import (
 //	resume  let processes and durables go on
 type journal struct {
 	Command string               `json:"command"`
-	Pauses  map[string]time.Time `json:"pauses"`         // by subscription: the operator's own pause, which goes on afterwards
-	Plan    *movePlan            `json:"plan,omitempty"` // from the end of the first stage on
+	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's own pause, which goes on afterwards
+	Plan    *movePlan            `json:"plan,omitempty"`  // from the end of the first stage on
+	Inbox   string               `json:"inbox,omitempty"` // see [MoveStore.Target]
 	Applied bool                 `json:"applied,omitempty"`
 }
 
@@ -54,6 +55,29 @@ func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error)
 	var j journal
 	_, _, err = m.checkpoints.get(ctx, journalKey, &j)
 	return j.Command, err
+}
+
+// RefuseMoving returns a [ChangeError] while a move replaces the durable of a consumer's owner. The consumer seems to have no owner
+// then, but its messages will be delivered.
+func (m *Mesh) RefuseMoving(ctx context.Context, consumer string) error {
+	var j journal
+	if _, _, err := m.checkpoints.get(ctx, journalKey, &j); err != nil || j.Plan == nil {
+		return err
+	}
+	if _, moving := j.Plan.Handled[consumer]; moving {
+		return unfinished(j.Command)
+	}
+	return nil
+}
+
+// refuseChanging refuses a subscription that a command has stopped, from the command's first write to its last.
+func (m *Mesh) refuseChanging(ctx context.Context, subscription string) error {
+	var j journal
+	_, _, err := m.checkpoints.get(ctx, journalKey, &j)
+	if _, stopped := j.Pauses[subscription]; stopped {
+		return unfinished(j.Command)
+	}
+	return err
 }
 
 // changing runs the only change of a mesh, with the journal that an earlier run of the same command left, or a new one.

@@ -46,6 +46,8 @@ type Delivered struct {
 
 // MoveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
 type MoveStore interface {
+	// Target names the inbox that gets the notes. A repeated move must have the same one.
+	Target() string
 	// Prepare is called while the subscriptions still run. An error refuses the move.
 	Prepare(ctx context.Context, from Durable, consumers []string) error
 	// Stopped is called when they have stopped.
@@ -84,6 +86,9 @@ func (m *Mesh) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (don
 	}
 	err = m.changing(ctx, mv.command(), func(ctx context.Context, j *journal) error {
 		if j.Plan == nil {
+			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
+				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right --to-inbox-url", j.Inbox, store.Target())
+			}
 			from, to, err := m.checkMove(ctx, mv, &done)
 			if err != nil || done.Already {
 				return err

@@ -28,7 +28,13 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 	if err := m.checkpoints.claim(ctx, KindOwner, to, nil); err != nil {
 		return err
 	}
-	// Claims first: they keep processes of older releases from making the former durable again.
+	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
+	// handle the whole stream again.
+	_, err := change(ctx, m.checkpoints, m.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Floor; return !found })
+	if err != nil {
+		return err
+	}
+	// Claims before durables: they keep processes of older releases from making the former durable again.
 	for _, consumer := range p.Consumers {
 		_, err := change(ctx, m.checkpoints, ownerKey(consumer), func(c *claim, _ bool) bool {
 			*c = claim{Subscription: to, Kind: KindOwner, At: time.Now()}

@@ -27,11 +27,17 @@ func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Ti
 	case left > MaxPause:
 		return SubscriptionState{}, fieldErrorf("until", "must be at most %d days away", MaxPause/(24*time.Hour))
 	}
+	if err := m.refuseChanging(ctx, name); err != nil {
+		return SubscriptionState{}, err
+	}
 	return m.setPause(ctx, name, until.UTC())
 }
 
 // ResumeSubscription ends a pause; without one it changes nothing.
 func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (SubscriptionState, error) {
+	if err := m.refuseChanging(ctx, name); err != nil {
+		return SubscriptionState{}, err
+	}
 	return m.setPause(ctx, name, time.Time{})
 }
 

@@ -118,6 +118,9 @@ func (m *Mesh) awaitTurn(ctx context.Context, code *Subscription) *Subscription 
 		case command != "":
 			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
 		case len(sub.consumers()) > 0:
+			if lost := except(code.consumers(), sub.consumers()); len(lost) > 0 {
+				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
+			}
 			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
 					Str("command", Settings{code.AckWait, &code.Ordered}.command(code.Name)).

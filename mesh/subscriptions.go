@@ -104,12 +104,8 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 // checkIdle refuses a subscription whose durable somebody asks for messages. A process all of
 // whose handlers are busy does not ask, and is not seen.
 func (m *Mesh) checkIdle(ctx context.Context, s SubscriptionState, force bool) error {
-	if s.Name != "" {
-		if a, err := m.assignment(ctx, s.Name); err != nil {
-			return err
-		} else if a.Command != "" {
-			return unfinished(a.Command)
-		}
+	if err := m.refuseChanging(ctx, s.Name); err != nil {
+		return err
 	}
 	if s.Durable == nil || force {
 		return nil

@@ -18,35 +18,40 @@ var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events,
 	"  - if it is a clone for tests, run `jetmesh outbox detach`, which drops that work;\n" +
 	"  - to do that work here as well, start once with `jetmesh serve --adopt-copy`")
 
-// isCopy leaves out copies of a database in which no relay has ever worked, such as a template for tests.
-const isCopy = `home <> {{schema}}.home() and stream_created is not null`
-
 // RefuseCopy returns [ErrCopy] for a restored dump, a database made from another one, or one that went through pg_upgrade or logical
-// replication. It cannot recognise a physical copy, nor any copy for a user who may not read table meta.
+// replication. It cannot recognise a physical copy, nor any copy for a user who may not read table meta. It accepts the copy of a
+// database in which no relay has ever worked, such as a template for tests.
 func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
 	if err := s.check(); err != nil {
 		return err
 	}
-	var copied bool
-	err := readcommitted.DB{Pool: pool}.QueryRow(ctx, s.sql(`select `+isCopy+` from {{schema}}.meta`)).Scan(&copied)
-	switch denied := (*pgconn.PgError)(nil); {
-	case copied:
+	var moved, hadRelay bool
+	db := readcommitted.DB{Pool: pool}
+	err := db.QueryRow(ctx, s.sql(`select home <> {{schema}}.home(), stream_created is not null from {{schema}}.meta`)).Scan(&moved, &hadRelay)
+	if moved && !hadRelay {
+		err = db.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.saga_relay where home <> {{schema}}.home())`)).Scan(&hadRelay)
+	}
+	switch pg := (*pgconn.PgError)(nil); {
+	case moved && hadRelay:
 		return ErrCopy
-	case err == nil, errors.As(err, &denied) && denied.Code == "42501":
+	case err == nil, errors.Is(err, pgx.ErrNoRows): // an emptied table meta must not stop compensations
+		return nil
+	case errors.As(err, &pg) && (pg.Code == "42501" || pg.Code == "42P01"): // nor a right or a table that is missing
 		return nil
 	}
-	return fmt.Errorf("outbox: read table meta: %w", err)
+	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)
 }
 
 // AdoptCopy lets the relays of a copy work beside its original, under a new source id: they publish the waiting events and compensate
 // the running sagas that were copied. It reports false, and changes nothing, if the database is no copy. See also [Operator.Adopt].
 func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool, err error) {
-	if err := s.check(); err != nil {
+	if err := s.RefuseCopy(ctx, pool); !errors.Is(err, ErrCopy) {
 		return false, err
 	}
+	const isCopy = `home <> {{schema}}.home()`
 	batch := readcommitted.NewBatch()
 	// The trigger that remembers the original expects that a lease was taken before.
-	batch.Queue(s.sql(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where ` + isCopy))
+	batch.Queue(s.sql(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where stream_created is not null and ` + isCopy))
 	batch.Queue(s.sql(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + isCopy)).
 		Exec(func(tag pgconn.CommandTag) error { adopted = tag.RowsAffected() > 0; return nil })
 	if err := (readcommitted.DB{Pool: pool}).Send(ctx, batch); err != nil {
@@ -62,7 +67,7 @@ type Detached struct{ Events, Commands, Sagas int64 }
 var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it may be the original: check the URL; if it is the clone, stop its relay and try again in 5 s")
 
 // Detach makes a clone, a physical one too, independent of its original, in one transaction. It skips unsettled events, ends
-// compensation commands, deletes unfinished sagas and the backup of tokens, rules and endpoints, and takes a new source id.
+// compensation commands, deletes scheduled events, unfinished sagas and the backup of tokens, rules and endpoints, and takes a new source id.
 // Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
 	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
@@ -84,6 +89,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		const unfinished = `{{schema}}.saga where outcome in ('running', 'aborting', 'dead')`
 		run(`set local statement_timeout = 0`)
 		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
+		done.Events += run(`delete from {{schema}}.scheduled`)
 		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + commandsConsumer + `' and not command_ended`)
 		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)
 		done.Sagas = run(`delete from ` + unfinished)

@@ -22,7 +22,7 @@ type Unwanted struct {
 type WrittenType struct {
 	Type        string    `json:"type"`
 	Events      int64     `json:"events"`
-	ToSkip      int64     `json:"toSkip"` // unsettled, and selected
+	ToSkip      int64     `json:"toSkip"` // unsettled or scheduled, and selected
 	LastWritten time.Time `json:"lastWritten"`
 }
 
@@ -30,11 +30,13 @@ type WrittenType struct {
 type GivenUp struct {
 	Unpublished int64 `json:"unpublished"`
 	Published   int64 `json:"published"`
+	Cancelled   int64 `json:"cancelled"` // scheduled events, which are deleted
 }
 
 const (
 	unsettledRow = `status in ('pending', 'dispatching', 'failed')`
-	unwantedRow  = unsettledRow + ` and (coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and created_at < coalesce($3::timestamptz, 'infinity')`
+	unwantedRow  = unsettledRow + ` and ` + selectedRow
+	selectedRow  = `(coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and created_at < coalesce($3::timestamptz, 'infinity')`
 	skipRow      = `status = 'skipped', tracked_status = 'skipped', generation = generation + 1, attempt = 0, next_retry_at = null, updated_at = now(), settled_at = now()`
 )
 
@@ -48,7 +50,10 @@ func (u Unwanted) args(more ...any) []any {
 
 const writtenTypes = `
 select event_type, count(*), count(*) filter (where ` + unwantedRow + `), max(created_at)
-from {{schema}}.outbox where consumer = $1 group by event_type order by max(created_at) desc, event_type`
+from (
+	select consumer, event_type, status, created_at from {{schema}}.outbox
+	union all select consumer, event_type, 'pending', created_at from {{schema}}.scheduled
+) e where consumer = $1 group by event_type order by max(created_at) desc, event_type`
 
 // WrittenTypes lists all event types of a consumer, the last written first. It reads every row of the consumer.
 func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenType, err error) {
@@ -61,7 +66,7 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[WrittenType])
 	}
 	if err != nil {
-		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, err)
+		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
 	return list, nil
 }
@@ -81,7 +86,7 @@ with looked as materialized (
 select coalesce(max(seq), $5), (select count(*) from skipped), array(select id::text from looked where unwanted except select id::text from skipped) from looked`
 
 // GiveUp skips the unsettled events of a consumer: unpublished rows in Postgres alone, the others in batches, as [Operator.Skip] does.
-// Events that are written meanwhile stay. It may be run again after an error.
+// It cancels the scheduled ones. Events that are written meanwhile stay. It may be run again after an error.
 func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
 	d := o.database()
 	if u.Consumer == "" {
@@ -90,10 +95,16 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err
 	}
-	owner, err := o.owner(ctx, u.Consumer)
+	owner, err := o.ownerToTell(ctx, u.Consumer)
 	if err != nil {
 		return done, err
 	}
+	// First, so that an event that becomes due meanwhile is found in the outbox.
+	cancelled, err := d.db().Exec(ctx, d.Schema.sql(`delete from {{schema}}.scheduled where consumer = $1 and `+selectedRow), u.args()...)
+	if err != nil {
+		return done, fmt.Errorf("outbox: cancel the scheduled events of %s: %w", u.Consumer, d.Schema.explainMissing(err))
+	}
+	done.Cancelled = cancelled.RowsAffected()
 	var seq, last int64
 	if err := d.db().QueryRow(ctx, d.Schema.sql(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
 		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)

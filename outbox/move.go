@@ -48,6 +48,14 @@ func refuseMove(format string, args ...any) error {
 	return &mesh.ChangeError{Reason: fmt.Sprintf(format, args...)}
 }
 
+func (s *moveStore) Target() string {
+	if s.NoInbox {
+		return "no inbox"
+	}
+	at := s.ToInbox.DB.Config().ConnConfig
+	return fmt.Sprintf("%s at %s:%d", s.ToInbox.name(), at.Host, at.Port)
+}
+
 // Prepare copies the notes while the subscriptions run, so that they stop only for the latest ones.
 func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []string) error {
 	for _, d := range append([]Database{{}}, s.Outboxes...) {

@@ -165,6 +165,15 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 	return strings.TrimPrefix(owners[consumer], o.Mesh.Names.OwnerDurable("")), nil
 }
 
+// ownerToTell is owner for a decision. During a move it refuses: a skip that only the row knows would not stop the event's message.
+func (o Operator) ownerToTell(ctx context.Context, consumer string) (string, error) {
+	owner, err := o.owner(ctx, consumer)
+	if err == nil && owner == "" {
+		err = o.Mesh.RefuseMoving(ctx, consumer)
+	}
+	return owner, err
+}
+
 // check refuses what the state table does not allow. The record decides where it is ahead of
 // the row; dispatched is absorbing wherever it stands.
 func check(op string, row Row, rec *mesh.Record) error {

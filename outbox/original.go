@@ -38,7 +38,7 @@ func (o Operator) originalRests(ctx context.Context, ids []string) error {
 		for _, r := range readers {
 			if r.Waiting > 0 && slices.Contains(ids, r.Source) {
 				return &AdoptionError{r.Source, "a relay works for it, so the original is in use: stop that relay for good, then try again in 5 s. " +
-					"If both databases stay in use there is nothing to adopt: the copy's relay gives it an id of its own"}
+					"If both databases stay in use there is nothing to adopt: run `jetmesh outbox detach` on a clone, or start it with `jetmesh serve --adopt-copy`"}
 			}
 		}
 	}

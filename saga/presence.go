@@ -11,7 +11,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Relays announce their action codes in table saga_relay, and executors read it to warn. No guarantee depends on that table.
+// Relays announce their action codes in table saga_relay, and executors read it to warn. The table also lets relays recognise
+// the copy of a database that has no relay of events.
 const (
 	announceEvery   = 30 * time.Second
 	runLifetime     = 2 * time.Minute // of an announcement of Relay.Run

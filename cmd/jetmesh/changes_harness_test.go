@@ -122,6 +122,12 @@ func (c *changingMesh) write(consumer, eventType, aggregate string) string {
 	return id
 }
 
+func (c *changingMesh) schedule(consumer string) {
+	e := meshtest.Event(consumer)
+	e.NotBefore = time.Now().Add(time.Hour)
+	c.Write(e)
+}
+
 func (c *changingMesh) traffic(consumers ...string) { c.trafficIn("mesh", consumers...) }
 
 func (c *changingMesh) trafficIn(schema outbox.Schema, consumers ...string) {

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -37,6 +38,7 @@ func TestChangeACloneForTests(t *testing.T) {
 			c.traffic("mail")
 			c.works("mail")
 			c.number(`insert into mesh.saga (id, name, owner, due_at, trace_id) values (gen_random_uuid(), 'order', 'production', now(), 't') returning 1`)
+			c.schedule("mail")
 			clone, url := c.copyDatabase()
 			c.relay(c.Env, "")
 			c.traffic("mail")
@@ -63,11 +65,49 @@ func TestChangeACloneForTests(t *testing.T) {
 			if clone.Count(outbox.StatusSkipped) == 0 || clone.Count(outbox.StatusPending) != 0 {
 				t.Error("the clone still has waiting events")
 			}
+			if page, err := outbox.ListScheduled(t.Context(), clone.Pool, outbox.ScheduledFilter{}, 0, ""); err != nil || len(page.Items) > 0 {
+				t.Errorf("the clone has %d scheduled events: %v", len(page.Items), err)
+			}
 			c.relay(clone, "") // on production's NATS, by mistake: it must not take production's outcomes
 			c.works("mail")
 			c.eachOnce()
 		})
 	}
+}
+
+func TestChangeACopyWithSagasAlone(t *testing.T) {
+	t.Parallel()
+	type seat struct{ Number int }
+	actions := new(saga.Registry)
+	saga.MustRegister(actions, saga.Action[saga.Aggregate, seat, int]{
+		Code:       "reserve",
+		Forward:    func(context.Context, saga.Key, saga.Aggregate, seat) (int, error) { return 0, nil },
+		Compensate: func(context.Context, saga.Key, seat, *int) error { return nil },
+	})
+	pass := func(env *meshtest.Env, want error) {
+		t.Helper()
+		relay, err := saga.NewRelay(saga.RelayConfig{Pool: env.Pool, Logger: env.Log, Registry: actions})
+		if err == nil {
+			_, err = relay.RunOnce(t.Context())
+		}
+		if !errors.Is(err, want) {
+			t.Fatalf("the saga relay returns %v, want %v", err, want)
+		}
+	}
+	original := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate)) // made from a template
+	pass(original, nil)
+	clone := original.Copy()
+	pass(clone, outbox.ErrCopy)
+	pass(original, nil)
+	noNATS := "nats://no URL"
+	if code, _, errs := runCommand(t, "outbox", "adopt", "--yes", "--database-url", clone.Pool.Config().ConnString(), "--nats-url", noNATS); code != exitOK {
+		t.Fatal(errs)
+	}
+	pass(clone, nil)
+	if _, err := original.Pool.Exec(t.Context(), `delete from mesh.meta`); err != nil {
+		t.Fatal(err)
+	}
+	pass(original, nil)
 }
 
 func TestChangeToAnotherDatabase(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -90,6 +91,47 @@ func TestSoakChangeGoesOnAfterSIGKILL(t *testing.T) {
 	c.jetmesh(exitOK, "mailer now owns mail", move...)
 	c.deploy("new", serviceCode{name: "mailer", consumers: "mail"})
 	c.eachOnce()
+}
+
+// Each run is cut at the first write to NATS at which no earlier run was cut.
+func TestSoakChangeIsInterruptedAtEachWrite(t *testing.T) {
+	write := regexp.MustCompile(`PUB (\$KV\.\S+|mesh\.\S+|\$JS\.API\.(CONSUMER\.(PAUSE|DELETE|CREATE)\.\w+\.own_|STREAM\.(PURGE|MSG\.DELETE))\S+)`)
+	for name, mv := range map[string]mesh.Move{
+		"rename": {From: "shop", To: "billing"},
+		"split":  {From: "shop", To: "billing", Consumers: []string{"bills"}},
+		"merge":  {From: "shop", To: "mail"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newChangingMesh(t)
+			c.deploy("shop", serviceCode{name: "shop", consumers: "orders,bills"})
+			c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
+			c.traffic("orders", "bills", "mail")
+			c.failing("orders")
+			replayed := c.failing("bills")
+			_, err := outbox.Operator{DB: c.Pool, Mesh: c.admin}.Replay(t.Context(), replayed, outbox.Action{})
+			c.check(err)
+			c.AwaitStatus(replayed, outbox.StatusFailed)
+			c.works("shop")
+			cuts := map[string]bool{}
+			for finished := false; !finished; {
+				previous, cut := "", false
+				finished = c.moveUntil(mv, outbox.MoveOptions{NoInbox: true}, func(p []byte) bool {
+					if subject := string(write.Find(p)); !cut && subject != "" && !strings.HasSuffix(subject, "change.lock") {
+						step := previous + subject
+						previous, cut, cuts[step] = subject, !cuts[step], true
+					}
+					return cut
+				})
+			}
+			if t.Logf("%d interruptions", len(cuts)); len(cuts) < 20 {
+				t.Error("the pattern misses writes")
+			}
+			s, err := c.admin.Subscription(t.Context(), mv.To)
+			c.check(err)
+			c.deploy("new", serviceCode{name: mv.To, consumers: strings.Join(s.Consumers, ",")})
+			c.eachOnce()
+		})
+	}
 }
 
 func TestSoakChangesOnTheWayToACluster(t *testing.T) {

@@ -17,10 +17,10 @@ func newOutboxDetach(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: usage(cobra.NoArgs),
 		Long: `Make a clone safe for tests: drop the original's unfinished work.
 
-It skips unsettled events, ends compensation commands, deletes unfinished sagas and the backup of
-tokens, rules and webhook endpoints, and gives the outbox a new source id. Run it as the schema's
-owner before anything starts on the clone, also on a snapshot, which relays cannot recognise.
-Give the clone a NATS or a --prefix of its own.`,
+It skips unsettled events, ends compensation commands, deletes scheduled events, unfinished sagas
+and the backup of tokens, rules and webhook endpoints, and gives the outbox a new source id. Run it
+as the schema's owner before anything starts on the clone, also on a snapshot, which relays cannot
+recognise. Give the clone a NATS or a --prefix of its own.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			pool, err := s.pool(cmd.Context(), 1)
 			if err != nil {
@@ -42,6 +42,29 @@ Give the clone a NATS or a --prefix of its own.`,
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	argument(cmd, "yes")
 	return cmd
+}
+
+// adoptSagas adopts a copy whose original had no relay of events. That needs no NATS.
+func (s *settings) adoptSagas(cmd *cobra.Command, yes bool) (done bool, err error) {
+	ctx, schema := cmd.Context(), outbox.Schema(s.schema)
+	pool, err := s.pool(ctx, 1)
+	if err != nil {
+		return false, err
+	}
+	defer pool.Close()
+	if ids, err := schema.Sources(ctx, pool); err != nil || len(ids.Original) > 0 || !errors.Is(schema.RefuseCopy(ctx, pool), outbox.ErrCopy) {
+		return false, nil // the usual adoption explains an error
+	}
+	if !yes {
+		if err := confirm(cmd, "Relays here will compensate the original's unfinished sagas. Is the original gone for good?"); err != nil {
+			return false, err
+		}
+	}
+	if _, err := schema.AdoptCopy(ctx, pool); err != nil {
+		return false, err
+	}
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), "this database has taken the place of its original: start its relays")
+	return true, err
 }
 
 // admitCopy refuses a copy of a database before any role starts, or adopts it.

@@ -18,7 +18,8 @@ func newSubsGiveUp(s *settings) *cobra.Command {
 		Long: `Skip a consumer's unsettled events, and show which types are still written for it.
 
 Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
-end the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.`,
+end the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.
+Scheduled events are cancelled for good.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u.Consumer, u.Before = args[0], before.Time
 			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
@@ -44,7 +45,8 @@ end the subscription with jetmesh subs rm. Skipped events can be replayed as lon
 					}
 				}
 				done, err := op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
-				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them in Postgres alone\n", done.Published+done.Unpublished, done.Unpublished)
+				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them in Postgres alone; %d scheduled events cancelled\n",
+					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
 				return err
 			})
 		}}

@@ -8,7 +8,8 @@ create unique index if not exists saga_request on {{schema}}.saga (request_id, s
 -- Relays announce the action codes that they can compensate, so that an executor can warn when no relay runs.
 create table if not exists {{schema}}.saga_relay (
     code       text primary key,
-    expires_at timestamptz not null
+    expires_at timestamptz not null,
+    home       text not null default {{schema}}.home() -- of the first announcement; it differs in a copy of the database
 );
 
 -- Roles have the same rights on it as on the table of sagas.

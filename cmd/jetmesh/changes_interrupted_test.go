@@ -1,0 +1,89 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A cutConn closes in place of the first write that cut selects. To NATS that is a killed program.
+type cutConn struct {
+	net.Conn
+	cut func(sent []byte) bool
+}
+
+func (c cutConn) Dial(network, address string) (_ net.Conn, err error) {
+	c.Conn, err = net.Dial(network, address)
+	return &c, err
+}
+
+func (c cutConn) Write(p []byte) (int, error) {
+	if c.cut(p) {
+		c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+// moveUntil runs a move until its connection is cut, and removes the lock that would run out after 15 s.
+func (c *changingMesh) moveUntil(mv mesh.Move, opts outbox.MoveOptions, cut func([]byte) bool) (finished bool) {
+	c.t.Helper()
+	nc, err := mesh.Connect(c.roles.URL(mesh.RoleAdmin), nats.NoReconnect(), nats.SetCustomDialer(cutConn{cut: cut}))
+	c.check(err)
+	defer nc.Close()
+	m, err := mesh.New(nc, mesh.Config{Logger: c.Log})
+	c.check(err)
+	_, moving := outbox.Operator{DB: c.Pool, Mesh: m}.Move(c.t.Context(), mv, opts)
+	if nc.Flush() == nil {
+		c.check(moving)
+	}
+	_, err = c.admin.JetStream().PublishMsg(c.t.Context(), &nats.Msg{Subject: "$KV.mesh-floors.change.lock", Header: nats.Header{"KV-Operation": {"DEL"}}})
+	c.check(err)
+	return moving == nil
+}
+
+func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
+	c := newChangingMesh(t)
+	c.jetmesh(exitOK, "outbox", "migrate", "up", "--schema", "events")
+	c.deploy("old", serviceCode{name: "mail", consumers: "mail", inbox: c.inbox()})
+	c.traffic("mail")
+	bad := c.failing("mail")
+	c.works("old")
+	theirs := outbox.Database{DB: c.Pool, Schema: "events"}
+	interruptAt := func(subject string) {
+		t.Helper()
+		if c.moveUntil(mesh.Move{From: "mail", To: "mailer"}, outbox.MoveOptions{ToInbox: theirs}, func(p []byte) bool { return bytes.Contains(p, []byte("PUB "+subject)) }) {
+			t.Fatalf("the move has sent nothing to %s", subject)
+		}
+	}
+	refused := func(_ any, err error) {
+		t.Helper()
+		if !errors.As(err, new(*mesh.ChangeError)) {
+			t.Fatalf("got %v, want a refusal", err)
+		}
+	}
+
+	interruptAt("$KV.mesh-floors.assignment.mail")
+	refused(c.admin.ResumeSubscription(t.Context(), "mail"))
+	refused(c.admin.EndSubscription(t.Context(), "mail", mesh.RemoveOptions{Force: true}))
+	c.jetmesh(operate.ExitConflict, "copied notes to schema events", "subs", "move", "mail", "mailer") // as doctor prints it
+	c.works("old")
+
+	interruptAt("$JS.API.CONSUMER.DELETE.MESH_EVENTS.own_mailer")
+	refused(outbox.Operator{DB: c.Pool, Mesh: c.admin}.Skip(t.Context(), bad, outbox.Action{}))
+	// Place ignores assignments, as a process of the first release does.
+	next := serviceCode{name: "mailer", consumers: "mail", inbox: theirs}
+	c.check(c.admin.Place(t.Context(), c.subscriptions("early", next)...))
+	if !c.durable("mailer").Paused {
+		t.Error("a process that starts during the move would handle the whole stream again")
+	}
+	c.jetmesh(exitOK, "mailer now owns mail", "subs", "move", "mail", "mailer")
+	c.deploy("new", next)
+	c.eachOnce()
+}
