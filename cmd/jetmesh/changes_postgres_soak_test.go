@@ -1,0 +1,130 @@
+//go:build soak && unix
+
+package main
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/internal/postgres"
+	"jetmesh/outbox"
+)
+
+// One outbox goes through the moves of docs/moves.md, made with the tools of Postgres. A failing event waits throughout.
+func TestSoakChangesOfPostgres(t *testing.T) {
+	c := newChangingMesh(t)
+	bin, err := postgres.FindBinaries()
+	c.check(err)
+	tool := func(name string, args ...string) {
+		t.Helper()
+		execute(t, "", append([]string{filepath.Join(bin, name)}, args...)...)
+	}
+	start := func(dir string) *postgres.Server {
+		s, err := postgres.Start(t.Context(), postgres.Config{Dir: dir, Settings: map[string]string{"wal_level": "logical", "synchronous_commit": "on"}})
+		c.check(err)
+		t.Cleanup(func() { s.Stop() })
+		return s
+	}
+	var dirs [2]string
+	for i := range dirs {
+		dirs[i], err = os.MkdirTemp("", "jetmesh-pgtest-")
+		c.check(err)
+		t.Cleanup(func() { os.RemoveAll(dirs[i]) })
+	}
+	stop := func() {
+		c.stopTraffic()
+		c.stopRelay()
+		c.write("mail", "order.created", "")
+	}
+	goOn := func(url string, refusal error) {
+		t.Helper()
+		c.Pool, err = pgxpool.New(t.Context(), url)
+		c.check(err)
+		t.Cleanup(c.Pool.Close)
+		if err := outbox.DefaultSchema.RefuseCopy(t.Context(), c.Pool); !errors.Is(err, refusal) {
+			t.Fatalf("relays get %v, want %v", err, refusal)
+		}
+		if refusal != nil {
+			c.jetmesh(exitOK, "start its relay", "outbox", "adopt", "--yes")
+		}
+		c.stopRelay = c.relay(c.Env, "")
+		c.traffic("mail")
+		c.works("mail")
+	}
+	c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
+	c.traffic("mail")
+	c.failing("mail")
+
+	t.Log("a dump")
+	server, dump := start(dirs[0]), filepath.Join(t.TempDir(), "dump")
+	stop()
+	tool("pg_dump", "-Fc", "-f", dump, c.Pool.Config().ConnString())
+	tool("psql", "-c", "create database restored", server.URL("postgres"))
+	tool("pg_restore", "-d", server.URL("restored"), dump)
+	goOn(server.URL("restored"), outbox.ErrCopy)
+
+	t.Log("a rename")
+	stop()
+	c.Pool.Close()
+	tool("psql", "-c", "alter database restored rename to shop", server.URL("postgres"))
+	goOn(server.URL("shop"), nil)
+
+	t.Log("pg_upgrade")
+	stop()
+	c.check(errors.Join(server.Stop(), start(dirs[1]).Stop()))
+	c.upgradePostgres(bin, dirs[0], dirs[1])
+	server = start(dirs[1])
+	goOn(server.URL("shop"), outbox.ErrCopy)
+
+	t.Log("logical replication")
+	next := pgtest.Server(t, true)
+	replica, err := pgxpool.New(t.Context(), next.URL("postgres"))
+	c.check(err)
+	defer replica.Close()
+	await := func(pool *pgxpool.Pool, query string, args ...any) {
+		meshtest.Await(t, query, func() (is bool) { return pool.QueryRow(t.Context(), query, args...).Scan(&is) == nil && is })
+	}
+	tool("pg_restore", "--schema-only", "-d", next.URL("postgres"), dump)
+	tool("psql", "-c", "create publication move for all tables", server.URL("shop"))
+	tool("psql", "-c", "create subscription move connection '"+server.URL("shop")+"' publication move", next.URL("postgres"))
+	await(replica, `select bool_and(srsubstate = 'r') from pg_subscription_rel`)
+	c.works("mail")
+	stop()
+	await(replica, `select count(*) = $1 from mesh.outbox`, len(c.written))
+	tool("psql", "-c", "drop subscription move", next.URL("postgres"))
+	goOn(next.URL("postgres"), outbox.ErrCopy)
+
+	t.Log("a promoted base backup")
+	stop()
+	standby := pgtest.Standby(t, next)
+	c.check(errors.Join(next.Kill(), standby.Promote(t.Context())))
+	goOn(standby.URL("postgres"), nil)
+	c.eachOnce()
+}
+
+// upgradePostgres runs pg_upgrade between the folders of two stopped servers.
+func (c *changingMesh) upgradePostgres(bin, from, to string) {
+	for _, dir := range []string{from, to} { // they have different passwords; the socket lies in a private folder
+		c.check(os.WriteFile(dir+"/data/pg_hba.conf", []byte("local all all trust\nhost all all 127.0.0.1/32 scram-sha-256\n"), 0o600))
+	}
+	cmd := exec.CommandContext(c.t.Context(), filepath.Join(bin, "pg_upgrade"), "-U", c.Pool.Config().ConnConfig.User, "-b", bin, "-B", bin, "-d", from+"/data", "-D", to+"/data")
+	cmd.Dir = from + "/data"
+	if os.Getuid() == 0 {
+		info, err := os.Stat(to + "/data")
+		c.check(err)
+		owner := info.Sys().(*syscall.Stat_t)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}}
+	}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		c.t.Fatalf("pg_upgrade: %v\n%s", err, out)
+	}
+	c.check(os.Rename(from+"/password", to+"/password"))
+}
