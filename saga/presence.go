@@ -31,7 +31,8 @@ func (t *throttle) due(period time.Duration) bool {
 
 // The order keeps two relays from deadlocking.
 const announceRelay = `
-insert into {{schema}}.saga_relay as r (code, expires_at) select distinct code, now() + $2::interval from unnest($1::text[]) code order by code
+insert into {{schema}}.saga_relay as r (code, expires_at, home)
+select distinct code, now() + $2::interval, {{schema}}.home() from unnest($1::text[]) code order by code
 on conflict (code) do update set expires_at = greatest(r.expires_at, excluded.expires_at)`
 
 func (r *Relay) announce(ctx context.Context, lifetime time.Duration) {

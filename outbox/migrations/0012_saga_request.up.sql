@@ -9,7 +9,7 @@ create unique index if not exists saga_request on {{schema}}.saga (request_id, s
 create table if not exists {{schema}}.saga_relay (
     code       text primary key,
     expires_at timestamptz not null,
-    home       text not null default {{schema}}.home() -- of the first announcement; it differs in a copy of the database
+    home       text -- home() at the first announcement; it differs in a copy of the database
 );
 
 -- Roles have the same rights on it as on the table of sagas.
