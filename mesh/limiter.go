@@ -37,6 +37,7 @@ func (l Limit) interval() time.Duration {
 const (
 	limitHorizon = 100 * time.Millisecond // how far ahead a process reserves starts
 	limitRenewal = time.Second            // at most, between the writes of a process that runs or waits
+	limitReturn  = 5 * time.Second        // after an outage, for the other processes to reconnect and renew their slots
 )
 
 func limitKey(subscription string) string { return "limit." + subscription }
@@ -57,7 +58,6 @@ type limitUser struct {
 // reserve enters a process and gives it n starts, the first at the time returned. changed says whether the state must be stored.
 func (s *limitState) reserve(l Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
 	now, interval := me.Seen, l.interval()
-	s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return now.Sub(u.Seen).Abs() > lease })
 	before, place := limitUser{Seen: now}, slices.IndexFunc(s.Queue, func(u limitUser) bool { return u.ID == me.ID })
 	if place >= 0 {
 		before = s.Queue[place]
@@ -101,6 +101,10 @@ type limiter struct {
 	id    string
 	wake  chan struct{}
 	slots int // 0, except while the limiter starts a handler; guarded by the runner's mutex
+
+	failed     bool      // the last request to NATS
+	reconnects uint64    // of the connection, at the last answer
+	returned   time.Time // when NATS first answered after an outage
 }
 
 func newLimiter(r *runner) *limiter {
@@ -159,7 +163,8 @@ func (l *limiter) demand() limitUser {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	me := limitUser{ID: l.id, Running: r.busy + r.abandoned + len(r.suspects)}
-	if !r.stopped {
+	// A start that is reserved and cannot be used still counts against the rate.
+	if !r.stopped && (r.order == nil || r.order.takeover == nil && r.order.liveLocked()) {
 		me.Waiting = max(min(len(r.waiting), r.sub.Concurrency-r.busy), 0)
 	}
 	return me
@@ -171,10 +176,23 @@ func (l *limiter) reserve(ctx context.Context, me limitUser) (n int, first time.
 	defer cancel()
 	_, err = change(ctx, l.r.m.checkpoints, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.m.Now()
+		if !l.justReturned() {
+			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > l.r.sub.AckWait })
+		}
 		n, first, changed = s.reserve(l.r.sub.Limit, me, l.r.sub.AckWait)
 		return changed
 	})
+	l.failed = err != nil && !errors.Is(err, ErrConflict)
 	return n, first, err
+}
+
+// justReturned is called when NATS has answered, and reports whether an outage has only just ended. No process could renew its slots
+// during the outage, so a silent process may still run its handlers.
+func (l *limiter) justReturned() bool {
+	if reconnects := l.r.m.nc.Stats().Reconnects; l.failed || reconnects != l.reconnects {
+		l.reconnects, l.returned = reconnects, time.Now()
+	}
+	return time.Since(l.returned) < limitReturn
 }
 
 // start starts n handlers, each at its time, and reports whether it could. It drops a reservation that may be about to expire.

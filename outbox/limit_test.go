@@ -3,6 +3,7 @@ package outbox_test
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -126,4 +127,63 @@ func TestLimitSurvivesAKilledProcess(t *testing.T) {
 	child.Wait()
 	e.Handle(oneSlot(func() {}))
 	e.AwaitCount(outbox.StatusDispatched, 12)
+}
+
+func TestLimitHoldsThroughAnOutageOfNATS(t *testing.T) {
+	t.Parallel()
+	e, server := onChild(t)
+	var away atomic.Bool
+	var calls atomic.Int32
+	released, release := context.WithCancel(t.Context())
+	defer release()
+	s := limitedTo(mesh.Limit{Concurrency: 1}, func() {
+		if away.Load() {
+			t.Error("a handler started while NATS was away")
+		}
+		calls.Add(1)
+		<-released.Done()
+	})
+	s.AckWait = 3 * time.Second
+	e.Handle(s)
+	writePartnerEvents(e, 6)
+	meshtest.Await(t, "the first handler", func() bool { return calls.Load() > 0 })
+	server.Kill()
+	away.Store(true)
+	release()
+	time.Sleep(s.AckWait + time.Second) // the outage
+	away.Store(false)
+	if err := server.Restart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	e.AwaitCount(outbox.StatusDispatched, 6)
+}
+
+func TestLimitWaitsForOtherProcessesAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	e := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	returning, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(returning.Close)
+	m, _ := meshtest.On(t, e.Pool, returning).Handle(limitedTo(mesh.Limit{Concurrency: 1}, func() {}))
+	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}
+	if _, err := bucket.Put(t.Context(), "limit.partner", []byte(`{"queue":[{"id":"silent","running":1,"seen":"2020-01-01T00:00:00Z"}]}`), 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	writes, err := nc.SubscribeSync(bucket.Subject("limit.partner"))
+	if err := errors.Join(err, nc.Flush(), returning.ForceReconnect()); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the reconnect", func() bool { return returning.Stats().Reconnects > 0 })
+	writePartnerEvents(e, 1)
+	e.AwaitCount(outbox.StatusDispatched, 1)
+	first, err := writes.NextMsg(time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(first.Data), "silent") {
+		t.Errorf("the first process to return took the slot of another: %s", first.Data)
+	}
 }
