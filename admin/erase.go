@@ -78,6 +78,9 @@ type finder func(context.Context) (steps []func() error, err error)
 // may be repeated. A handler that runs meanwhile can store a new error text, which a repetition removes.
 func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
 	e.Schema = cmp.Or(e.Schema, outbox.DefaultSchema)
+	if e.DB == nil || e.Mesh == nil {
+		return report, errors.New("admin: an Eraser needs DB and Mesh")
+	}
 	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: aggregateType, AggregateID: aggregateID, Payload: []byte("0")}
 	if err := errors.Join(e.Schema.Check(), probe.Validate()); err != nil {
 		return report, err
@@ -90,18 +93,22 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}
-	// Sources come before their copies, and places that know only ids come last.
+	// Sources come before their copies.
 	n := e.Mesh.Names
 	var steps [][]func() error
-	for _, place := range []struct {
+	type place struct {
 		name string
 		find finder
-	}{
+	}
+	byAggregate := []place{
 		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
 		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.optional(n.QueuesStream(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+	}
+	byID := []place{
 		{"webhook log", x.mentions(n.AttemptsStream())}, {"webhook failure log", x.optional(n.FailedAttemptsStream(), x.mentions)},
 		{"notifications", x.mentions(n.NotificationsStream())}, {"stored API answers", x.answers},
-	} {
+	}
+	for _, place := range slices.Concat(byAggregate, byID) {
 		found, err := place.find(ctx)
 		if err != nil {
 			return Erasure{}, fmt.Errorf("admin: search %s: %w", place.name, err)
@@ -116,17 +123,19 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
 		return report, ErrUnfinished
 	}
-	return report, x.apply(ctx, report.Places, steps)
+	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run no longer knows its id.
+	return report, x.apply(ctx, report.Places, steps, len(byAggregate))
 }
 
 // apply runs the steps between two entries of the audit log. It stops at the first error: a message whose row is not settled
 // would be published again.
-func (x *erasing) apply(ctx context.Context, places []ErasedPlace, steps [][]func() error) error {
+func (x *erasing) apply(ctx context.Context, places []ErasedPlace, steps [][]func() error, firstPlace int) error {
 	audit, entry := NewAudit(x.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: x.By, Action: "eraseAggregate",
 		Target: x.aggregateType + "/" + x.aggregateID, Reason: x.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun}
 	err := audit.write(ctx, entry)
 	entry.Outcome = outcomeOK
-	for i := range places {
+	for n := range places {
+		i := (firstPlace + n) % len(places)
 		for _, step := range steps[i] {
 			if err == nil {
 				err = step()
@@ -168,15 +177,19 @@ const eraseRow = `
 with attempts as (update {{schema}}.outbox_attempt set error_message = '' where event_id = $1)
 update {{schema}}.outbox set payload = '', headers = '{}', content_type = '` + mesh.ErasedContentType + `', error_message = null,
 	command_ended = case when command_ended is not null then true end, updated_at = now()
-where id = $1`
+where id = $1 and status in ('dispatched', 'skipped')`
 
 func (x *erasing) rows(ctx context.Context) ([]func() error, error) {
 	return x.table(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
 			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(ctx, id, outbox.Action{By: x.By})
 		}
-		if err == nil || errors.As(err, new(*outbox.StateError)) { // settled meanwhile
-			_, err = x.db().Exec(ctx, x.Schema.SQL(eraseRow), id)
+		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError: settled meanwhile
+			return err
+		}
+		tag, err := x.db().Exec(ctx, x.Schema.SQL(eraseRow), id)
+		if err == nil && tag.RowsAffected() == 0 { // the relay must not publish an event without its payload
+			return fmt.Errorf("admin: event %s was replayed or purged during the erasure", id)
 		}
 		return err
 	})

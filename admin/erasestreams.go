@@ -109,7 +109,7 @@ func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
 		}
 		id := c.ID
 		x.takers["data that executor "+c.Consumer+" has stored or sent on"] = true
-		if x.found(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType {
+		if x.found(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }

@@ -116,6 +116,14 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	if len(strings.Fields(before)) != 12 {
 		t.Fatalf("before the erasure the content is in%s", before)
 	}
+	// The first run fails halfway: a settled event is reopened just as the scheduled event is cancelled.
+	must(o.Pool.Exec(ctx, `
+		create function replay() returns trigger language plpgsql as $$ begin
+			update mesh.outbox set status = 'failed' where aggregate_id = '42' and event_type = 'works';
+			return null;
+		end $$;
+		create trigger replay after delete on mesh.scheduled for each row execute function replay()`))
+	o.expect(6, "incomplete", "replayed or purged", "erase customer 42 --yes --skip-unfinished")
 	t.Log(o.expect(exitOK, "tap archive", "", "erase customer 42 --yes --skip-unfinished"))
 	if left, other := placesWith(o, "private-42"), placesWith(o, "private-7"); left != "" || other != before || placesWith(o, "foreign") == "" {
 		t.Errorf("the erased content is still in%s; another customer's is in%s", left, other)
