@@ -126,3 +126,42 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 		t.Errorf("scheduled: %s; in the outbox: %d", got, pending)
 	}
 }
+
+// The relay of the first release never inserted events, so its user may lack that right.
+func TestScheduledEventsWaitForARelayWithOldGrants(t *testing.T) {
+	t.Parallel()
+	e, ctx := meshtest.New(t), t.Context()
+	owner := connect(t, e.Pool.Config().ConnString())
+	role := "relay_" + owner.Config().Database
+	run := func(sql string) {
+		t.Helper()
+		if _, err := owner.Exec(context.Background(), strings.ReplaceAll(sql, "ROLE", role)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := outbox.DefaultSchema.MigrateDown(ctx, owner, 3, false); err != nil {
+		t.Fatal(err)
+	}
+	run(`create role ROLE; grant usage on schema mesh to ROLE; grant all on all sequences in schema mesh to ROLE;
+		grant select, insert, update, delete on all tables in schema mesh to ROLE; revoke insert on mesh.outbox from ROLE`)
+	t.Cleanup(func() { run(`drop owned by ROLE; drop role ROLE`) })
+	migrated(t, owner)
+
+	w := e.Write(eventAt("due", time.Now().Add(-time.Hour)), eventAt("works", time.Time{}), eventAt("fails", time.Time{}))
+	e.Handle(mesh.OnRaw("reminders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.IdempotencyKey == "fails" {
+			return mesh.Permanent(errors.New("no such cart"))
+		}
+		return nil
+	}))
+	relay := *e
+	relay.Pool = pgtest.Reopen(t, e.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = role })
+	relay.Relay(outbox.RelayConfig{})
+	e.AwaitStatus(w[1].Row.ID, outbox.StatusDispatched)
+	e.AwaitStatus(w[2].Row.ID, outbox.StatusFailed)
+	if got := scheduledKeys(t, e); got != "due" {
+		t.Errorf("still scheduled: %q", got)
+	}
+	run(`grant insert on mesh.outbox to ROLE`)
+	e.AwaitCount(outbox.StatusDispatched, 2)
+}

@@ -167,7 +167,7 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	switch {
 	case waits > sagaOverdue:
 		f.Found += fmt.Sprintf("; one has waited for a relay for %s", age(waits))
-		f = f.level(Warning, "run the saga.Relay of the service that began it; if there is no such service any more, `jetmesh serve --roles saga` gives it up")
+		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that began it; if there is no such service any more, `jetmesh serve --roles saga` gives it up")
 	case dead > 0:
 		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: mend what keeps them from being undone, then replay them, or undo them by hand and skip their steps")
 	}

@@ -21,6 +21,7 @@ create unique index if not exists scheduled_key on {{schema}}.scheduled (idempot
 create index if not exists scheduled_aggregate on {{schema}}.scheduled (aggregate_id);
 
 -- A role that writes events may schedule, move and cancel them. A role that reads events may list them.
+-- A role that deletes events, as a relay does, may move and cancel them.
 do $$
 declare
     g record;
@@ -28,9 +29,10 @@ begin
     for g in
         select distinct privilege_type, case grantee when 0 then 'public' else grantee::regrole::text end as role
         from pg_class, aclexplode(coalesce(relacl, acldefault('r', relowner)))
-        where oid = '{{schema}}.outbox'::regclass and privilege_type in ('SELECT', 'INSERT')
+        where oid = '{{schema}}.outbox'::regclass and privilege_type in ('SELECT', 'INSERT', 'DELETE')
     loop
-        execute 'grant ' || replace(g.privilege_type, 'INSERT', 'insert, update, delete') || ' on {{schema}}.scheduled to ' || g.role;
+        execute 'grant ' || case g.privilege_type when 'INSERT' then 'insert, update, delete' when 'DELETE' then 'update, delete' else 'select' end
+            || ' on {{schema}}.scheduled to ' || g.role;
     end loop;
 end $$;
 
