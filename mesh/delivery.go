@@ -10,8 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/trace"
-
-	"jetmesh/internal/wire"
 )
 
 // A delivery is one message in the hands of a runner, from the moment it was taken until
@@ -198,7 +196,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 				d.count(attemptFailed)
 				d.logFailure(tried)
 				o := d.outcomeOf(tried)
-				o.Earlier = wire.Earlier(tried.Attempts) // the log of attempts has it from here
+				o.Earlier = earlier(tried.Attempts) // the log of attempts has it from here
 				d.waitInRow(handlers, o)
 				return
 			}
@@ -269,7 +267,7 @@ func (d *delivery) postpone(ctx context.Context, f *Failure, took time.Duration)
 
 // waitInRow lets the event's row wait, and count, in place of the message, which would keep the stream from being trimmed. Where there is no
 // row, or the event's place in its order is to be kept, the message waits.
-func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
+func (d *delivery) waitInRow(ctx context.Context, o Outcome) {
 	source := d.source()
 	if source == "" || d.held != nil {
 		d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(o.RetryIn) }})
@@ -362,15 +360,15 @@ func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
 	d.finish(ctx, s)
 }
 
-func (d *delivery) outcome() wire.Outcome {
-	return wire.Outcome{
+func (d *delivery) outcome() Outcome {
+	return Outcome{
 		EventID: d.event.ID, Generation: d.event.Generation, Attempt: d.attempt,
 		StartedAt: d.startedAt, StreamSeq: d.meta.Sequence.Stream, PublishedAt: d.meta.Timestamp,
 	}
 }
 
 // outcomeOf is the outcome of the record's last attempt.
-func (d *delivery) outcomeOf(rec *Record) wire.Outcome {
+func (d *delivery) outcomeOf(rec *Record) Outcome {
 	o := d.outcome()
 	o.RetryCount = rec.RetryCount
 	o.Code, o.Message, o.Exhausted = rec.ErrorCode, rec.ErrorMessage, rec.Exhausted
@@ -380,7 +378,7 @@ func (d *delivery) outcomeOf(rec *Record) wire.Outcome {
 		if o.Succeeded() {
 			o.Message = last.ErrorMessage
 		}
-		o.Earlier = wire.Earlier(rec.Attempts[:n-1])
+		o.Earlier = earlier(rec.Attempts[:n-1])
 	}
 	if !rec.NextRetryAt.IsZero() {
 		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.m.Now()), 0)

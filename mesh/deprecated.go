@@ -7,12 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/read"
-	"jetmesh/internal/spans"
-	"jetmesh/internal/tally"
-	"jetmesh/internal/wire"
 )
 
 // EachLast calls fn with what a stream of this mesh holds under the subjects that match, in order: of a bucket the last message of each.
@@ -66,41 +62,6 @@ func (m storedMsg) NakWithDelay(time.Duration) error   { return nil }
 func (m storedMsg) InProgress() error                  { return nil }
 func (m storedMsg) Term() error                        { return nil }
 func (m storedMsg) TermWithReason(reason string) error { return nil }
-
-// Outcome is the result of an attempt on its way to the relay.
-//
-// Deprecated: only jetmesh itself needs it.
-type Outcome = wire.Outcome
-
-// OutcomeBatch is one message of the outcomes stream.
-//
-// Deprecated: only jetmesh itself needs it.
-type OutcomeBatch = wire.OutcomeBatch
-
-// ParseOutcomes reads a message of the outcomes stream.
-//
-// Deprecated: only jetmesh itself needs it.
-func ParseOutcomes(data []byte) (OutcomeBatch, error) { return wire.ParseOutcomes(data) }
-
-// Tally counts failures in groups.
-//
-// Deprecated: only jetmesh itself needs it.
-type Tally = tally.Tally
-
-// TallyKey names a group of a Tally.
-//
-// Deprecated: only jetmesh itself needs it.
-type TallyKey = tally.TallyKey
-
-// Counted is an entry of a Tally.
-//
-// Deprecated: only jetmesh itself needs it.
-type Counted = tally.Counted
-
-// Tracer is a provider's tracer, or nil if the provider makes no spans.
-//
-// Deprecated: only jetmesh itself needs it.
-func Tracer(p trace.TracerProvider) trace.Tracer { return spans.Tracer(p) }
 
 // Floor is the stored position of a durable.
 //

@@ -16,7 +16,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/natsd"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -40,7 +39,7 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 			t.Errorf("call %d: attempt %d, redelivered %v, subscription %s", i, d.Attempt, d.Redelivered, d.Subscription)
 		}
 	}
-	want := []wire.Outcome{
+	want := []mesh.Outcome{
 		{Attempt: 1, Code: mesh.CodeError, Message: "boom", RetryCount: 1},
 		{Attempt: 2, Code: mesh.CodeError, Message: "bang", RetryCount: 2},
 		{Attempt: 3, RetryCount: 2},
@@ -53,7 +52,7 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 		if failed := i < 2; o.RetryIn < 0 || o.RetryIn > 10*time.Millisecond || !failed && o.RetryIn != 0 {
 			t.Errorf("outcome %d: retry in %s", i, o.RetryIn)
 		}
-		got := wire.Outcome{Attempt: o.Attempt, Code: o.Code, Message: o.Message, RetryCount: o.RetryCount, Exhausted: o.Exhausted}
+		got := mesh.Outcome{Attempt: o.Attempt, Code: o.Code, Message: o.Message, RetryCount: o.RetryCount, Exhausted: o.Exhausted}
 		if i >= len(want) || !cmp.Equal(got, want[i]) {
 			t.Errorf("outcome %d: %+v", i, got)
 		}

@@ -22,7 +22,6 @@ import (
 	"jetmesh/internal/leaktest"
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -89,7 +88,7 @@ type env struct {
 }
 
 type instanceOutcome struct {
-	wire.Outcome
+	mesh.Outcome
 	Instance string
 	Subject  string
 	Batch    uint64 // sequence of the message it came in
@@ -370,7 +369,7 @@ func (e *env) allOutcomes() []instanceOutcome {
 	defer e.mu.Unlock()
 	for _, msg := range e.messages(e.OutcomesStream(), e.read+1) {
 		e.read = msg.Sequence
-		b, err := wire.ParseOutcomes(msg.Data)
+		b, err := mesh.ParseOutcomes(msg.Data)
 		if err != nil {
 			e.t.Fatal(err)
 		}

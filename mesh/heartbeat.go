@@ -3,8 +3,6 @@ package mesh
 import (
 	"context"
 	"time"
-
-	"jetmesh/internal/wire"
 )
 
 // heartbeat keeps unanswered messages alive on the server, settles those whose handler ignores
@@ -56,7 +54,7 @@ func (d *delivery) show(now time.Time) {
 	if d.over || d.source() == "" {
 		return
 	}
-	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &wire.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
+	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &WorkingOn{d.event.Generation, d.attempt}, StartedAt: d.startedAt}
 	select {
 	case d.r.m.outcomes <- settled{source: d.source(), outcome: o, answer: func() error { return nil }}:
 		d.shown = true

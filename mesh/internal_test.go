@@ -12,8 +12,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/wire"
 )
 
 func TestVersionsAreComparedAsNumbers(t *testing.T) {
@@ -103,7 +101,7 @@ func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 		if text == "success" {
 			text, code = "", ""
 		}
-		o := wire.Outcome{
+		o := Outcome{
 			EventID: strings.Repeat("i", maxConsumer), Generation: math.MaxInt, Attempt: math.MaxInt, Code: code,
 			Message: clip(strings.Repeat(text, maxErrorText), maxErrorText), RetryCount: math.MaxInt, Exhausted: true, RetryIn: math.MaxInt64,
 			StartedAt: year9999, Duration: math.MaxInt64, StreamSeq: math.MaxUint64, PublishedAt: year9999,
@@ -112,24 +110,24 @@ func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", maxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
 			ErrorCode: strings.Repeat("c", maxConsumer), ErrorMessage: o.Message,
 		}
-		if o.Earlier = wire.Earlier(slices.Repeat([]Attempt{failed}, keptAttempts)); len(o.Earlier) == 0 {
+		if o.Earlier = earlier(slices.Repeat([]Attempt{failed}, keptAttempts)); len(o.Earlier) == 0 {
 			t.Errorf("no room for an earlier attempt with a text of %.5q", text)
 		}
-		data, err := wire.OutcomeBatch{Instance: strings.Repeat("<", maxAggregate), Outcomes: []wire.Outcome{o}}.Encode()
-		alone, _ := wire.OutcomeBatch{}.Encode()
-		if size := len(data) - len(alone) - 6*maxAggregate; err != nil || size > o.MaxSize() || len(data)+headerRoom > largestOutcome {
-			t.Errorf("outcome of %d bytes with a text of %.5q, bound %d (%v)", size, text, o.MaxSize(), err)
+		data, err := OutcomeBatch{Instance: strings.Repeat("<", maxAggregate), Outcomes: []Outcome{o}}.Encode()
+		alone, _ := OutcomeBatch{}.Encode()
+		if size := len(data) - len(alone) - 6*maxAggregate; err != nil || size > o.maxSize() || len(data)+headerRoom > largestOutcome {
+			t.Errorf("outcome of %d bytes with a text of %.5q, bound %d (%v)", size, text, o.maxSize(), err)
 		}
 	}
 }
 
 func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 678_000, time.UTC)
-	ok := wire.Outcome{EventID: "a", Attempt: 1, StartedAt: at, Duration: 1234, StreamSeq: math.MaxUint64, PublishedAt: at.Add(-time.Second)}
+	ok := Outcome{EventID: "a", Attempt: 1, StartedAt: at, Duration: 1234, StreamSeq: math.MaxUint64, PublishedAt: at.Add(-time.Second)}
 	later, retried := ok, ok
 	later.EventID, later.Generation, later.Attempt = "b", 3, 2
 	retried.EventID, retried.RetryCount = "c", 4
-	failed := wire.Outcome{EventID: "d", Attempt: 1, Code: "error", Message: "no", RetryCount: 1, RetryIn: time.Second, StartedAt: at, PublishedAt: at}
+	failed := Outcome{EventID: "d", Attempt: 1, Code: "error", Message: "no", RetryCount: 1, RetryIn: time.Second, StartedAt: at, PublishedAt: at}
 	retold := retried
 	retold.EventID, retold.Earlier = "e", []Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
 	again := failed
@@ -137,13 +135,13 @@ func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 	noted, postponed := later, failed
 	noted.EventID, noted.Message = "g", "answered 200"
 	postponed.EventID, postponed.Postponed = "h", true
-	for _, outcomes := range [][]wire.Outcome{{ok}, {ok, later}, {ok, retried}, {failed}, {retold}, {noted, ok}, {ok, later, retried, retold, noted, failed, again, postponed}} {
-		want := wire.OutcomeBatch{Instance: "i", Outcomes: outcomes}
+	for _, outcomes := range [][]Outcome{{ok}, {ok, later}, {ok, retried}, {failed}, {retold}, {noted, ok}, {ok, later, retried, retold, noted, failed, again, postponed}} {
+		want := OutcomeBatch{Instance: "i", Outcomes: outcomes}
 		data, err := want.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := wire.ParseOutcomes(data)
+		got, err := ParseOutcomes(data)
 		if diff := cmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("%s: %v %s", data, err, diff)
 		}
@@ -152,7 +150,7 @@ func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 		``, `[]`, `{}`, `{"outcomes":[{"id":"a","att":1}]}`, `{"ok":{"id":["a"]}}`, `{"failed":[{"id":"a","att":1}]}`, `{"ok":{"id":["a"],"att":[1],"start":[1],"dur":[1],"seq":[-1],"pub":[1]}}`,
 		`{"ok":{"id":["a"],"att":[1],"start":[1],"dur":[1],"seq":[1],"pub":[1,2]}}`, `{"ok":{"id":["a"],"gen":[1,2],"att":[1],"start":[1],"dur":[1],"seq":[1],"pub":[1]}}`,
 	} {
-		if b, err := wire.ParseOutcomes([]byte(broken)); err == nil {
+		if b, err := ParseOutcomes([]byte(broken)); err == nil {
 			t.Errorf("%s is read as %+v", broken, b)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -239,7 +238,7 @@ func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	e.awaitSettled("orders", n)
-	last := map[string]wire.Outcome{}
+	last := map[string]mesh.Outcome{}
 	for _, o := range e.allOutcomes() {
 		if o.Attempt >= last[o.EventID].Attempt {
 			last[o.EventID] = o.Outcome

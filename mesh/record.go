@@ -11,8 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/wire"
 )
 
 // States of a [Record].
@@ -91,9 +89,16 @@ func (r *Record) failedAgain() bool {
 // never set back; a reset counts the budget from there.
 func (r *Record) exhausted() bool { return r.RetryCount-r.RetriesBefore >= r.MaxRetries }
 
-// An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it. Its fields are Number (which counts on
-// over generations), Generation, Instance, StartedAt, Duration, ErrorCode and ErrorMessage (of a success, its note).
-type Attempt = wire.Attempt
+// An Attempt is one run of a handler as a [Record] and a [DeadLetter] keep it.
+type Attempt struct {
+	Number       int           `json:"attempt"` // counts on over generations
+	Generation   int           `json:"generation,omitempty"`
+	Instance     string        `json:"instance"`
+	StartedAt    time.Time     `json:"startedAt"`
+	Duration     time.Duration `json:"durationNs"`
+	ErrorCode    string        `json:"errorCode,omitempty"`
+	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see [Delivery.Note]
+}
 
 // attempt is the number of the last attempt that was recorded.
 func (r *Record) attempt() int {

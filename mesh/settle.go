@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/retry"
-	"jetmesh/internal/wire"
 )
 
 // Outcomes are stored in batches, up to outcomeBatch of them, what comes within
@@ -30,13 +29,13 @@ const (
 // answered.
 type settled struct {
 	source  string // where the outcome goes; "" for nowhere
-	outcome wire.Outcome
+	outcome Outcome
 	answer  func() error // acks, naks or terminates; then forgets the message
 }
 
 // A batch is what was gathered for one source.
 type batch struct {
-	outcomes []wire.Outcome
+	outcomes []Outcome
 	answers  []func() error
 }
 
@@ -113,7 +112,7 @@ func (m *Mesh) collect(room int) (gathered map[string]*batch, open bool) {
 			gathered[s.source] = b
 		}
 		b.add(s)
-		size, n = size+s.outcome.MaxSize(), n+1
+		size, n = size+s.outcome.maxSize(), n+1
 	}
 	add(first)
 	began, before := time.Now(), 0
@@ -138,11 +137,11 @@ func (m *Mesh) collect(room int) (gathered map[string]*batch, open bool) {
 
 // storeOutcomes publishes a batch, again and again until it is stored or ctx ends. A batch
 // stored twice is harmless: a row applies an attempt once.
-func (m *Mesh) storeOutcomes(ctx context.Context, source string, outcomes []wire.Outcome) bool {
+func (m *Mesh) storeOutcomes(ctx context.Context, source string, outcomes []Outcome) bool {
 	if source == "" {
 		return true
 	}
-	data, err := wire.OutcomeBatch{Instance: m.cfg.Instance, Outcomes: outcomes}.Encode()
+	data, err := OutcomeBatch{Instance: m.cfg.Instance, Outcomes: outcomes}.Encode()
 	if err != nil {
 		m.log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
 		return false

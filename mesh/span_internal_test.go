@@ -6,8 +6,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel"
-
-	"jetmesh/internal/spans"
 )
 
 // idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
@@ -29,7 +27,7 @@ func measure(ctx context.Context, d *delivery) {
 
 // What counts and would trace takes no memory of its own.
 func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
-	if spans.Unset == nil || spans.Tracer(otel.GetTracerProvider()) != nil {
+	if unset == nil || Tracer(otel.GetTracerProvider()) != nil {
 		t.Fatal("the global provider, which nobody has set, is taken for one")
 	}
 	ctx, d := t.Context(), idleDelivery()

@@ -15,7 +15,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"jetmesh/internal/spans"
 	"jetmesh/mesh"
 )
 
@@ -127,11 +126,11 @@ func TestSampledIsTheFlagOfTheTraceParent(t *testing.T) {
 }
 
 func TestNoTracerWithoutAProvider(t *testing.T) {
-	if spans.Tracer(nil) != nil || spans.Tracer(noop.NewTracerProvider()) != nil {
+	if mesh.Tracer(nil) != nil || mesh.Tracer(noop.NewTracerProvider()) != nil {
 		t.Error("a tracer for nothing")
 	}
 	_, provider := recorder(t)
-	if spans.Tracer(provider) == nil {
+	if mesh.Tracer(provider) == nil {
 		t.Error("no tracer of a provider")
 	}
 }

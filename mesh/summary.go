@@ -2,28 +2,30 @@ package mesh
 
 import (
 	"iter"
-
-	"jetmesh/internal/tally"
+	"time"
 )
 
-// A Summary counts the failed or skipped events of one Consumer, EventType, AggregateType and Status. Its other fields
-// are Total, Retryable, Exhausted and LastUpdatedAt.
-type Summary = tally.Summary
+// A Summary is one group of the failure summary.
+type Summary struct {
+	Consumer, EventType, AggregateType, Status string
+	Total, Retryable, Exhausted                int
+	LastUpdatedAt                              time.Time
+}
 
 // Summarize counts the failed and skipped records that match, by consumer, event type, aggregate
 // type and status. A failed record is retryable while another attempt is planned.
 func (v *View) Summarize(f RecordFilter) ([]Summary, Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	totals := &v.tally
+	tally := &v.tally
 	if f.byRecord() {
-		totals = &tally.Tally{}
+		tally = &Tally{}
 		for c := range v.counted(f.matches) {
-			totals.Add(c)
+			tally.Add(c)
 		}
 	}
 	is := func(want, got string) bool { return want == "" || want == got }
-	list := totals.Summaries(v.counted(nil), func(k *tally.TallyKey) bool {
+	list := tally.Summaries(v.counted(nil), func(k *TallyKey) bool {
 		return is(f.Subscription, k.Subscription) && is(f.Consumer, k.Consumer) && is(f.EventType, k.Type) &&
 			is(f.AggregateType, k.AggregateType) && is(f.Status, k.Status) && !(f.OwnersOnly && v.isTapLocked(k.Subscription))
 	})
@@ -36,8 +38,8 @@ func (f RecordFilter) byRecord() bool {
 }
 
 // counted are the records that match; nil: all.
-func (v *View) counted(matches func(*Record) bool) iter.Seq[tally.Counted] {
-	return func(yield func(tally.Counted) bool) {
+func (v *View) counted(matches func(*Record) bool) iter.Seq[Counted] {
+	return func(yield func(Counted) bool) {
 		for _, r := range v.records {
 			if (matches == nil || matches(&r.Record)) && !yield(r.counted()) {
 				return
@@ -46,7 +48,6 @@ func (v *View) counted(matches func(*Record) bool) iter.Seq[tally.Counted] {
 	}
 }
 
-func (r *viewed) counted() tally.Counted {
-	key := tally.TallyKey{Subscription: r.Subscription, Consumer: r.Consumer, Type: r.EventType, AggregateType: r.AggregateType, Status: r.Status}
-	return tally.Counted{TallyKey: key, Exhausted: r.Exhausted, UpdatedAt: r.UpdatedAt}
+func (r *viewed) counted() Counted {
+	return Counted{TallyKey{r.Subscription, r.Consumer, r.EventType, r.AggregateType, r.Status}, r.Exhausted, r.UpdatedAt}
 }

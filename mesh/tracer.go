@@ -1,13 +1,43 @@
 package mesh
 
 import (
+	"reflect"
+	"strings"
 	"sync/atomic"
 
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/trace"
-
-	"jetmesh/internal/spans"
+	"go.opentelemetry.io/otel/trace/noop"
 )
+
+// scopeName is the instrumentation scope of the spans that the mesh and the outbox make.
+const scopeName = "jetmesh"
+
+// unset is OpenTelemetry's global provider as long as nobody has set one; nil if somebody had before this package began.
+var unset = func() trace.TracerProvider {
+	p := otel.GetTracerProvider()
+	if t := reflect.TypeOf(p); t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), "go.opentelemetry.io/otel/internal/") {
+		return p
+	}
+	return nil
+}()
+
+// none reports that a provider makes no spans.
+func none(p trace.TracerProvider) bool {
+	if _, is := p.(noop.TracerProvider); is {
+		return true
+	}
+	return unset != nil && p == unset
+}
+
+// Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
+// provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
+func Tracer(p trace.TracerProvider) trace.Tracer {
+	if p == nil || none(p) {
+		return nil
+	}
+	return p.Tracer(scopeName)
+}
 
 // tracing finds the tracer of a mesh: that of the provider it was given, else of the global one, as it was first set.
 type tracing struct {
@@ -16,10 +46,10 @@ type tracing struct {
 }
 
 func (t *tracing) use(p trace.TracerProvider) {
-	if t.given = p != nil && p != spans.Unset; !t.given {
+	if t.given = p != nil && p != unset; !t.given {
 		return
 	}
-	if tracer := spans.Tracer(p); tracer != nil {
+	if tracer := Tracer(p); tracer != nil {
 		t.tracer.Store(&tracer)
 	}
 }
@@ -31,7 +61,7 @@ func (t *tracing) get() trace.Tracer {
 	if t.given {
 		return nil
 	}
-	tracer := spans.Tracer(otel.GetTracerProvider())
+	tracer := Tracer(otel.GetTracerProvider())
 	if tracer != nil {
 		kept := tracer // or every call would move a tracer to the heap
 		t.tracer.Store(&kept)

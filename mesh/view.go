@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"jetmesh/internal/read"
-	"jetmesh/internal/tally"
 )
 
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
@@ -34,7 +33,7 @@ type View struct {
 // seen is what a view has read of the bucket.
 type seen struct {
 	records map[string]*viewed // by subscription and event id
-	tally   tally.Tally        // of records
+	tally   Tally              // of records
 	origins map[origin]int     // how many records each has
 	names   map[string]bool    // of subscriptions that ever had a record
 	others  map[string]bool    // subjects that hold no record

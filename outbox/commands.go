@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
-	"jetmesh/internal/wire"
+	"jetmesh/mesh"
 )
 
 // A compensation command that was written in a transaction is an event of commandsConsumer, whose handler, the bridge, makes a document of it
@@ -22,7 +22,7 @@ import (
 //   - false: the command is still to be done. The row is not purged, and published again if the bucket has lost the document.
 //   - true: the command succeeded or was skipped. The row is like any other.
 //
-// The bridge and the sweeps of package command tell by [wire.Outcome].Command.
+// The bridge and the sweeps of package command tell by [mesh.Outcome].Command.
 const commandsConsumer = "jetmesh-commands"
 
 // commandOver says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
@@ -41,7 +41,7 @@ type commandColumns struct {
 	at    map[string]int
 }
 
-func (c *commandColumns) add(o *wire.Outcome) {
+func (c *commandColumns) add(o *mesh.Outcome) {
 	at, known := c.at[o.EventID]
 	if !known {
 		if c.at == nil {
@@ -51,8 +51,8 @@ func (c *commandColumns) add(o *wire.Outcome) {
 		c.at[o.EventID] = at
 		c.ids, c.ended = append(c.ids, o.EventID), append(c.ended, nil)
 	}
-	if o.Command != wire.CommandMade {
-		ended := o.Command == wire.CommandEnded
+	if o.Command != mesh.CommandMade {
+		ended := o.Command == mesh.CommandEnded
 		c.ended[at] = &ended
 	}
 }

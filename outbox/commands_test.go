@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/meshtest"
-	"jetmesh/internal/wire"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -124,9 +124,9 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 	id := scan[string](t, env, `select id::text from mesh.outbox where command_ended is null`)
 	tell := func(states ...string) {
 		t.Helper()
-		var all []wire.Outcome
+		var all []mesh.Outcome
 		for _, state := range states {
-			all = append(all, wire.Outcome{EventID: id, Code: "command", Postponed: true, Command: state})
+			all = append(all, mesh.Outcome{EventID: id, Code: "command", Postponed: true, Command: state})
 		}
 		settle(t, env, "bridge", all...)
 	}
@@ -136,17 +136,17 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 			return scan[string](t, env, `select coalesce(command_ended::text, 'nothing') from mesh.outbox where id = '`+id+`'`) == want
 		})
 	}
-	tell(wire.CommandMade)
+	tell(mesh.CommandMade)
 	is("false")
-	tell(wire.CommandEnded, wire.CommandMade)
+	tell(mesh.CommandEnded, mesh.CommandMade)
 	is("true")
-	tell(wire.CommandMade, wire.CommandOpen)
+	tell(mesh.CommandMade, mesh.CommandOpen)
 	is("false")
 	const epoch = `select lease_epoch from mesh.meta`
 	began, tx := scan[int64](t, env, epoch), lock(t, env, id)
-	tell(wire.CommandEnded)
+	tell(mesh.CommandEnded)
 	other := env.Write(meshtest.Event("orders"))[0].Row.ID
-	settle(t, env, "orders", wire.Outcome{EventID: other, Attempt: 1})
+	settle(t, env, "orders", mesh.Outcome{EventID: other, Attempt: 1})
 	env.AwaitStatus(other, outbox.StatusDispatched)
 	rollback(t, tx)
 	is("true")

@@ -17,7 +17,6 @@ import (
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -58,7 +57,7 @@ func TestFormerHolderOfTheLeaseWritesNothing(t *testing.T) {
 	giveBack := takeOver(t, env)
 	ids := scan[[]string](t, env, `select array_agg(id::text) from mesh.outbox`)
 	// An outcome, an unknown consumer's event (which it would set aside), and one that can never be published.
-	settle(t, env, "one", wire.Outcome{EventID: ids[0], Attempt: 1})
+	settle(t, env, "one", mesh.Outcome{EventID: ids[0], Attempt: 1})
 	env.Write(meshtest.Event("nobody"), meshtest.Event("orders"))
 	meshtest.Await(t, "the relay to notice", func() bool { return !relay.Stats().Active })
 	if n := scan[int](t, env, `select count(*) from mesh.outbox where status = 'dispatched' or tracked_status is not null and consumer = 'nobody'`); n > 0 {

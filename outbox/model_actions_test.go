@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"jetmesh/internal/meshtest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -299,14 +298,14 @@ func (h *history) forge() {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	o := wire.Outcome{EventID: e.id, Generation: row.Generation, Attempt: row.Attempt, RetryCount: 7, StartedAt: time.Now(), PublishedAt: time.Now()}
+	o := mesh.Outcome{EventID: e.id, Generation: row.Generation, Attempt: row.Attempt, RetryCount: 7, StartedAt: time.Now(), PublishedAt: time.Now()}
 	if row.Generation > 0 && rapid.Bool().Draw(h.t, "olderGeneration") {
 		o.Generation, o.Attempt = row.Generation-1, 99
 	}
 	if rapid.Bool().Draw(h.t, "failed") {
 		o.Code, o.Exhausted = "forged", rapid.Bool().Draw(h.t, "exhausted")
 	}
-	data, err := wire.OutcomeBatch{Instance: "forger", Outcomes: []wire.Outcome{o}}.Encode()
+	data, err := mesh.OutcomeBatch{Instance: "forger", Outcomes: []mesh.Outcome{o}}.Encode()
 	if err != nil {
 		h.t.Fatal(err)
 	}

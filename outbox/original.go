@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/retry"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -66,7 +65,7 @@ func (o Operator) shares(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("outbox: read the outcomes of %s: %w", id, err)
 	}
-	batch, err := wire.ParseOutcomes(oldest.Data)
+	batch, err := mesh.ParseOutcomes(oldest.Data)
 	if err != nil {
 		return fmt.Errorf("outbox: read the outcomes of %s: %w", id, err)
 	}

@@ -9,13 +9,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/read"
-	"jetmesh/internal/wire"
+	"jetmesh/mesh"
 )
 
 // arrived is a message of the outcomes stream, decoded.
 type arrived struct {
 	msg   jetstream.Msg
-	batch wire.OutcomeBatch
+	batch mesh.OutcomeBatch
 }
 
 // An outcomeReader reads what became of the events, through one durable for each source id of the outbox: a relay's user may
@@ -48,7 +48,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	}
 	consumer, err := durable.Consume(
 		func(msg jetstream.Msg) {
-			batch, err := wire.ParseOutcomes(msg.Data())
+			batch, err := mesh.ParseOutcomes(msg.Data())
 			if err != nil {
 				s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 				msg.TermWithReason("unreadable")

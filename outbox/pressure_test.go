@@ -18,7 +18,6 @@ import (
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
 	"jetmesh/internal/promtest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -203,9 +202,9 @@ func TestEventThatIsSettledUnackedIsNotPublishedAgain(t *testing.T) {
 	// As if the ack had been lost, and the outcome not.
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	meshtest.Await(t, "the publish to be refused", func() bool { return relay.Stats().Retried > 0 })
-	settle(t, env, "x", wire.Outcome{EventID: id, Attempt: 1})
+	settle(t, env, "x", mesh.Outcome{EventID: id, Attempt: 1})
 	env.AwaitStatus(id, outbox.StatusDispatched)
-	settle(t, env, "x", wire.Outcome{EventID: id, Attempt: 1}) // after which the first has been dealt with
+	settle(t, env, "x", mesh.Outcome{EventID: id, Attempt: 1}) // after which the first has been dealt with
 	meshtest.Await(t, "the outcome to be ignored", func() bool { return relay.Stats().Ignored > 0 })
 	empty()
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)

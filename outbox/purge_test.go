@@ -17,7 +17,6 @@ import (
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -258,7 +257,7 @@ func TestOutcomeOfAPurgedRowIsIgnored(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	relay, _ := env.Relay(outbox.RelayConfig{})
-	settle(t, env, "other", wire.Outcome{EventID: uuid.NewString(), Attempt: 1, Code: mesh.CodeError, Message: "no"}, wire.Outcome{EventID: uuid.NewString(), Attempt: 1})
+	settle(t, env, "other", mesh.Outcome{EventID: uuid.NewString(), Attempt: 1, Code: mesh.CodeError, Message: "no"}, mesh.Outcome{EventID: uuid.NewString(), Attempt: 1})
 	js := relayJetStream(t, env.NC)
 	meshtest.Await(t, "the outcomes to be acked", func() bool {
 		info, err := js.StreamInfo("MESH_OUTCOMES")

@@ -15,7 +15,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/retry"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -242,7 +241,7 @@ func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations 
 }
 
 // doubtful reports whether an outcome may tell of an effect that the database has forgotten: doubtOutcomes knows the event's consumer.
-func (m *memory) doubtful(o *wire.Outcome) bool { return o.Succeeded() && o.StreamSeq <= m.highest }
+func (m *memory) doubtful(o *mesh.Outcome) bool { return o.Succeeded() && o.StreamSeq <= m.highest }
 
 // unsure is Unsure as JSON.
 func (m *memory) unsure() string {

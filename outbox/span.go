@@ -19,9 +19,9 @@ import (
 // writeTracer is the tracer of whoever made the context's span, else the global one; nil if there is none.
 func writeTracer(ctx context.Context) trace.Tracer {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
-		return spans.Tracer(span.TracerProvider())
+		return mesh.Tracer(span.TracerProvider())
 	}
-	return spans.Tracer(otel.GetTracerProvider())
+	return mesh.Tracer(otel.GetTracerProvider())
 }
 
 // trace completes the event's trace. Where spans are made the event gets one of its own, whose context travels with it:

@@ -12,7 +12,6 @@ import (
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -151,9 +150,9 @@ func TestIgnoredOutcomeDoesNotDropARepublication(t *testing.T) {
 	const n = 400
 	written := env.Write(events("orders", n)...) // all of one aggregate
 	env.AwaitCount(outbox.StatusDispatching, n)
-	var old []wire.Outcome // a failed attempt of each, told more than once
+	var old []mesh.Outcome // a failed attempt of each, told more than once
 	for i, w := range written {
-		old = append(old, wire.Outcome{EventID: w.Row.ID, Attempt: 1, RetryCount: 1, Code: "error", Message: "not yet", RetryIn: time.Hour, StreamSeq: uint64(i + 2)})
+		old = append(old, mesh.Outcome{EventID: w.Row.ID, Attempt: 1, RetryCount: 1, Code: "error", Message: "not yet", RetryIn: time.Hour, StreamSeq: uint64(i + 2)})
 	}
 	settle(t, env, "runner", old...)
 	env.AwaitCount(outbox.StatusFailed, n)

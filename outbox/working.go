@@ -3,7 +3,7 @@ package outbox
 import (
 	"time"
 
-	"jetmesh/internal/wire"
+	"jetmesh/mesh"
 )
 
 // showWorking says in the rows who works on events whose handler runs for long. A row that is locked or settled goes without.
@@ -21,7 +21,7 @@ type workingColumns struct {
 	started               []time.Time
 }
 
-func (c *workingColumns) add(o *wire.Outcome, instance string) {
+func (c *workingColumns) add(o *mesh.Outcome, instance string) {
 	c.ids, c.instances, c.started = append(c.ids, o.EventID), append(c.instances, instance), append(c.started, o.StartedAt)
 	c.generations, c.attempts = append(c.generations, o.Working.Generation), append(c.attempts, o.Working.Attempt)
 }

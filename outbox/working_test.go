@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"jetmesh/internal/meshtest"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -28,8 +27,8 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	id := env.Write(meshtest.Event("slow"))[0].Row.ID
 	before := env.AwaitStatus(id, outbox.StatusDispatching)
 
-	o := wire.Outcome{EventID: id, Code: "working", Postponed: true, Working: &wire.WorkingOn{Attempt: 1}, StartedAt: time.Now()}
-	batch, err := wire.OutcomeBatch{Instance: "slow-1", Outcomes: []wire.Outcome{o}}.Encode()
+	o := mesh.Outcome{EventID: id, Code: "working", Postponed: true, Working: &mesh.WorkingOn{Attempt: 1}, StartedAt: time.Now()}
+	batch, err := mesh.OutcomeBatch{Instance: "slow-1", Outcomes: []mesh.Outcome{o}}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}

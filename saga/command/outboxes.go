@@ -16,7 +16,6 @@ import (
 
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -53,13 +52,13 @@ func outboxesOf(header string) []string {
 }
 
 // standing tells how a command stands.
-func standing(id, state string) wire.Outcome {
-	return wire.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
+func standing(id, state string) mesh.Outcome {
+	return mesh.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
 }
 
 // tell publishes outcomes to an outbox.
-func (s store) tell(ctx context.Context, outbox string, outcomes []wire.Outcome) error {
-	data, err := wire.OutcomeBatch{Instance: s.m.Instance(), Outcomes: outcomes}.Encode()
+func (s store) tell(ctx context.Context, outbox string, outcomes []mesh.Outcome) error {
+	data, err := mesh.OutcomeBatch{Instance: s.m.Instance(), Outcomes: outcomes}.Encode()
 	if err != nil {
 		return err
 	}
@@ -176,7 +175,7 @@ func (t *teller) run(ctx context.Context) {
 }
 
 func (t *teller) tell(ctx context.Context, all []news) error {
-	by := map[string][]wire.Outcome{}
+	by := map[string][]mesh.Outcome{}
 	for i := range all {
 		n := &all[i]
 		if n.unknown {

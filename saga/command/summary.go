@@ -6,7 +6,6 @@ import (
 	"iter"
 	"time"
 
-	"jetmesh/internal/tally"
 	"jetmesh/mesh"
 )
 
@@ -43,15 +42,15 @@ type Summary struct {
 func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	totals := &v.tally
+	tally := &v.tally
 	if f.byCommand() {
-		totals = &tally.Tally{}
+		tally = &mesh.Tally{}
 		for c := range v.counted(f.matches) {
-			totals.Add(c)
+			tally.Add(c)
 		}
 	}
 	is := func(want, got string) bool { return want == "" || want == got }
-	groups := totals.Summaries(v.counted(nil), func(k *tally.TallyKey) bool {
+	groups := tally.Summaries(v.counted(nil), func(k *mesh.TallyKey) bool {
 		return is(f.Status, k.Status) && is(f.Consumer, k.Consumer) && is(f.Type, k.Type) && is(f.AggregateType, k.AggregateType)
 	})
 	list := make([]Summary, len(groups))
@@ -101,8 +100,8 @@ func (f *Filter) byCommand() bool {
 }
 
 // counted are the commands that match; nil: all.
-func (v *View) counted(matches func(*Command) bool) iter.Seq[tally.Counted] {
-	return func(yield func(tally.Counted) bool) {
+func (v *View) counted(matches func(*Command) bool) iter.Seq[mesh.Counted] {
+	return func(yield func(mesh.Counted) bool) {
 		for _, c := range v.order {
 			if (matches == nil || matches(&c.Command)) && !yield(c.counted()) {
 				return
@@ -111,9 +110,9 @@ func (v *View) counted(matches func(*Command) bool) iter.Seq[tally.Counted] {
 	}
 }
 
-func (c *viewed) counted() tally.Counted {
-	return tally.Counted{
-		TallyKey:  tally.TallyKey{Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, Status: c.Status},
+func (c *viewed) counted() mesh.Counted {
+	return mesh.Counted{
+		TallyKey:  mesh.TallyKey{Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, Status: c.Status},
 		Exhausted: c.Exhausted, UpdatedAt: c.UpdatedAt,
 	}
 }

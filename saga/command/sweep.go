@@ -16,7 +16,6 @@ import (
 	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 )
 
@@ -145,12 +144,12 @@ func (w *sweep) tell(id string, i *index, msg *read.Message) {
 	switch {
 	case i.settled():
 		if now(w.s.m).Sub(msg.Time) < toldAgain {
-			w.teller.add(id, wire.CommandEnded, msg)
+			w.teller.add(id, mesh.CommandEnded, msg)
 		}
 	case !w.current: // a relay of the first release may have worked when the bridge told
-		w.teller.add(id, wire.CommandMade, msg)
+		w.teller.add(id, mesh.CommandMade, msg)
 	case !known && i.epoch > 1: // it had ended, perhaps: to be skipped and replayed takes two decisions
-		w.teller.add(id, wire.CommandOpen, msg)
+		w.teller.add(id, mesh.CommandOpen, msg)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/wire"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -91,11 +90,11 @@ func Bridge(c Commands) mesh.Subscription {
 		if err != nil || outbox == "" {
 			return err
 		}
-		state := wire.CommandMade
+		state := mesh.CommandMade
 		if e.Command.settled() {
-			state = wire.CommandEnded
+			state = mesh.CommandEnded
 		}
-		return store{c.Mesh}.tell(ctx, outbox, []wire.Outcome{standing(cmd.ID, state)})
+		return store{c.Mesh}.tell(ctx, outbox, []mesh.Outcome{standing(cmd.ID, state)})
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute

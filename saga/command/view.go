@@ -16,7 +16,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/read"
-	"jetmesh/internal/tally"
 	"jetmesh/mesh"
 )
 
@@ -38,7 +37,7 @@ type View struct {
 	order   []*viewed // by CreatedAt and id
 	sorted  bool
 	groups  groups // of order, once that is sorted
-	tally   tally.Tally
+	tally   mesh.Tally
 	asOf    time.Time // when the view last agreed with the bucket
 	expired time.Time // when the view last forgot what is over
 }
@@ -79,7 +78,7 @@ func (v *View) reset() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.by, v.order, v.sorted, v.asOf = map[string]*viewed{}, nil, true, time.Time{}
-	v.groups, v.tally = groups{}, tally.Tally{}
+	v.groups, v.tally = groups{}, mesh.Tally{}
 	v.trimmed = map[uuid.UUID]times{}
 }
 

@@ -1,5 +1,4 @@
-// Package tally keeps the running totals behind the summaries of failed events and commands.
-package tally
+package mesh
 
 import (
 	"cmp"
@@ -29,7 +28,7 @@ type Counted struct {
 	UpdatedAt time.Time
 }
 
-func (c *Counted) counts() bool { return c.Status == "failed" || c.Status == "skipped" }
+func (c *Counted) counts() bool { return c.Status == RecordFailed || c.Status == RecordSkipped }
 
 // Add counts one.
 func (t *Tally) Add(c Counted) {
@@ -67,7 +66,7 @@ func (g *tallied) count(c *Counted, n int) {
 	switch {
 	case c.Exhausted:
 		g.exhausted += n
-	case c.Status == "failed":
+	case c.Status == RecordFailed:
 		g.retryable += n
 	}
 }
@@ -121,11 +120,4 @@ func (t *Tally) refresh(all iter.Seq[Counted]) {
 	for _, g := range t.groups {
 		g.stale = false
 	}
-}
-
-// A Summary is one group of the failure summary.
-type Summary struct {
-	Consumer, EventType, AggregateType, Status string
-	Total, Retryable, Exhausted                int
-	LastUpdatedAt                              time.Time
 }

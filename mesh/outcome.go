@@ -1,5 +1,4 @@
-// Package wire holds the stored format in which handlers report to relays.
-package wire
+package mesh
 
 import (
 	"encoding/json"
@@ -19,7 +18,7 @@ type Outcome struct {
 
 	// Failed with retries left if Code is set and Exhausted is not; succeeded if neither.
 	Code       string        `json:"code,omitempty"`
-	Message    string        `json:"msg,omitempty"`     // of a success its note, see mesh.Delivery.Note
+	Message    string        `json:"msg,omitempty"`     // of a success its note, see [Delivery.Note]
 	RetryCount int           `json:"retries,omitempty"` // of the event, this failure included
 	Exhausted  bool          `json:"exh,omitempty"`
 	RetryIn    time.Duration `json:"in,omitempty"`    // nanoseconds until the next attempt
@@ -59,8 +58,8 @@ const (
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }
 
-// MaxSize bounds the outcome's JSON in bytes; a byte of text may take six.
-func (o *Outcome) MaxSize() int {
+// maxSize bounds the outcome's JSON in bytes; a byte of text may take six.
+func (o *Outcome) maxSize() int {
 	earlier := 0
 	for i := range o.Earlier {
 		earlier += 320 + 6*(len(o.Earlier[i].Instance)+len(o.Earlier[i].ErrorMessage))
@@ -71,8 +70,8 @@ func (o *Outcome) MaxSize() int {
 // earlierMost bounds the JSON of Earlier in bytes.
 const earlierMost = 16 << 10
 
-// Earlier returns the failures among attempts, the latest of them that fit into an outcome.
-func Earlier(attempts []Attempt) []Attempt {
+// earlier are the failures among attempts, the latest of them that fit into an outcome.
+func earlier(attempts []Attempt) []Attempt {
 	var failed []Attempt
 	size := len(`,"earlier":[]`)
 	for _, a := range slices.Backward(attempts) {
@@ -223,15 +222,4 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 		}
 	}
 	return rows, nil
-}
-
-// An Attempt is one run of a handler as a failure record and a dead letter keep it.
-type Attempt struct {
-	Number       int           `json:"attempt"` // counts on over generations
-	Generation   int           `json:"generation,omitempty"`
-	Instance     string        `json:"instance"`
-	StartedAt    time.Time     `json:"startedAt"`
-	Duration     time.Duration `json:"durationNs"`
-	ErrorCode    string        `json:"errorCode,omitempty"`
-	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see mesh.Delivery.Note
 }

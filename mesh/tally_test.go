@@ -1,4 +1,4 @@
-package tally_test
+package mesh_test
 
 import (
 	"maps"
@@ -8,7 +8,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"jetmesh/internal/tally"
 	"jetmesh/mesh"
 )
 
@@ -16,11 +15,11 @@ import (
 func TestTallyAgreesWithACount(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		there := map[int]tally.Counted{}
-		var totals tally.Tally
+		there := map[int]mesh.Counted{}
+		var tally mesh.Tally
 		remove := func(i int) {
 			if old, ok := there[i]; ok {
-				totals.Remove(old)
+				tally.Remove(old)
 				delete(there, i)
 			}
 		}
@@ -28,21 +27,21 @@ func TestTallyAgreesWithACount(t *testing.T) {
 			i := rapid.IntRange(0, 9).Draw(t, "which")
 			remove(i)
 			if rapid.IntRange(0, 3).Draw(t, "goes") > 0 {
-				c := tally.Counted{TallyKey: tally.TallyKey{
+				c := mesh.Counted{TallyKey: mesh.TallyKey{
 					Subscription: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "subscription"), Consumer: "orders", Type: rapid.SampledFrom([]string{"x", "y"}).Draw(t, "type"),
 					Status: rapid.SampledFrom([]string{mesh.RecordFailed, mesh.RecordSkipped, mesh.RecordDispatched}).Draw(t, "status"),
 				}, Exhausted: rapid.Bool().Draw(t, "exhausted"), UpdatedAt: time.Unix(int64(rapid.IntRange(1, 5).Draw(t, "at")), 0)}
 				c.Exhausted = c.Exhausted && c.Status == mesh.RecordFailed
-				totals.Add(c)
+				tally.Add(c)
 				there[i] = c
 			}
-			var fresh tally.Tally
+			var fresh mesh.Tally
 			for _, c := range there {
 				fresh.Add(c)
 			}
 			only := rapid.SampledFrom([]string{"", "a"}).Draw(t, "only")
-			want := func(k *tally.TallyKey) bool { return only == "" || k.Subscription == only }
-			if got, counted := totals.Summaries(maps.Values(there), want), fresh.Summaries(maps.Values(there), want); !slices.Equal(got, counted) {
+			want := func(k *mesh.TallyKey) bool { return only == "" || k.Subscription == only }
+			if got, counted := tally.Summaries(maps.Values(there), want), fresh.Summaries(maps.Values(there), want); !slices.Equal(got, counted) {
 				t.Fatalf("%+v, counted: %+v", got, counted)
 			}
 		}
