@@ -239,14 +239,14 @@ func (a *Admin) reconcile(ctx context.Context) error {
 		if time.Since(swept) > time.Hour {
 			swept = time.Now()
 			if err := a.cfg.Mesh.ForgetDeleted(ctx, a.cfg.Mesh.Now().Add(-time.Hour)); err != nil && ctx.Err() == nil {
-				a.log.Debug().Err(err).Msg("forget checkpoints that were deleted")
+				a.log.Debug().Err(err).Msg("cannot purge deleted checkpoints")
 			}
 		}
 		if err := a.cfg.Mesh.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("look after pauses")
 		}
 		if err := a.cfg.Mesh.ForgetProcesses(ctx); err != nil && ctx.Err() == nil {
-			a.log.Debug().Err(err).Msg("forget processes that were killed")
+			a.log.Debug().Err(err).Msg("cannot purge the records of killed processes")
 		}
 	}
 	return nil
@@ -257,7 +257,7 @@ func (a *Admin) reconcile(ctx context.Context) error {
 func (a *Admin) Serve(ctx context.Context, l net.Listener) error {
 	if a.cfg.Anonymous && !loopback(l.Addr()) {
 		l.Close()
-		return fmt.Errorf("admin: without tokens it answers on a loopback address only, not on %s", l.Addr())
+		return fmt.Errorf("admin: without tokens the server listens on a loopback address only, not on %s", l.Addr())
 	}
 	app := a.app()
 	ended := make(chan error, 1)
@@ -313,7 +313,7 @@ func (a *Admin) onlyKnownHosts(c *fiber.Ctx) error {
 }
 
 func strangeHost() *problem {
-	return problemf(403, codeCrossSite, "this server is not asked under that name: add it to --admin-hosts")
+	return problemf(403, codeCrossSite, "this server does not accept that host name: add it to --admin-hosts")
 }
 
 // hostAllowed keeps pages off that reach this server by a name of their own. Addresses cannot be made to lead elsewhere.

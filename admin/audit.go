@@ -244,4 +244,4 @@ func (s *service) listAudit(ctx context.Context, r in[client.ListAuditParams, no
 	return out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
 }
 
-var errAuditAway = errors.New("admin: the audit log cannot be written, and nothing is done without: NATS is away, or the stream is missing")
+var errAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable, or the stream is missing")

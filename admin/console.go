@@ -37,7 +37,7 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 		}
 	}
 	if err != nil {
-		l.log.Debug().Err(err).Msg("this outbox is not shown to the consoles of others")
+		l.log.Debug().Err(err).Msg("cannot announce this outbox to other consoles")
 	}
 }
 

@@ -19,5 +19,5 @@ func checkMatch(ifMatch, version string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: it is at %s", errPrecondition, etag(version))
+	return fmt.Errorf("%w: its ETag is now %s", errPrecondition, etag(version))
 }

@@ -99,7 +99,7 @@ func (h *Health) checkStreams() error {
 	defer cancel()
 	err := m.MissingStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
-		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then brings back what people configured", err)
+		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
 	}
 	if err != nil {
 		h.Logger.Debug().Err(err).Msg("look for missing streams")

@@ -72,7 +72,7 @@ func (r repeats) begin(ctx context.Context, tokenID, key, fingerprint string) (e
 		case a.Fingerprint != fingerprint:
 			return nil, "", 0, problemf(422, codeKeyReused, "this Idempotency-Key was used for another request: take a new one").field(headerIdempotency, "was used for another request")
 		case !a.Done:
-			return nil, "", 0, problemf(409, codeKeyInUse, "the request with this Idempotency-Key is being answered: wait, and repeat it").header("Retry-After", "1")
+			return nil, "", 0, problemf(409, codeKeyInUse, "the request with this Idempotency-Key is still in progress: wait, and repeat it").header("Retry-After", "1")
 		case a.TooLarge:
 			return nil, "", 0, problemf(409, codeConflict, fmt.Sprintf("the request with this Idempotency-Key was answered with status %d; the answer was too large to be kept, or was erased: read the record", a.Status))
 		}

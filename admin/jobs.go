@@ -237,7 +237,7 @@ func (j *Jobs) forget(ctx context.Context, under string, chunks int) {
 		removing.Go(func() error { return remove(chunkKey(under, n)) })
 	}
 	if err := errors.Join(err, removing.Wait()); err != nil {
-		j.log.Debug().Err(err).Str("key", under).Msg("forget a set that is not needed")
+		j.log.Debug().Err(err).Str("key", under).Msg("cannot delete an unused set of job targets")
 	}
 }
 

@@ -33,7 +33,7 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 					ended.Done++
 					ended.refuse(targets[i], err)
 				case last && lasting(err):
-					w.log.Error().Err(err).Str("job", doc.ID).Str("target", refusedID(targets[i])).Msg("a target of a job fails again and again, and is refused")
+					w.log.Error().Err(err).Str("job", doc.ID).Str("target", refusedID(targets[i])).Msg("job refused a target that keeps failing")
 					ended.Done++
 					ended.refuse(targets[i], problemf(500, codeInternal, "fails again and again; the admin server's log says why"))
 				default:

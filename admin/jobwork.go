@@ -144,7 +144,7 @@ func (w *worker) run(ctx context.Context) {
 		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucketTimeout)
 		defer cancel()
 		if err := w.save(free, func(doc *job) { doc.Holder = "" }); err != nil {
-			log.Debug().Err(err).Msg("give a job free")
+			log.Debug().Err(err).Msg("cannot release a job")
 		}
 		if errors.Is(err, errJobPaused) {
 			log.Info().Int("done", w.doc.Done+w.doc.Partly).Msg("job is paused")
@@ -201,7 +201,7 @@ func (w *worker) canceled() bool {
 	defer w.mu.Unlock()
 	if !w.doc.Canceled && w.tokens.revoked(w.doc.TokenID) {
 		w.doc.Canceled = true // stored with the next sign of life
-		w.log.Warn().Str("job", w.doc.ID).Str("by", w.doc.By).Str("token", w.doc.TokenID).Msg("a job is cancelled: the token that asked for it was revoked")
+		w.log.Warn().Str("job", w.doc.ID).Str("by", w.doc.By).Str("token", w.doc.TokenID).Msg("job cancelled: the token that started it was revoked")
 	}
 	return w.doc.Canceled
 }
@@ -222,7 +222,7 @@ func (w *worker) persist(ctx context.Context, what string, try func() error) err
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		logging.Retry(w.log, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot go on, trying again")
+		logging.Retry(w.log, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot continue; retrying")
 	}
 }
 
@@ -321,7 +321,7 @@ func (w *worker) chunk(ctx context.Context, n int) (chunk jobChunkDoc, err error
 		w.doc.Partly = ended.Done
 		w.mu.Unlock()
 	}
-	err = w.persist(ctx, "store what became of a chunk", func() error {
+	err = w.persist(ctx, "store the result of a chunk", func() error {
 		_, err := w.put(ctx, key, ended, revision, jobMost)
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err

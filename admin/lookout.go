@@ -127,7 +127,7 @@ func (l *lookout) look(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, lookTime)
 			defer cancel()
 			if err := ask(ctx, &seen); err != nil {
-				l.log.Debug().Err(err).Str("server", server).Msg("look at the mesh")
+				l.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
 				mu.Lock()
 				defer mu.Unlock()
 				away[server] = time.Now().UTC()

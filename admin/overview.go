@@ -99,11 +99,11 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 func (s *service) relayCauses(o *client.Overview, seen *sight) {
 	o.Relay = seen.relay
 	if r := seen.relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
-		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No relay works. To be published: %s.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
+		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No relay is active. To be published: %s.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
 			Since: seen.at.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
 	for _, w := range seen.waiting {
-		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Nobody handles the events for %s, or whoever does lags: %s.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
+		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("The consumer %s has no owner, or its owner lags: %s.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
 			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: seen.owner(w.Consumer), Command: "events ls --status pending --consumer " + w.Consumer})
 	}
 }
@@ -213,7 +213,7 @@ func (s *service) webhookCauses(o *client.Overview, seen *sight) {
 			c.Text = fmt.Sprintf("The endpoint %s has asked for a pause until %s.", e.Name, e.PausedUntil.UTC().Format(time.RFC3339))
 		case !e.FailingSince.IsZero():
 			c.Code = client.EndpointFailing
-			c.Text, c.Since = fmt.Sprintf("The endpoint %s takes no webhooks. They are retried.", e.Name), e.FailingSince
+			c.Text, c.Since = fmt.Sprintf("Webhooks to the endpoint %s fail. They are retried.", e.Name), e.FailingSince
 		default:
 			continue
 		}

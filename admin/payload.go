@@ -13,7 +13,7 @@ import (
 func payloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
 	switch {
 	case len(raw) > 0 && base64Text != "":
-		return nil, &mesh.FieldError{Field: "payloadBase64", Reason: "must not stand beside payload"}
+		return nil, &mesh.FieldError{Field: "payloadBase64", Reason: "must not be given together with payload"}
 	case base64Text == "":
 		return raw, nil
 	}

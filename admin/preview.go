@@ -111,7 +111,7 @@ func (j *Jobs) previewed(ctx context.Context, id string, doc job) (choice, error
 		}
 	}
 	if !found || p.Kind != doc.Kind || p.TokenID != doc.TokenID {
-		return nil, &mesh.FieldError{Field: "preview", Reason: "is none of this operation and token, or older than 15 minutes: ask again with dryRun"}
+		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another operation or token, or is older than 15 minutes: ask again with dryRun"}
 	}
 	return func(take func(target) error) error {
 		for n := range p.Chunks {
@@ -147,7 +147,7 @@ func oneOf(list string, given int, filter bool, preview string) error {
 		}
 	}
 	if ways != 1 {
-		return &mesh.FieldError{Field: list, Reason: "or filter or preview must be given, and one of them alone"}
+		return &mesh.FieldError{Field: list, Reason: "or filter or preview must be given, and only one of them"}
 	}
 	return nil
 }

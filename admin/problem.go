@@ -109,7 +109,7 @@ func problemOf(err error) *problem {
 	case errors.Is(err, errPrecondition), errors.Is(err, saga.ErrStaleDecision):
 		return problemf(412, codePrecondition, plain(err)+": read it again")
 	case errors.Is(err, errCursor):
-		return problemf(422, codeCursor, plain(err)+": begin again without it").field("cursor", "is none that this list has returned")
+		return problemf(422, codeCursor, plain(err)+": begin again without it").field("cursor", "was not returned by this list")
 	case errors.Is(err, errNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
 		return problemf(404, codeNotFound, plain(err))
 	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
@@ -204,7 +204,7 @@ func away(err error) *problem {
 		}
 		return nil
 	case errors.As(err, &denied):
-		p := problemf(503, codeUnavailable, "NATS denies this server what it needs, "+denied.Subject+": give it the permissions of the admin user in nats.conf")
+		p := problemf(503, codeUnavailable, "NATS denies this server access to "+denied.Subject+": give it the permissions of the admin user in nats.conf")
 		p.cause = err
 		return p
 	case errors.As(err, &api):
@@ -242,7 +242,7 @@ func timedOut(err error) *problem {
 			return p
 		}
 	}
-	p := problemf(503, codeTimeout, "it took longer than a request may: Postgres or NATS is slow or away").header(fiber.HeaderRetryAfter, "1")
+	p := problemf(503, codeTimeout, "the request timed out: Postgres or NATS is slow or unreachable").header(fiber.HeaderRetryAfter, "1")
 	p.cause = err
 	return p
 }
@@ -255,7 +255,7 @@ func ofFiber(f *fiber.Error) *problem {
 	case 404:
 		return problemf(404, codeNoPath, "there is no such path: GET /openapi.json lists them")
 	case 405:
-		return problemf(405, codeMethod, "the path does not know this method")
+		return problemf(405, codeMethod, "the path does not allow this method")
 	case 408:
 		return problemf(408, codeTimeout, "the request took too long to arrive")
 	case 413:

@@ -67,7 +67,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 		_, err = r.s.bucket.Put(ctx, rateKey+strconv.FormatInt(at, 10), data, 0, rateTTL)
 	}
 	if err != nil {
-		r.log.Debug().Err(err).Msg("the rates of a minute were not written, or by another server")
+		r.log.Debug().Err(err).Msg("a minute's rates were not stored; another server may have stored them")
 	}
 	r.written = at
 }

@@ -48,10 +48,10 @@ func (d *sagaDeaths) run(ctx context.Context) error {
 		switch err := d.look(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
-			logging.Retry(d.log, err).Msg("nobody can be told of dead sagas; it tries again")
+			logging.Retry(d.log, err).Msg("cannot send notifications of dead sagas; retrying")
 		case err == nil && failing:
 			failing = false
-			d.log.Info().Msg("dead sagas are told of again")
+			d.log.Info().Msg("notifications of dead sagas have resumed")
 		}
 	}
 	return nil
@@ -97,7 +97,7 @@ func (d *sagaDeaths) load(ctx context.Context, key string) (at time.Time, revisi
 		return at, revision, err
 	}
 	if err := json.Unmarshal(data, &at); err != nil {
-		return at, 0, fmt.Errorf("admin: decode how far dead sagas were told of: %w", err)
+		return at, 0, fmt.Errorf("admin: decode the checkpoint of dead saga notifications: %w", err)
 	}
 	return at, revision, nil
 }
@@ -135,7 +135,7 @@ func (d *sagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, 
 func (d *sagaDeaths) store(ctx context.Context, key string, at time.Time, revision uint64) error {
 	data, err := json.Marshal(at.UTC())
 	if err != nil {
-		return fmt.Errorf("admin: encode how far dead sagas were told of: %w", err)
+		return fmt.Errorf("admin: encode the checkpoint of dead saga notifications: %w", err)
 	}
 	if _, err = d.bucket.Put(ctx, key, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
 		return nil // another server was as far

@@ -48,7 +48,7 @@ func (a *Admin) serve(c *fiber.Ctx) (err error) {
 	case a.working <- struct{}{}:
 		defer func() { <-a.working }()
 	default:
-		return x.answer(problemf(429, codeTooMany, fmt.Sprintf("%d requests are at work: wait, and try again", cap(a.working))).header(fiber.HeaderRetryAfter, "1"))
+		return x.answer(problemf(429, codeTooMany, fmt.Sprintf("%d requests are in progress: wait, and try again", cap(a.working))).header(fiber.HeaderRetryAfter, "1"))
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.cfg.RequestTimeout)
 	defer cancel()
@@ -85,7 +85,7 @@ func (x *exchange) run(ctx context.Context) error {
 			methods = append(methods, fiber.MethodHead)
 		}
 		if len(methods) > 0 {
-			return x.answer(problemf(405, codeMethod, "the path knows "+strings.Join(methods, " and ")+" alone").header(fiber.HeaderAllow, strings.Join(methods, ", ")))
+			return x.answer(problemf(405, codeMethod, "the path allows "+strings.Join(methods, " and ")+" alone").header(fiber.HeaderAllow, strings.Join(methods, ", ")))
 		}
 		return x.answer(problemf(404, codeNoPath, "there is no such path: GET /openapi.json lists them"))
 	}
@@ -117,7 +117,7 @@ func (x *exchange) refuse(ctx context.Context) *problem {
 		return strangeHost()
 	}
 	if x.op.method != fiber.MethodGet && !sameSite(x.c) {
-		return problemf(403, codeCrossSite, "a page of another site must not do this")
+		return problemf(403, codeCrossSite, "cross-site requests are not allowed")
 	}
 	if p := x.authenticate(ctx); p != nil {
 		return p
@@ -292,7 +292,7 @@ func (x *exchange) finish(ctx context.Context, mark string, revision uint64, sta
 		}
 	}
 	if err := x.a.repeats.end(ctx, mark, revision, a, code); err != nil {
-		x.a.log.Warn().Err(err).Str("request_id", x.requestID).Msg("an answer was not kept for a repeated request")
+		x.a.log.Warn().Err(err).Str("request_id", x.requestID).Msg("cannot store the response for an Idempotency-Key")
 	}
 }
 

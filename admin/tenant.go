@@ -125,7 +125,7 @@ func (s *service) limitToTenant(ctx context.Context, t *Tenant, e, old *endpoint
 	}
 	own, err := s.visibleEndpoints(ctx)
 	if len(own) >= tenantEndpoints {
-		return wrong("name", "would be that of one more than %d endpoints: remove one", tenantEndpoints)
+		return wrong("name", "exceeds the limit of %d endpoints: remove one", tenantEndpoints)
 	}
 	return err
 }

@@ -112,7 +112,7 @@ func (t *Tokens) Create(ctx context.Context, name string, permissions []string, 
 	}
 	for _, p := range permissions {
 		if p != "*" && !slices.Contains(all, p) {
-			return Token{}, "", &mesh.FieldError{Field: "permission", Reason: fmt.Sprintf("%.80q is none: there are %s, and *", p, strings.Join(all, ", "))}
+			return Token{}, "", &mesh.FieldError{Field: "permission", Reason: fmt.Sprintf("%.80q is not a permission: choose from %s, and *", p, strings.Join(all, ", "))}
 		}
 	}
 	return t.create(ctx, Token{Name: name, Permissions: slices.Compact(slices.Sorted(slices.Values(permissions)))}, lifetime)
@@ -200,7 +200,7 @@ func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 			}
 		}
 		if err := t.Backup.Revoke(ctx, id, data); err != nil {
-			t.log.Warn().Err(err).Str("token", id).Msg("a token is revoked in NATS alone, until an admin server copies that to Postgres")
+			t.log.Warn().Err(err).Str("token", id).Msg("token is revoked only in NATS until an admin server copies it to Postgres")
 		}
 		if !revoked {
 			if _, err = t.bucket.Put(ctx, tokenKey+id, data, revision, 0); errors.Is(err, mesh.ErrConflict) {
@@ -248,7 +248,7 @@ func (t *Tokens) Run(ctx context.Context) error {
 			t.known, t.loaded, reading = reading, true, nil
 		},
 		Failed: func(err error) {
-			logging.Retry(t.log, err).Msg("tokens cannot be followed, trying again: those that are known stay good")
+			logging.Retry(t.log, err).Msg("cannot watch tokens; retrying, and known tokens stay valid")
 		},
 	})
 	return nil
@@ -359,7 +359,7 @@ func (t *Tokens) noteUses(ctx context.Context) {
 			_, err := t.bucket.Mesh.JetStream().Publish(ctx, t.bucket.Subject(usedKey+u.id), []byte(u.at.UTC().Format(time.RFC3339)), jetstream.WithRetryAttempts(0))
 			cancel()
 			if err != nil {
-				t.log.Debug().Err(err).Str("token", u.id).Msg("the use of a token was not noted")
+				t.log.Debug().Err(err).Str("token", u.id).Msg("cannot record the use of a token")
 			}
 		}
 	}

@@ -110,7 +110,7 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 			return out{}, fmt.Errorf("%w: nothing was found, and %s could not be asked", errUnavailable, strings.Join(t.incomplete, ", "))
 		}
 		if len(t.withheld) > 0 {
-			return out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not looked at were %s", errNotFound, r.Id, strings.Join(t.withheld, ", "))
+			return out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", errNotFound, r.Id, strings.Join(t.withheld, ", "))
 		}
 		return out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", errNotFound, r.Id)
 	}

@@ -217,7 +217,7 @@ func (c *complaints) explain(e *jsonschema.ValidationError, at string) {
 			c.add(field(name), "is missing")
 		}
 	case *kind.Not:
-		c.add(field(), "must not hold both %s", "the list of what is meant and a filter")
+		c.add(field(), "must not hold both %s", "a list of ids and a filter")
 	case *kind.Schema, *kind.Group, *kind.Reference, *kind.AllOf:
 		for _, cause := range e.Causes {
 			c.explain(cause, at)

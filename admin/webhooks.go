@@ -42,7 +42,7 @@ func (s *service) endpoint(ctx context.Context, id string) (e endpoints.Endpoint
 		return e, st, "", err
 	}
 	if configured && st == (webhook.State{}) {
-		return e, st, "", fmt.Errorf("%w: %.80q; one of the settings is known here once it was disabled or has failed", endpoints.ErrNotFound, id)
+		return e, st, "", fmt.Errorf("%w: %.80q; an endpoint from a process's settings appears only after it was disabled or has failed", endpoints.ErrNotFound, id)
 	}
 	return e, st, versionOf(&e, &st), nil
 }
@@ -67,7 +67,7 @@ func (s *service) endpointAt(ctx context.Context, id, ifMatch string) (endpoints
 // madeAt is endpointAt of one that an operator made.
 func (s *service) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	if _, _, configured := stateOf(id); configured {
-		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; one of the settings is changed there", endpoints.ErrNotFound, id)
+		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; this endpoint can only be changed in its process's settings", endpoints.ErrNotFound, id)
 	}
 	return s.endpointAt(ctx, id, ifMatch)
 }
@@ -128,7 +128,7 @@ func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateW
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
 	if err := s.Endpoints.Place(ctx, &e); err != nil {
-		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("the tap of a webhook endpoint is made later")
+		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
 	return out{Status: 201, ETag: etag(versionOf(&e, &st)), Body: endpointOf(&e, &st)}, nil
@@ -187,7 +187,7 @@ func (s *service) deleteWebhookEndpoint(ctx context.Context, r in[client.DeleteW
 // enableWebhookEndpoint answers the operation.
 func (s *service) enableWebhookEndpoint(ctx context.Context, r in[client.EnableWebhookEndpointParams, client.Action]) (out, error) {
 	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
-		return out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is only what is shown of one: give all of it, headers and a secret first"})
+		return out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
 	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, s.EndpointStates.Enable)
 	return out{ETag: tag, Body: shown}, err

@@ -31,7 +31,7 @@ const clockSkew = 2 * time.Second
 func (t *endpointTaps) run(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, tapsEvery) {
 		if err := t.look(ctx); err != nil && ctx.Err() == nil {
-			t.log.Debug().Err(err).Msg("look after the taps of webhook endpoints")
+			t.log.Debug().Err(err).Msg("reconcile the taps of webhook endpoints")
 		}
 	}
 	return nil
@@ -71,7 +71,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 	}
 	note := func(err error, tap string) {
 		if err != nil && ctx.Err() == nil {
-			t.log.Debug().Err(err).Str("subscription", tap).Msg("look after the tap of a webhook endpoint")
+			t.log.Debug().Err(err).Str("subscription", tap).Msg("reconcile the tap of a webhook endpoint")
 		}
 	}
 	movable, err := t.movable(ctx, list)
@@ -134,7 +134,7 @@ func (t *endpointTaps) remove(ctx context.Context, tap string, queued bool) erro
 	if err := (endpoints.Attempts{Mesh: t.s.Mesh}).Forget(ctx, id); err != nil {
 		return err
 	}
-	t.log.Info().Str("endpoint", id).Int("records", done.Records).Int("dead_letters", done.DeadLetters).Msg("a webhook endpoint was removed, and what had failed there")
+	t.log.Info().Str("endpoint", id).Int("records", done.Records).Int("dead_letters", done.DeadLetters).Msg("deleted the failure records and dead letters of a removed webhook endpoint")
 	return t.s.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
 }
 
@@ -152,7 +152,7 @@ func (t *endpointTaps) refill(ctx context.Context, s *mesh.SubscriptionState) er
 				return err
 			}
 			t.log.Info().Str("subscription", s.Name).Str("consumer", consumer).Int("events", done.Published).Int("missing", done.Missing).
-				Msg("a webhook endpoint is sent what the stream does not hold any more")
+				Msg("refilled a webhook endpoint with events that the stream no longer holds")
 		}
 	}
 	return nil

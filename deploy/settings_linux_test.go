@@ -31,7 +31,7 @@ func TestVariablesOfTheManifestsAreSettings(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), binary(t), "config")
 	cmd.Env = env
 	out, _ := cmd.CombinedOutput() // the values are wrong
-	if !strings.Contains(string(out), "JETMESH_ADMIN_LISTEN") || strings.Contains(string(out), "no setting") || strings.Contains(string(out), "no such setting") {
+	if !strings.Contains(string(out), "JETMESH_ADMIN_LISTEN") || strings.Contains(string(out), "no setting") || strings.Contains(string(out), "not a jetmesh setting") || strings.Contains(string(out), "no such setting") {
 		t.Errorf("%s", out)
 	}
 }

@@ -185,7 +185,7 @@ func ParseOutcomes(data []byte) (OutcomeBatch, error) {
 		}
 	}
 	if b.Outcomes = append(b.Outcomes, w.Failed...); len(b.Outcomes) == 0 {
-		return OutcomeBatch{}, errors.New("mesh: decode outcomes: there is none")
+		return OutcomeBatch{}, errors.New("mesh: decode outcomes: the message holds no outcome")
 	}
 	return b, nil
 }

@@ -58,7 +58,7 @@ func (b *Backup) Save(ctx context.Context, k *Kind, id string) {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
 	if err := b.copy(ctx, k, k.prefix+id); err != nil {
-		b.cfg.Logger.Debug().Err(err).Msg("a document is copied to Postgres later")
+		b.cfg.Logger.Debug().Err(err).Msg("cannot copy a document to Postgres; retrying later")
 	}
 }
 
@@ -101,7 +101,7 @@ func (b *Backup) Run(ctx context.Context) error {
 			wait = again
 		} else {
 			if n > 0 && lost == 0 {
-				b.cfg.Logger.Warn().Int("documents", n).Msg("NATS has lost what people configured: jetmesh topology restore brings it back")
+				b.cfg.Logger.Warn().Int("documents", n).Msg("NATS has lost tokens, rules or webhook endpoints: run jetmesh topology restore")
 			}
 			lost = n
 		}
@@ -136,7 +136,7 @@ func (b *Backup) compareAll(ctx context.Context) (lost int, err error) {
 		return lost, err
 	}
 	if was := b.bad.Swap(bad); bad && !was {
-		logging.Retry(b.cfg.Logger, err).Msg("what people configured is not copied to Postgres; it is tried again and again")
+		logging.Retry(b.cfg.Logger, err).Msg("cannot copy tokens, rules and webhook endpoints to Postgres; retrying")
 	} else if err != nil {
 		b.cfg.Logger.Debug().Err(err).Msg("compare the copies in Postgres with NATS")
 	}

@@ -295,10 +295,10 @@ func TestAnotherKey(t *testing.T) {
 	first, log := sealed(lost), new(logtest.Log)
 	f.Run("backup", f.backup(func(cfg *backup.Config) { cfg.Key, cfg.Logger = keyOf("b"), zerolog.New(log) }).Run)
 	meshtest.Await(t, "one to be encrypted anew", func() bool { return sealed(kept) != first })
-	if sealed(lost) != first || !log.Has("all admin servers need the same") {
+	if sealed(lost) != first || !log.Has("give all admin servers the same key") {
 		t.Errorf("the lost one is encrypted anew, or nobody is told: %s", log)
 	}
-	for key, want := range map[string]string{keyOf("b"): "encrypted with another key: give the one", "": "there is no key: give the admin server's"} {
+	for key, want := range map[string]string{keyOf("b"): "encrypted with another key: give the admin server's key", "": "there is no key: give the admin server's"} {
 		err := f.backup(func(cfg *backup.Config) { cfg.Key = key }).Restore(t.Context(), false, func(r backup.Restored) {
 			if r.ID != lost || r.Err == nil || !strings.Contains(r.Err.Error(), want) {
 				t.Errorf("%+v, want %q", r, want)
@@ -365,7 +365,7 @@ func TestServerWithoutRightsToTheTable(t *testing.T) {
 	f.tokens.Backup = b
 	stop := f.Run("backup", b.Run)
 	defer stop()
-	const said = "what people configured is not copied to Postgres"
+	const said = "cannot copy tokens, rules and webhook endpoints to Postgres"
 	meshtest.Await(t, "it to be said", func() bool { return log.Has(said, "permission denied for table admin_backup") })
 	token := f.token("console")
 	if _, err := f.tokens.Revoke(t.Context(), token); err != nil || f.state(token) != "revoked" {

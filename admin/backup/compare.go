@@ -98,7 +98,7 @@ func (b *Backup) compare(ctx context.Context, k *Kind) (lost int, err error) {
 	}
 	if d.rekeyed {
 		b.told.Do(func() {
-			b.cfg.Logger.Warn().Msg("secrets in Postgres were encrypted with another backup key, and now are with this one: all admin servers need the same")
+			b.cfg.Logger.Warn().Msg("replaced secrets in Postgres that were encrypted with another backup key: give all admin servers the same key")
 		})
 	}
 	if d.setBack {

@@ -47,8 +47,8 @@ func (k *key) seal(bucket, key string, data []byte) []byte {
 }
 
 var (
-	errNoKey    = errors.New("it is encrypted, and there is no key: give the admin server's by --backup-key or JETMESH_BACKUP_KEY")
-	errOtherKey = errors.New("it is encrypted with another key: give the one that the admin server had by --backup-key or JETMESH_BACKUP_KEY")
+	errNoKey    = errors.New("the copy is encrypted, and there is no key: give the admin server's key by --backup-key or JETMESH_BACKUP_KEY")
+	errOtherKey = errors.New("the copy is encrypted with another key: give the admin server's key by --backup-key or JETMESH_BACKUP_KEY")
 	errSpoilt   = errors.New("its encrypted copy was changed and cannot be read")
 )
 

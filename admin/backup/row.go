@@ -83,7 +83,7 @@ func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision 
 	r := &row{bucket: k.documents(b.cfg.Mesh).Bucket, key: key, document: data, store: store, revision: revision}
 	_, without, err := k.strip(data)
 	if err != nil {
-		return nil, fmt.Errorf("backup: what stands under %s in bucket %s is no %s", key, r.bucket, k) // the error may hold a secret
+		return nil, fmt.Errorf("backup: the value of %s in bucket %s is not a valid %s", key, r.bucket, k) // the error may hold a secret
 	}
 	if without == nil {
 		return r, nil

@@ -32,9 +32,9 @@ func New(cfg Config) (*Client, error) {
 	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https":
 		return nil, invalid("URL", "must look like http://127.0.0.1:8080")
 	case base.User != nil || base.RawQuery != "" || base.Fragment != "":
-		return nil, invalid("URL", "must have neither a user nor a query: who asks is said by the token")
+		return nil, invalid("URL", "must have neither a user nor a query: the token identifies the caller")
 	case strings.ContainsFunc(cfg.Token, func(c rune) bool { return c <= ' ' || c > '~' }):
-		return nil, invalid("Token", "holds characters that no token has: is it the whole of what jetmesh token create has printed, and nothing else?")
+		return nil, invalid("Token", "holds characters that no token has: give exactly the token that jetmesh token create printed")
 	case cfg.Timeout < 0:
 		return nil, invalid("Timeout", "must not be negative")
 	}

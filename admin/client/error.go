@@ -97,7 +97,7 @@ func (c *Client) refusal(answer Response) error {
 }
 
 func (c *Client) foreign(answer Response) error {
-	e := failed("", "Not the admin API", fmt.Sprintf("%s answers %d %s with %q, as the admin API does not", c.url, answer.Status, http.StatusText(answer.Status), answer.Header.Get("Content-Type")), ErrForeign)
+	e := failed("", "Not the admin API", fmt.Sprintf("%s answers %d %s with %q, which is not an admin API response", c.url, answer.Status, http.StatusText(answer.Status), answer.Header.Get("Content-Type")), ErrForeign)
 	e.Status = answer.Status
 	if again(answer, nil) { // a proxy before it
 		e.Code = CodeUnavailable

@@ -20,7 +20,7 @@ func pages[T any](ctx context.Context, c *Client, params any, path ...string) it
 		for {
 			p, err := get[page[T]](ctx, c, []any{params, next}, path...)
 			if err == nil && p.NextCursor != "" && p.NextCursor == next.Cursor {
-				err = failed("", "No end", "the server's list does not go on", ErrForeign)
+				err = failed("", "No end", "the server's list does not advance", ErrForeign)
 			}
 			if err != nil {
 				yield(*new(T), err)

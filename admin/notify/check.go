@@ -59,7 +59,7 @@ func (n *Notifier) test(ctx context.Context, r *Rule, i int) error {
 	}
 	err := n.sinks[to.Kind].send(ctx, &to, it.message)
 	if err != nil && ctx.Err() != nil {
-		return errors.New("it did not answer in time")
+		return errors.New("the receiver did not answer in time")
 	}
 	return err
 }

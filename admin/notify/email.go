@@ -56,7 +56,7 @@ func (s *SMTP) complete() error {
 		s.From = a.String()
 	}
 	if s.Password != "" && s.Username == "" {
-		wrong("smtpUsername", "is missing, beside the password")
+		wrong("smtpUsername", "is required with a password")
 	}
 	return errors.Join(errs...)
 }

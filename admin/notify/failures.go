@@ -105,7 +105,7 @@ func (f feed) take(ctx context.Context, msg jetstream.Msg) {
 		return
 	}
 	if err := f.handle(ctx, msg); err != nil {
-		f.n.log.Debug().Err(err).Str("bucket", f.bucket).Msg("a failure is told of later")
+		f.n.log.Debug().Err(err).Str("bucket", f.bucket).Msg("cannot process a failure for notifications; retrying")
 		_ = msg.NakWithDelay(2 * time.Second)
 		return
 	}

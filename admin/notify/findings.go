@@ -137,7 +137,7 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 			filter = url.Values{"consumer": {g.Consumer}, "eventType": {g.EventType}}
 		}
 		p.Sample, p.Link = samples[g.Sample], s.link(filter, "failures")
-		p.Advice = "mend the cause, then replay or skip the events.\njetmesh events replay --exhausted --consumer " + g.Consumer
+		p.Advice = "fix the cause, then replay or skip the events.\njetmesh events replay --exhausted --consumer " + g.Consumer
 		f.Problems = append(f.Problems, p)
 	}
 	return nil
@@ -209,7 +209,7 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 			c.Link = s.link(url.Values{"outcome": {saga.OutcomeDead}, "name": {name}}, "sagas")
 			f.Problems = append(f.Problems, problem{
 				Cause: c, Source: SourceSagaDead, Key: "saga " + name, Name: brief(name), Type: name,
-				Advice: "mend the step and replay the sagas, or undo the step by hand and skip it.\njetmesh sagas ls --outcome dead",
+				Advice: "fix the step and replay the sagas, or undo the step by hand and skip it.\njetmesh sagas ls --outcome dead",
 			})
 			return nil
 		})

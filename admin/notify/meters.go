@@ -22,7 +22,7 @@ type meters struct {
 func newMeters(waits func() int) *meters {
 	m := &meters{
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "jetmesh_notifications_total",
-			Help: "Notifications by sink and by what became of them."}, []string{"sink", "outcome"}),
+			Help: "Notifications by sink and outcome."}, []string{"sink", "outcome"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "jetmesh_notification_send_seconds",
 			Help: "Time of an attempt to send a notification.", Buckets: []float64{.005, .025, .1, .25, .5, 1, 2.5, 5, 10, 30}}, []string{"sink"}),
 		waiting: prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "jetmesh_notifications_waiting",

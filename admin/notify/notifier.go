@@ -136,10 +136,10 @@ func (n *Notifier) Collector() prometheus.Collector { return n.meter }
 func (n *Notifier) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		n.view.follow(ctx, func(err error) { n.logFault(err, "rules of notifications cannot be followed, trying again") })
+		n.view.follow(ctx, func(err error) { n.logFault(err, "cannot watch notification rules; retrying") })
 	})
 	for _, of := range n.feeds() {
-		wg.Go(func() { n.keep(ctx, "failures cannot be read for notifications, reading again", of.follow) })
+		wg.Go(func() { n.keep(ctx, "cannot read failures for notifications; retrying", of.follow) })
 	}
 	errs := make([]error, len(n.ownViews))
 	for i, run := range n.ownViews {
@@ -221,7 +221,7 @@ func (n *Notifier) create(ctx context.Context, r *Rule, to Receiver, about Notif
 	about.ID, it.Notification = fmt.Sprintf("%s-%x", id, now.Unix()), &about
 	if known, _ := n.view.known(it.key, now); !known && n.view.full(it.lane(), it.GivenUp != "") {
 		if n.meter.count(to.Kind, outcomeDropped); n.rarely("full") {
-			n.log.Warn().Str("rule", r.Name).Str("sink", to.Kind).Msg("notifications are dropped, since too many wait or were sent")
+			n.log.Warn().Str("rule", r.Name).Str("sink", to.Kind).Msg("dropping notifications: too many are waiting or were sent recently")
 		}
 		return nil
 	}
@@ -286,5 +286,5 @@ func (n *Notifier) store(ctx context.Context, to *notice, revision uint64) error
 }
 
 func (n *Notifier) logFault(err error, what string) {
-	logging.Retry(n.log, err).Str("what", what).Msg("a part of the notifier has failed and begins again")
+	logging.Retry(n.log, err).Str("what", what).Msg("a part of the notifier failed; restarting it")
 }

@@ -81,7 +81,7 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 		return Rule{}, err
 	}
 	if len(all) >= mostRules {
-		return Rule{}, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would be that of rule %d: there may be %d, remove one", len(all)+1, mostRules)}
+		return Rule{}, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("cannot be added as rule %d: the limit is %d, remove one", len(all)+1, mostRules)}
 	}
 	id, err := uuid.NewV7()
 	if err != nil {

@@ -120,7 +120,7 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	}
 	// If it cannot be written, the lease ends all the same.
 	if err := n.store(context.WithoutCancel(ctx), &it, it.revision); err != nil {
-		n.log.Debug().Err(err).Msg("note an attempt to send a notification")
+		n.log.Debug().Err(err).Msg("cannot record an attempt to send a notification")
 	}
 	return false
 }
@@ -208,7 +208,7 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 			return n.lost(ctx)
 		case n.m.Now().After(until), n.m.Conn().IsClosed(), ctx.Err() != nil && time.Since(began) > endTime:
 			if state == stateSent {
-				n.log.Warn().Err(err).Str("rule", it.RuleID).Str("sink", kind).Msg("a notification was sent, which could not be noted: it may be sent again")
+				n.log.Warn().Err(err).Str("rule", it.RuleID).Str("sink", kind).Msg("cannot record that a notification was sent; it may be sent again")
 			}
 			return false
 		}

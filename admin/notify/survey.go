@@ -47,7 +47,7 @@ func (n *Notifier) watch(ctx context.Context) {
 		if err := n.survey(ctx); err == nil {
 			failures = 0
 		} else if failures++; failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
-			logging.Retry(n.log, err).Msg("cannot check what needs a person; alerts may be late")
+			logging.Retry(n.log, err).Msg("cannot check the mesh for problems; alerts may be late")
 		}
 		if retry.Sleep(ctx, n.surveyEvery) != nil {
 			return
@@ -130,7 +130,7 @@ func (s *survey) events(ctx context.Context) (result, error) {
 		}
 		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
 		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
-		p.Advice = "mend the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
+		p.Advice = "fix the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
 		p.Sample, p.sample = brief(g.Error), func() string { return s.recordSample(g) }
 		if _, isHook := endpoints.IDOf(g.Subscription); isHook {
 			made, err := s.endpoints()
@@ -142,7 +142,7 @@ func (s *survey) events(ctx context.Context) (result, error) {
 				continue
 			}
 			p.Key, p.Name = g.Subscription, "endpoint "+e.Name
-			p.Advice = "ask the endpoint's owner to mend it, then replay or discard the events in the console."
+			p.Advice = "ask the endpoint's owner to fix it, then replay or discard the events in the console."
 		} else if s.cfg.Failures.IsTap(g.Subscription) {
 			p.Key, p.Name = g.Subscription, g.Subscription
 		}
@@ -176,7 +176,7 @@ func (s *survey) commands(context.Context) (found result, err error) {
 		c := &g.Latest
 		found.problems = append(found.problems, problem{
 			Key: c.Consumer, Name: c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
-			Advice: "mend the cause, then replay or skip the commands.\njetmesh commands replay --status failed --consumer " + c.Consumer,
+			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --consumer " + c.Consumer,
 			Cause: Cause{
 				Text: counted(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(c.ErrorMessage, c.ErrorCode)),
@@ -216,11 +216,11 @@ func (s *survey) webhooks(context.Context) (found result, err error) {
 		switch {
 		case st.Disabled && st.ChangedBy == "jetmesh":
 			p.ID, p.Since, p.Text = "disabled", st.ChangedAt, brief("It was disabled, and its events wait: "+st.Reason)
-			p.Advice = "ask its owner to mend it. Then test and enable it on its page in the console."
+			p.Advice = "ask the endpoint's owner to fix it. Then test and enable it on its page in the console."
 		case !st.Disabled && !st.FailingSince.IsZero():
 			p.ID, p.Since, p.Text = "failing", st.FailingSince, "Every request fails."
 			p.Early = s.now.Sub(p.Since) < failingAfter
-			p.Advice = "read its answers on its page in the console, and ask its owner to mend it."
+			p.Advice = "read the endpoint's responses in the console, and ask its owner to fix it."
 		default:
 			continue
 		}

@@ -36,7 +36,7 @@ type statusError struct {
 }
 
 func (e *statusError) Error() string {
-	return fmt.Sprintf("it answered %d %s", e.status, http.StatusText(e.status))
+	return fmt.Sprintf("the receiver answered %d %s", e.status, http.StatusText(e.status))
 }
 
 func (s webhookSink) missing() error {

@@ -22,7 +22,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	var p paging
 	var actor, target, outcome string
 	outcomes := []string{"ok", "refused", "failed"}
-	cmd := &cobra.Command{Use: use, Short: "List who did what, when, and with which outcome, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, the newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.AuditEntry]{
 			many: "audit records",
@@ -39,8 +39,8 @@ func newAuditList(s *settings, use string) *cobra.Command {
 		}.run(c, p)
 	})
 	p.register(cmd)
-	cmd.Flags().StringVar(&actor, "actor", "", "what was done by the token of this name")
-	cmd.Flags().StringVar(&target, "target", "", "what was done to this id")
+	cmd.Flags().StringVar(&actor, "actor", "", "only actions by the token with this name")
+	cmd.Flags().StringVar(&target, "target", "", "only actions on this id")
 	cmd.Flags().StringVar(&outcome, "outcome", "", "with this outcome: "+oneOf(outcomes))
 	argument(cmd, "actor", "target", "outcome")
 	complete(cmd, "outcome", outcomes...)

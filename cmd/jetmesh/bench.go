@@ -27,15 +27,15 @@ func newBench(s *settings) *cobra.Command {
 	cmd.Long = `Measure throughput, latency and memory on this machine.
 
 NATS and the relay run as processes of their own, handlers in this one. Without a database URL a private Postgres
-is started; with one, a database of its own is created on that server and dropped afterwards. Postgres must be set
-to keep what it commits: with fsync, synchronous_commit or full_page_writes off, bench refuses. Figures go to
-stdout, what happens to stderr. Nothing else should run on the machine meanwhile.
+is started; with one, a database of its own is created on that server and dropped afterwards. Postgres must be
+durable: with fsync, synchronous_commit or full_page_writes off, bench refuses. Figures go to
+stdout, progress to stderr. Nothing else should run on the machine meanwhile.
 
 Without a subcommand it measures bursts and single events; the subcommands measure one thing each, in the same way.`
 	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
 	f.number(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
 	f.number(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency is measured")
-	f.span(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "how long nothing happens before one more event is measured; 0: none is")
+	f.span(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
 	f.fit = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
 	cmd.AddCommand(newBenchSteady(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s))
 	return cmd
@@ -48,11 +48,11 @@ func newBenchSteady(s *settings) *cobra.Command {
 	cmd.Long = `Measure whether a mesh at half load stays as fast as it began: events settled per second, latency and backlog of
 each minute, and what they cost on Postgres's disk. The outbox keeps every row: ten minutes of 10,000 events per second
 take some 15 GB in the folder for temporary files, or on the given server.`
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "with which the full load is measured first")
-	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of what is measured first")
-	cmd.Flags().Float64Var(&f.minutes, "minutes", 10, "how long it lasts")
+	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events for measuring the full load first")
+	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
+	cmd.Flags().Float64Var(&f.minutes, "minutes", 10, "duration of the run")
 	argument(cmd, "minutes")
-	f.span(cmd, &f.interval, "interval", time.Minute, time.Second, time.Hour, "the part of it that gets figures of its own")
+	f.span(cmd, &f.interval, "interval", time.Minute, time.Second, time.Hour, "length of each reported interval")
 	f.fit = func() error {
 		if f.minutes > 600 || f.duration() < 2*f.interval {
 			return fmt.Errorf("--minutes must be at least two --interval of %s, and at most 600, not %g", f.interval, f.minutes)
@@ -65,12 +65,12 @@ take some 15 GB in the folder for temporary files, or on the given server.`
 func newBenchWriters(s *settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunWriters)
-	cmd.Use, cmd.Short = "writers", "Measure what writers lose to waking the relay"
+	cmd.Use, cmd.Short = "writers", "Measure how much waking the relay slows writers"
 	cmd.Long = `Measure what writers lose to waking the relay: connections commit one event after the other, in turn with writers that
 never notify, that notify while the relay sleeps, as the mesh's do, and that always notify.`
-	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "that commit, each as fast as it can")
-	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "in each of which every way is measured once")
-	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each way is measured in a round")
+	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "connections that commit at full speed")
+	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
+	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
 	return cmd
 }
 
@@ -89,8 +89,8 @@ func newBenchMemory(s *settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunMemory)
 	cmd.Use, cmd.Short = "memory", "Measure the relay's memory with a small and with a large backlog"
-	cmd.Long = `Measure the relay's memory with a small and with a large backlog, of which the small one is a tenth. Nobody handles
-what is published. A million events take some 4 GB in the folder for temporary files.`
+	cmd.Long = `Measure the relay's memory with a small and with a large backlog, of which the small one is a tenth. No handlers
+run. A million events take some 4 GB in the folder for temporary files.`
 	f.number(cmd, &f.events, "events", 1_000_000, 1000, 1_000_000, "rows of the large backlog")
 	f.fit = func() error { return f.checkStream(f.events) }
 	return cmd
@@ -101,8 +101,8 @@ func newBenchBare(s *settings) *cobra.Command {
 	cmd := benchCommand(s, f, bench.RunBare)
 	cmd.Use, cmd.Short = "bare", "Measure the mesh next to bare loops without its guarantees"
 	cmd.Long = `Measure the mesh next to bare loops that do its work without its guarantees, in the same processes: one reads rows, publishes
-them and updates each once; one acks each message and sends the ids back by the hundreds. What they lose against a plain
-publisher, this machine takes for the table, the stream and the handlers; what the mesh loses against them, its guarantees cost.`
+them and updates each once; one acks each message and sends the ids back by the hundreds. The gap between a plain
+publisher and the loops is the cost of table, stream and handlers. The gap between the loops and the mesh is the cost of its guarantees.`
 	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each phase")
 	f.fit = func() error { return f.checkStream(f.events) }
 	return cmd
@@ -116,11 +116,11 @@ func newBenchAdmin(s *settings) *cobra.Command {
 failed; then, in rounds, what it costs a mesh at work. A million events take some 3 GB in the folder for temporary files, or on the
 given server.`
 	f.number(cmd, &f.stored, "events", 1_000_000, 100, 10_000_000, "events in the outbox")
-	f.number(cmd, &f.failures, "failures", 100_000, 4, 400_000, "of them failed, at most half")
+	f.number(cmd, &f.failures, "failures", 100_000, 4, 400_000, "failed events, at most half of --events")
 	f.number(cmd, &f.commands, "commands", 100_000, 1, 400_000, "compensation commands, all failed")
 	f.number(cmd, &f.requests, "requests", 200, 1, 100_000, "requests of each kind")
 	f.number(cmd, &f.events, "backlog", 50_000, 1000, 1_000_000, "events that are worked off in each round without, and with, the admin API")
-	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "of these")
+	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "number of rounds")
 	f.fit = func() error {
 		const ledger, dead, around = 512 << 20, 1 << 30, 1024
 		switch {
@@ -139,16 +139,16 @@ given server.`
 func newBenchSaga(s *settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSaga)
-	cmd.Use, cmd.Short = "saga", "Measure what a saga costs beside the commits it cannot do without"
+	cmd.Use, cmd.Short = "saga", "Measure a saga's overhead beyond its required commits"
 	cmd.Long = `Measure sagas of two actions that do nothing: with a log in Postgres next to a bare loop of the same commits, without one next to
 the business transaction alone.
 
-A saga with a log waits for one commit before each call, and for that of the business transaction. None can go: a call that is not on disk
-before it is made is forgotten by a process that dies in it, and the decision must stand or fall with what is saved. How a call ended is
-written along with what comes next.`
+A saga with a log waits for one commit before each call, and for that of the business transaction. Each is required: a call must be on disk
+before it is made to survive a crash, and the decision must commit with the business data. A call's result is
+written with the next commit.`
 	f.number(cmd, &f.connections, "connections", 16, 1, 1000, "sagas at once")
-	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "in each of which every way is measured once")
-	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each way is measured in a round")
+	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "rounds; each measures every variant once")
+	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
 	return cmd
 }
 
@@ -159,9 +159,9 @@ func newBenchWebhook(s *settings) *cobra.Command {
 	cmd.Long = `Measure deliveries by HTTP to a receiver in this process: from a backlog in the stream to one endpoint, next to a bare loop around Go's
 client that sends the same requests, signed alike, on as many connections; then to ten endpoints that answer, and to ten of which one
 never does.`
-	f.number(cmd, &f.events, "events", 10_000, 1000, 200_000, "events that each way delivers in a round")
+	f.number(cmd, &f.events, "events", 10_000, 1000, 200_000, "events that each variant delivers in a round")
 	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "requests at once")
-	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "in each of which every way is measured once")
+	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
 	f.fit = func() error { return f.checkStream(f.events) }
 	return cmd
 }
@@ -173,13 +173,13 @@ func newBenchSize(s *settings) *cobra.Command {
 	cmd.Long = `Measure what many subscriptions, processes and databases cost while there is no event, and how long they take to start and to go on
 after a restart of NATS.
 
-Each process is a mesh on a connection of its own; a few processes of the system run them all, so that a small machine bears them. Their
-figures are one's share. It takes Linux, some 20 MB for each database, and 3 MB for each process.`
-	f.number(cmd, &f.subscriptions, "subscriptions", 1000, 1, 10_000, "each of a consumer of its own")
+Each process is a mesh on a connection of its own; a few processes of the system run them all, so that a small machine bears them. The
+figures are per mesh. It takes Linux, some 20 MB for each database, and 3 MB for each process.`
+	f.number(cmd, &f.subscriptions, "subscriptions", 1000, 1, 10_000, "subscriptions, each with its own consumer")
 	f.number(cmd, &f.ordered, "ordered", 0, 0, 10_000, "subscriptions that keep the order of their aggregates")
-	f.number(cmd, &f.processes, "processes", 100, 1, 1000, "that run them, each its share")
-	f.number(cmd, &f.databases, "databases", 10, 1, 200, "with a relay each")
-	f.number(cmd, &f.seconds, "seconds", 30, 1, 3600, "how long there is no event")
+	f.number(cmd, &f.processes, "processes", 100, 1, 1000, "processes that share the subscriptions")
+	f.number(cmd, &f.databases, "databases", 10, 1, 200, "databases, each with a relay")
+	f.number(cmd, &f.seconds, "seconds", 30, 1, 3600, "length of the idle phase")
 	f.fit = func() error {
 		switch {
 		case f.ordered > f.subscriptions:
@@ -230,7 +230,7 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 	}
 	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "table or json")
 	f.number(cmd, &f.payload, "payload", 300, 2, 1_000_000, "bytes of each event, without headers")
-	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder to write profiles of the processor's time to: of the relay and of the handlers, in each phase")
+	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
 	argument(cmd, "profiles")
 	return cmd
 }

@@ -94,7 +94,7 @@ var benchSubcommands = map[string]benchSubcommand{
 		figures: []string{"start_s", "restart_s", "nats_sent_kb_per_s", "nats_messages_per_s", "nats_rss_mb"},
 		free:    []string{"nats_cpu_percent", "postgres_cpu_percent", "relay_cpu_percent", "process_cpu_percent"},
 		want:    map[string]any{"subscriptions": 5.0, "ordered": 1.0, "processes": 3.0, "databases": 2.0, "seconds": 1.0, "nats_sync_interval": "2m0s"},
-		long:    "--subscriptions 5 --processes 3 --databases 2 --seconds 600", begun: "the start took",
+		long:    "--subscriptions 5 --processes 3 --databases 2 --seconds 600", begun: "CPU time of the start",
 	},
 	"memory": {
 		slow:    true,

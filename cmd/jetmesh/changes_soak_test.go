@@ -59,7 +59,7 @@ func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
 	jetmesh(exitOK, "events published", "subs", "refill", "sales", "--owner", "--consumer", "orders", "--from", "1h")
 	meshtest.Await(t, "every event to be dispatched", func() bool {
 		_, out, _ := runCommand(t, append([]string{"subs", "show", "sales"}, urls...)...)
-		return strings.Contains(out, " 0 not delivered, 0 not") && d.count("mesh.outbox where status <> 'dispatched'") == 0
+		return strings.Contains(out, " 0 pending, 0 unacked") && d.count("mesh.outbox where status <> 'dispatched'") == 0
 	})
 	for _, p := range []*deployed{stock, merged, current, d.relays[0]} {
 		d.stop(p)

@@ -13,11 +13,11 @@ var commandStatuses = []string{"pending", "running", "succeeded", "failed", "ski
 
 func newCommands(s *settings) *cobra.Command {
 	get := (*client.Client).GetCommand
-	running := action{name: "running", short: "Mark commands running: somebody does them by hand", flags: actFlags{hasIfMatch: true},
+	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).RunCommand, (*actFlags).plain)}
-	cmd := s.group("commands", "See and mend compensation commands, by the admin API",
+	cmd := s.group("commands", "Inspect, replay and skip compensation commands, by the admin API",
 		newCommandsList(s),
-		newShow(s, ofCommands, "Show commands whole, with their attempts", get, showCommand),
+		newShow(s, ofCommands, "Show commands in full, with their attempts", get, showCommand),
 		newCommandsSummary(s),
 		newCommandsEnqueue(s),
 		newCommandsReplay(s),

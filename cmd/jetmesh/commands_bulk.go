@@ -34,7 +34,7 @@ func newCommandsReplay(s *settings) *cobra.Command {
 
 func newCommandsSkip(s *settings) *cobra.Command {
 	var f recordFilter
-	one := action{name: "skip", short: "Skip commands; one that runs or has succeeded cannot be skipped", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipCommand, (*actFlags).plain)}
+	one := action{name: "skip", short: "Skip commands, unless they are running or have succeeded", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipCommand, (*actFlags).plain)}
 	cmd := newMarks(s, ofCommands, many{verb: toSkip, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSkipCommands, (*client.Client).SkipCommands, f.commandBatch)})
 	f.register(cmd, "commandType", commandMarkable)
 	return cmd
@@ -52,7 +52,7 @@ func newCommandsFail(s *settings) *cobra.Command {
 
 func newCommandsSucceed(s *settings) *cobra.Command {
 	var f recordFilter
-	one := action{name: "succeed", short: "Mark commands succeeded; a skipped one cannot be", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SucceedCommand, (*actFlags).plain)}
+	one := action{name: "succeed", short: "Mark commands succeeded, unless they were skipped", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SucceedCommand, (*actFlags).plain)}
 	cmd := newMarks(s, ofCommands, many{verb: toSucceed, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSucceedCommands, (*client.Client).SucceedCommands, f.commandBatch)})
 	f.register(cmd, "commandType", commandMarkable)
 	return cmd

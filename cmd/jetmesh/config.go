@@ -38,8 +38,8 @@ the YAML file that --config or JETMESH_CONFIG names, under the name of the flag 
 either no file is read. DATABASE_URL counts, except for dev, where JETMESH_DATABASE_URL is not set.
 
 One file serves all commands. A key that no command knows is an error, and so is a variable that differs by a letter or
-two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. What is
-meant for one call alone, as --yes or --force, is taken from the command line only.`,
+two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. Flags
+for a single call, such as --yes or --force, are taken from the command line only.`,
 		Args: usage(cobra.NoArgs),
 		// Not that of the root: what is wrong is said after what is in force.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
@@ -49,7 +49,7 @@ meant for one call alone, as --yes or --force, is taken from the command line on
 				return err
 			}
 			for _, name := range unknown {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s is no setting of jetmesh\n", name)
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s is not a jetmesh setting\n", name)
 			}
 			if wrong != nil {
 				return usageError{wrong}

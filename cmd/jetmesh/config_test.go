@@ -112,7 +112,7 @@ func TestEverythingWrongIsReportedAtOnceWithItsSource(t *testing.T) {
 	t.Setenv("JETMESH_RETENTON", "96h")
 	want := []string{
 		path + ":1: max-lag must be a whole number", path + ":2: there is no setting maxLags; did you mean max-lag?", path + ":3: prefix has no value",
-		path + ":4: replicas takes one value", path + ":5: nats-url holds settings of its own", path + ":7: prefix was given before, in line 6",
+		path + ":4: replicas takes one value", path + ":5: nats-url holds nested settings", path + ":7: prefix was given before, in line 6",
 		path + ":8: there is no setting nonsense\n", "JETMESH_CLAIM_TIMEOUT: claim-timeout must be a duration", "JETMESH_RETENTON: there is no such setting; did you mean JETMESH_RETENTION?",
 		"--log-level must be",
 	}
@@ -145,8 +145,8 @@ func TestFilesThatAreNoSettings(t *testing.T) {
 	noVariables(t)
 	for text, want := range map[string]string{
 		"- a":                       ":1: must be lines of the form",
-		"a: [":                      "is no valid YAML",
-		"nats-url: \"s3cret":        "is no valid YAML",
+		"a: [":                      "is not valid YAML",
+		"nats-url: \"s3cret":        "is not valid YAML",
 		"schema: a\n---\nschema: b": "more than one document",
 		"{}: a":                     "name is expected",
 		"config: other.yaml":        "there is no setting config",
@@ -176,7 +176,7 @@ func TestVariablesOfOthersAreLeftAlone(t *testing.T) {
 	t.Setenv("JETMESH_NATS_SERVICE_HOST", "10.0.0.1")
 	t.Setenv("JETMESH_RELAY_PASSWORD", "s3cret")
 	all, out, errs := config(t, exitOK)
-	if all["nats-port"].From != "default" || !strings.Contains(errs, "JETMESH_NATS_SERVICE_HOST is no setting") || strings.Contains(out+errs, "s3cret") || strings.Contains(errs, "RELAY") {
+	if all["nats-port"].From != "default" || !strings.Contains(errs, "JETMESH_NATS_SERVICE_HOST is not a jetmesh setting") || strings.Contains(out+errs, "s3cret") || strings.Contains(errs, "RELAY") {
 		t.Errorf("%+v: %s", all["nats-port"], errs)
 	}
 	if code, _, errs := runCommand(t, "migrate", "sql"); code != exitOK || errs != "" {

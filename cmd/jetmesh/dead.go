@@ -16,9 +16,9 @@ type deadFilter struct{ subscription, consumer, kind string }
 
 func (f *deadFilter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.subscription, "subscription", "", "those that this subscription gave up")
-	flags.StringVar(&f.consumer, "consumer", "", "those of this consumer's events")
-	flags.StringVar(&f.kind, "type", "", "those of this type of events (eventType)")
+	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription")
+	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
+	flags.StringVar(&f.kind, "type", "", "only this event type (eventType)")
 	argument(cmd, "subscription", "consumer", "type")
 }
 
@@ -34,9 +34,9 @@ func newDead(s *settings) *cobra.Command {
 	get := func(c *client.Client, ctx context.Context, id string) (client.DeadLetter, error) {
 		return c.GetDeadLetter(ctx, seqOf(id))
 	}
-	cmd := s.group("dead", "See and mend dead letters, what subscriptions gave up, by the admin API",
+	cmd := s.group("dead", "Inspect, replay and discard dead letters, by the admin API",
 		newDeadList(s),
-		newShow(s, ofDeadLetters, "Show dead letters whole", get, showDeadLetter),
+		newShow(s, ofDeadLetters, "Show dead letters in full", get, showDeadLetter),
 		newDeadReplay(s),
 		newDeadDiscard(s),
 	)
@@ -112,7 +112,7 @@ type deadGroupFilter struct {
 
 func (f *deadGroupFilter) register(cmd *cobra.Command) {
 	f.deadFilter.register(cmd)
-	cmd.Flags().StringArrayVar(&f.groups, "group", nil, "those of this failure group, as events summary --errors shows it; may be repeated")
+	cmd.Flags().StringArrayVar(&f.groups, "group", nil, "only this failure group, as events summary --errors shows it; may be repeated")
 	argument(cmd, "group")
 }
 

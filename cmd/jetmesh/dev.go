@@ -31,9 +31,9 @@ func newDev(s *settings) *cobra.Command {
 		Long: `Run a whole mesh on this machine, with nothing configured, until interrupted: a NATS server, a Postgres, the
 relay, and an example service that places orders and books them.
 
-It prints the addresses and variables with which a program of yours takes part. Postgres is a private one, made from the
-binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL does not count here). What was written is
-there again at the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
+It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
+binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL does not count here). Data is
+kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags := cmd.Flags()
@@ -75,9 +75,9 @@ there again at the next start. Interrupt to drain and stop everything that was s
 	flags := cmd.Flags()
 	flags.StringVar(&d.data, "data", "", "folder of all state (default $XDG_STATE_HOME/jetmesh or ~/.local/state/jetmesh; for root /var/lib/jetmesh)")
 	flags.BoolVar(&d.demo, "demo", false, "run a shop and a community platform instead, with customers, partners and an operator: every state that jetmesh knows, within two minutes")
-	flags.Float64Var(&d.rate, "rate", 5, "orders a second that the example service places; 0 for none. With --demo: what customers do in a second, 1 by default")
-	flags.Uint64Var(&d.seed, "seed", 1, "of what the customers of --demo choose")
-	flags.StringVar(&d.metrics, "listen", "", "address of GET /metrics, /livez and /readyz; if it is not given, that of the admin API alone")
+	flags.Float64Var(&d.rate, "rate", 5, "orders a second that the example service places; 0 for none. With --demo: customer actions per second, 1 by default")
+	flags.Uint64Var(&d.seed, "seed", 1, "random seed for the customers of --demo")
+	flags.StringVar(&d.metrics, "listen", "", "address of GET /metrics, /livez and /readyz (default: only the admin API's address)")
 	d.adminSettings.register(flags)
 	d.webhookSettings.register(flags)
 	flags.IntVar(&d.postgresPort, "postgres-port", 0, "port of Postgres on 127.0.0.1 (default: that of the last start, else a free one)")

@@ -52,7 +52,7 @@ func (d *dev) openData(context.Context) (err error) {
 		return fmt.Errorf("lock %s: %w (choose another folder with --data)", d.data, err)
 	}
 	if !locked {
-		return fmt.Errorf("another `jetmesh dev` works in %s: stop it, or choose another folder with --data", d.data)
+		return fmt.Errorf("another `jetmesh dev` is running in %s: stop it, or choose another folder with --data", d.data)
 	}
 	d.onStop(lock.Unlock)
 	return nil
@@ -69,7 +69,7 @@ func stateDir(root bool) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("where to keep the state? %w: give --data", err)
+		return "", fmt.Errorf("no default folder for the state: %w: give --data", err)
 	}
 	return filepath.Join(home, ".local", "state", "jetmesh"), nil
 }

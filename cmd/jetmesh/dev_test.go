@@ -105,7 +105,7 @@ func TestDevKeepsOthersOutAndServesOtherPrograms(t *testing.T) {
 
 	second := launchDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()))
 	second.wait(exitFailure)
-	if got := second.stderr.String(); !strings.Contains(got, "another `jetmesh dev` works in "+data) || !strings.Contains(got, "--data") {
+	if got := second.stderr.String(); !strings.Contains(got, "another `jetmesh dev` is running in "+data) || !strings.Contains(got, "--data") {
 		t.Errorf("on a folder in use it says %s", got)
 	}
 

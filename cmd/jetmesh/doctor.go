@@ -23,15 +23,15 @@ func newDoctor(s *settings) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Examine servers, schema, streams, rights and what waits, and say what to do",
-		Long: `Examine servers, schema, streams, rights and what waits, and say what to do. Nothing is changed.
+		Short: "Check servers, schema, streams, permissions and backlogs, and suggest fixes",
+		Long: `Check servers, schema, streams, permissions and backlogs, and suggest fixes. Nothing is changed.
 
-One line for each thing: ok, warning or error, what was found, and what to do about it. Where one server does not answer
-the other is examined nevertheless. A read-only user of Postgres suffices (usage on the schema, select on its tables,
-pg_monitor); of NATS the admin user sees everything, others what they may.
+Each check prints ok, warning or error, the finding, and the remedy. If one server does not answer,
+the other is still checked. A read-only Postgres user suffices (usage on the schema, select on its
+tables, pg_monitor). Some NATS checks need the admin user.
 
-Exit codes: 0 nothing but warnings at most, 1 an error was found, or with --strict a warning; 2 the command line or a setting
-is wrong.`,
+Exit codes: 0 no errors, 1 an error was found (with --strict, also a warning), 2 the command line
+or a setting is wrong.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.databaseURL == "" && s.natsURL == "" {
@@ -55,7 +55,7 @@ is wrong.`,
 	}
 	o.register(cmd)
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 for warnings too")
-	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "of each check")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout of each check")
 	argument(cmd, "strict", "timeout")
 	return cmd
 }

@@ -58,7 +58,7 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only report what would be erased")
 	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "give up events and commands that are not handled yet")
-	cmd.Flags().StringVar(&e.Reason, "reason", "", "why, for the audit log")
+	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
 	argument(cmd, "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
 }

@@ -13,9 +13,9 @@ var eventStatuses = []string{"pending", "dispatching", "dispatched", "failed", "
 
 func newEvents(s *settings) *cobra.Command {
 	get := (*client.Client).GetEvent
-	cmd := s.group("events", "See and mend the outbox's events, by the admin API",
+	cmd := s.group("events", "Inspect, replay and skip the outbox's events, by the admin API",
 		newEventsList(s),
-		newShow(s, ofEvents, "Show events whole, with their attempts and failures", get, showEvent),
+		newShow(s, ofEvents, "Show events in full, with their attempts and failures", get, showEvent),
 		newEventsSummary(s),
 		newEventsEnqueue(s),
 		newEventsReplay(s),
@@ -52,7 +52,7 @@ func newEventsList(s *settings) *cobra.Command {
 		}.run(c, p)
 	})
 	f.register(cmd, eventStatuses)
-	cmd.Flags().StringVar(&sort, "sort", "created", "what comes first: created, the newest event, or failed, the latest failure")
+	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
 	argument(cmd, "sort")
 	complete(cmd, "sort", "created", "failed")
 	p.register(cmd)
@@ -62,7 +62,7 @@ func newEventsList(s *settings) *cobra.Command {
 func newEventsSummary(s *settings) *cobra.Command {
 	var f recordFilter
 	cmd := &cobra.Command{Use: "summary", Short: "Count failed and skipped events by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
-	errors := cmd.Flags().Bool("errors", false, "by their errors, too, with failures of taps and what waits for disabled webhook endpoints")
+	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
 	argument(cmd, "errors")
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		if *errors {
@@ -87,7 +87,7 @@ func newEventsSummary(s *settings) *cobra.Command {
 
 func (c *adminCall) noteFreshness(err error, f client.Freshness) {
 	if err == nil && !f.Complete {
-		c.note("The failure ledger could not be read whole; this is as of %s.", operate.Time(f.AsOf))
+		c.note("The failure ledger could not be read completely; this is as of %s.", operate.Time(f.AsOf))
 	}
 }
 

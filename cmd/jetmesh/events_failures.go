@@ -30,7 +30,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	flags.StringArrayVar(&f.codes, code, nil, "failures with this code; may be repeated")
 	flags.StringArrayVar(&f.groups, "group", nil, "failures of this group, as events summary --errors shows it; may be repeated")
 	flags.BoolVar(&f.exhausted, "exhausted", false, "failures that wait for an operator; =false: those with another attempt planned")
-	flags.Var(&f.failedSince, "failed-since", "those that failed last then or later (failedFrom), in the form of --since")
+	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
 	argument(cmd, code, "group", "exhausted", "failed-since")
 }
 

@@ -40,7 +40,7 @@ func readFile(path string) (file, error) {
 		return f, nil // empty: readYAML has checked the syntax
 	}
 	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return f, fmt.Errorf("%s: holds more than one document, which of them counts?", path)
+		return f, fmt.Errorf("%s: holds more than one document: keep only one", path)
 	}
 	top := resolve(doc.Content[0])
 	if top.Kind == yaml.ScalarNode && top.Tag == "!!null" {
@@ -92,12 +92,12 @@ func (f file) add(key, value *yaml.Node) error {
 		e.list = true
 		for _, item := range value.Content {
 			if item = resolve(item); item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
-				return wrong("is a list of other things than plain values")
+				return wrong("must be a list of plain values")
 			}
 			e.values = append(e.values, item.Value)
 		}
 	default:
-		return wrong("holds settings of its own; settings stand side by side, each under the name of its flag")
+		return wrong("holds nested settings: write each setting at the top level, under its flag's name")
 	}
 	if first, twice := f.entries[key.Value]; twice {
 		return wrong("was given before, in line %d", first.line)

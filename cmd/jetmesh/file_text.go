@@ -38,7 +38,7 @@ func readYAML(path string) (string, error) {
 	}
 	if err := parseYAML(text); err != nil {
 		n := brokenLine(lines, err)
-		return "", fmt.Errorf("%s:%d: is no valid YAML: %s", path, n, syntaxAdvice(lines[n-1], err))
+		return "", fmt.Errorf("%s:%d: is not valid YAML: %s", path, n, syntaxAdvice(lines[n-1], err))
 	}
 	return text, nil
 }

@@ -25,11 +25,11 @@ func TestDamagedFilesAreNamedWithLineAndRemedy(t *testing.T) {
 		first + "\ufeffschema: shop":          ":2: column 1 holds an invisible character (U+FEFF)",
 		"```yaml\n" + first + "```":           ":3: this line is a Markdown code fence: delete it",
 		"token: “s3cret”":                     ":1: typographic quotes",
-		first + "roles:\n\t- relay":           ":3: is no valid YAML: indent with spaces",
-		"schema=shop\n" + first:               ":1: is no valid YAML: write `setting: value`, with a colon",
-		first + `nats-ca: "C:\Users\ca.pem"`:  ":2: is no valid YAML: put a value with backslashes in single quotes",
-		first + "roles: [relay\nschema: shop": ":2: is no valid YAML: close the quote or bracket",
-		"schema: shop\ntoken: *s3cret":        ":2: is no valid YAML: write",
+		first + "roles:\n\t- relay":           ":3: is not valid YAML: indent with spaces",
+		"schema=shop\n" + first:               ":1: is not valid YAML: write `setting: value`, with a colon",
+		first + `nats-ca: "C:\Users\ca.pem"`:  ":2: is not valid YAML: put a value with backslashes in single quotes",
+		first + "roles: [relay\nschema: shop": ":2: is not valid YAML: close the quote or bracket",
+		"schema: shop\ntoken: *s3cret":        ":2: is not valid YAML: write",
 	} {
 		path := settingsFile(t, text)
 		_, ofSettings := readFile(path)

@@ -16,22 +16,22 @@ func newJobs(s *settings) *cobra.Command {
 		job := answer.(client.Job)
 		return fmt.Sprintf("is %s, %s of %s done", job.State, operate.Number(job.Done), operate.Number(job.Total))
 	}
-	cancel := action{name: "cancel", short: "End jobs after what they are just doing; what is done stays so",
+	cancel := action{name: "cancel", short: "Cancel jobs after their current step; finished work is not undone",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.CancelJob(ctx, id, client.Action{Reason: a.reason}, client.CancelJobParams{IdempotencyKey: a.keyOf(id)})
 		},
 		told: told}
-	pause := action{name: "pause", short: "Let jobs stand after what they are just doing, until they are resumed",
+	pause := action{name: "pause", short: "Pause jobs after their current step",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.PauseJob(ctx, id, client.Action{Reason: a.reason}, client.PauseJobParams{IdempotencyKey: a.keyOf(id)})
 		},
 		told: told}
-	resume := action{name: "resume", short: "Let paused jobs go on",
+	resume := action{name: "resume", short: "Resume paused jobs",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.ResumeJob(ctx, id, client.Action{Reason: a.reason}, client.ResumeJobParams{IdempotencyKey: a.keyOf(id)})
 		},
 		told: told}
-	wait := &cobra.Command{Use: "wait ID", Short: "Wait for a job's end and show its progress; ctrl-C leaves it to itself", Args: usage(cobra.ExactArgs(1))}
+	wait := &cobra.Command{Use: "wait ID", Short: "Wait for a job and show its progress; ctrl-C leaves the job running", Args: usage(cobra.ExactArgs(1))}
 	s.onAdmin(wait, func(c *adminCall, args []string) error {
 		ids, err := ofJobs.ids(wait, args)
 		if err != nil {
@@ -39,8 +39,8 @@ func newJobs(s *settings) *cobra.Command {
 		}
 		return c.follow(ids[0])
 	})
-	cmd := s.group("jobs", "See, await, pause and cancel the admin server's jobs, which replay, skip and mark many",
-		newJobsList(s), newShow(s, ofJobs, "Show jobs with what they were refused", get, showJob), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
+	cmd := s.group("jobs", "List, await, pause and cancel the admin server's bulk jobs",
+		newJobsList(s), newShow(s, ofJobs, "Show jobs and their refused records", get, showJob), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
 	for _, c := range cmd.Commands() {
 		if c.Name() != "ls" {
 			c.ValidArgsFunction = completeJobs(s)
@@ -76,7 +76,7 @@ func showJob(t *operate.Table, a operate.Answer[client.Job]) {
 	t.Field("state", j.State)
 	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), operate.Done(j.Kind), operate.Number(j.RefusedCount)))
 	if j.FailedAgain > 0 {
-		t.Field("failed again", operate.Number(j.FailedAgain)+", and nobody has decided about them yet")
+		t.Field("failed again", operate.Number(j.FailedAgain)+", not yet replayed or skipped")
 	}
 	if j.PerSecond > 0 {
 		t.Field("per second", j.PerSecond)

@@ -148,12 +148,12 @@ func (m *monitor) during(ctx context.Context, work func(context.Context) error) 
 	var answering sync.WaitGroup
 	answering.Go(func() {
 		if err := app.Listener(m.listener); err != nil && ctx.Err() == nil {
-			m.log.Error().Err(err).Msg("metrics and probes are not answered any more")
+			m.log.Error().Err(err).Msg("the server for metrics and probes has stopped")
 		}
 	})
 	err := work(ctx)
 	if stopErr := app.ShutdownWithTimeout(2 * time.Second); stopErr != nil {
-		m.log.Debug().Err(stopErr).Msg("stop answering metrics and probes")
+		m.log.Debug().Err(stopErr).Msg("stop the server for metrics and probes")
 	}
 	m.listener.Close() // also if it had not begun yet
 	answering.Wait()

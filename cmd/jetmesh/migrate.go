@@ -29,7 +29,7 @@ func newMigrate(s *settings) *cobra.Command {
 		}
 	}
 	var source string
-	up := &cobra.Command{Use: "up", Short: "Create the schema and apply what it lacks; safe in many processes at once", Args: usage(cobra.NoArgs),
+	up := &cobra.Command{Use: "up", Short: "Create the schema and apply missing migrations; safe to run concurrently", Args: usage(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
 			err := schema.Migrate(ctx, conn)
 			if errors.Is(err, outbox.ErrMetaEmpty) {
@@ -45,7 +45,7 @@ func newMigrate(s *settings) *cobra.Command {
 
 	var target int
 	var force bool
-	down := &cobra.Command{Use: "down", Short: "Take back the migrations above a version", Args: usage(cobra.NoArgs),
+	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: usage(cobra.NoArgs),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("to") {
 				return usageError{errors.New("migrate down: to which version? Give --to; 0 takes back everything")}

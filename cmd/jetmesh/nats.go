@@ -32,13 +32,13 @@ type natsSettings struct {
 }
 
 func (n *natsSettings) register(flags *pflag.FlagSet) {
-	flags.StringVar(&n.keys, "nats-keys", "", "folder that jetmesh topology server made: each role takes its key there (JETMESH_NATS_KEYS)")
-	flags.StringVar(&n.ca, "nats-ca", "", "file of the certificates that NATS's own must be signed by (JETMESH_NATS_CA; default: the system's)")
-	flags.StringVar(&n.cert, "nats-cert", "", "file of the certificate to show to NATS (JETMESH_NATS_CERT)")
-	flags.StringVar(&n.key, "nats-key", "", "file of that certificate's private key (JETMESH_NATS_KEY)")
-	flags.StringVar(&n.nkey, "nats-nkey", "", "file of the NKEY seed that proves who we are (JETMESH_NATS_NKEY)")
+	flags.StringVar(&n.keys, "nats-keys", "", "folder with the roles' keys, written by jetmesh topology server (JETMESH_NATS_KEYS)")
+	flags.StringVar(&n.ca, "nats-ca", "", "CA certificates file for verifying NATS (JETMESH_NATS_CA; default: the system's)")
+	flags.StringVar(&n.cert, "nats-cert", "", "client certificate file for NATS (JETMESH_NATS_CERT)")
+	flags.StringVar(&n.key, "nats-key", "", "private key file of the client certificate (JETMESH_NATS_KEY)")
+	flags.StringVar(&n.nkey, "nats-nkey", "", "NKEY seed file for logging in to NATS (JETMESH_NATS_NKEY)")
 	flags.StringVar(&n.creds, "nats-creds", "", "file of the credentials, a JWT and its seed (JETMESH_NATS_CREDS)")
-	flags.StringVar(&n.inbox, "nats-inbox", "", "prefix of the subjects for answers, as _INBOX_relay, where the user is not in the URL (JETMESH_NATS_INBOX)")
+	flags.StringVar(&n.inbox, "nats-inbox", "", "inbox prefix, such as _INBOX_relay, if the URL has no user (JETMESH_NATS_INBOX)")
 }
 
 func (n *natsSettings) check() error {
@@ -46,7 +46,7 @@ func (n *natsSettings) check() error {
 	case (n.cert == "") != (n.key == ""):
 		return errors.New("--nats-cert and --nats-key go together")
 	case n.nkey != "" && n.creds != "":
-		return errors.New("--nats-nkey and --nats-creds are two ways to prove who we are: give one of them")
+		return errors.New("--nats-nkey and --nats-creds exclude each other: give one of them")
 	case n.keys != "" && n.ca+n.nkey+n.creds+n.inbox != "":
 		return errors.New("--nats-keys holds certificate, key and inbox: leave out --nats-ca, --nats-nkey, --nats-creds and --nats-inbox")
 	}
@@ -209,11 +209,11 @@ func refused(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, nats.ErrAuthorization):
-		return fmt.Errorf("connect to NATS: it does not accept the user, its password or its NKEY (JETMESH_NATS_URL, --nats-nkey, --nats-creds): %w", err)
+		return fmt.Errorf("connect to NATS: the server does not accept the user, its password or its NKEY (JETMESH_NATS_URL, --nats-nkey, --nats-creds): %w", err)
 	case errors.As(err, &verify):
-		return fmt.Errorf("connect to NATS: its certificate is signed by nobody we trust (--nats-ca): %w", err)
+		return fmt.Errorf("connect to NATS: the server's certificate is not signed by a trusted CA (--nats-ca): %w", err)
 	case errors.Is(err, nats.ErrSecureConnRequired), closedAfterHandshake(err), strings.Contains(err.Error(), "certificate required"), strings.Contains(err.Error(), "bad certificate"):
-		return fmt.Errorf("connect to NATS: it wants to see a certificate of ours (--nats-cert and --nats-key): %w", err)
+		return fmt.Errorf("connect to NATS: the server requires a client certificate (--nats-cert and --nats-key): %w", err)
 	}
 	return fmt.Errorf("connect to NATS: %w", err)
 }

@@ -21,7 +21,7 @@ func (n *natsSettings) registerRoles(flags *pflag.FlagSet) {
 		n.roles[role] = k
 		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "file of the NKEY seed for the role "+name)
 		flags.StringVar(&k.creds, name+"-nats-creds", "", "file of the credentials for the role "+name)
-		flags.StringVar(&k.inbox, name+"-nats-inbox", "", "inbox prefix of that key (default _INBOX_"+string(role)+")")
+		flags.StringVar(&k.inbox, name+"-nats-inbox", "", "inbox prefix for the role's NKEY or credentials (default _INBOX_"+string(role)+")")
 	}
 }
 

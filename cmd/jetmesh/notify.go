@@ -19,12 +19,12 @@ type notifySettings struct {
 }
 
 func (n *notifySettings) register(flags *pflag.FlagSet) {
-	flags.StringVar(&n.smtp.Address, "smtp-address", "", "host:port of the server that takes mail for notifications (default: none, and no mail is sent)")
-	flags.StringVar(&n.smtp.TLS, "smtp-tls", notify.TLSStart, "how its connection is kept private: starttls, tls (from the beginning), or none")
+	flags.StringVar(&n.smtp.Address, "smtp-address", "", "host:port of the SMTP server for notifications (default: none, and no mail is sent)")
+	flags.StringVar(&n.smtp.TLS, "smtp-tls", notify.TLSStart, "encryption of the SMTP connection: starttls, tls (implicit) or none")
 	flags.StringVar(&n.smtp.From, "smtp-from", "", "sender of the mails, such as jetmesh@example.com")
 	flags.StringVar(&n.smtp.Username, "smtp-username", "", "user at the mail server (default: none)")
-	flags.StringVar(&n.smtp.Password, "smtp-password", "", "its password; set JETMESH_SMTP_PASSWORD rather than this: command lines are seen and remembered")
-	flags.StringVar(&n.passwordFile, "smtp-password-file", "", "file that holds it")
+	flags.StringVar(&n.smtp.Password, "smtp-password", "", "SMTP password; prefer JETMESH_SMTP_PASSWORD, since other users can see command lines")
+	flags.StringVar(&n.passwordFile, "smtp-password-file", "", "file that holds the SMTP password")
 }
 
 // config reads what is in a file. Webhooks are sent by a client.

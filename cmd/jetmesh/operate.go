@@ -29,15 +29,15 @@ const adminURLFlag = "admin-url"
 
 func (a *askSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.url, adminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
-	flags.StringVar(&a.token, "token", "", "token to ask with; set JETMESH_TOKEN rather than this: command lines are seen and remembered")
+	flags.StringVar(&a.token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
 	flags.StringVar(&a.tokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
-	flags.DurationVar(&a.timeout, "admin-timeout", 0, "how long a request may take, with its repetitions (default 30s)")
+	flags.DurationVar(&a.timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
 	a.output.registerFlag(flags)
 }
 
 // exitCodes is told by the help of every command of the admin API.
 const exitCodes = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
-permission, 5 the state forbids it or it was changed meanwhile, 6 done in part, 7 not reachable or no answer in time,
+permission, 5 the record is in the wrong state or has changed, 6 done in part, 7 not reachable or no answer in time,
 130 interrupted.`
 
 // adminCall is one command that asks the admin API. Answers go to out, everything else to errs.
@@ -153,7 +153,7 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 	case asksForJSON(cmd, args):
 		printProblem(stderr, operate.Problem(err, usage))
 	case usage:
-		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for what it takes.\n", err, cmd.CommandPath())
+		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
 	default:
 		fmt.Fprintf(stderr, "jetmesh: %v\n", err)
 	}

@@ -67,7 +67,7 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	for _, id := range ids {
 		// The last two would be another path.
 		if id == "" || id == "." || id == ".." {
-			return nil, usageError{fmt.Errorf("%q is no id", id)}
+			return nil, usageError{fmt.Errorf("%q is not an id", id)}
 		}
 		if n, err := strconv.ParseInt(id, 10, 64); k.numbered && (err != nil || n < 1) {
 			return nil, usageError{fmt.Errorf("%s is a number, not %q", k.id, clip(id))}
@@ -96,20 +96,20 @@ type actFlags struct {
 
 func (a *actFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&a.reason, "reason", "", "why; it is kept with the record and in the audit log")
-	flags.StringVar(&a.key, "idempotency-key", "", "of the request: one that is repeated with its key is not done twice (default: a new one)")
+	flags.StringVar(&a.reason, "reason", "", "reason, kept with the record and in the audit log")
+	flags.StringVar(&a.key, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	argument(cmd, "reason", "idempotency-key")
 	if a.hasIfMatch {
 		flags.StringVar(&a.ifMatch, "if-match", "", "do it only if the record still has this etag, as show prints it")
 		argument(cmd, "if-match")
 	}
 	if a.hasReset {
-		flags.BoolVar(&a.resetRetries, "reset-retries", false, "give it a fresh budget of retries; else it gets one attempt if that is used up")
+		flags.BoolVar(&a.resetRetries, "reset-retries", false, "reset the retry count; otherwise an exhausted record gets one more attempt")
 		argument(cmd, "reset-retries")
 	}
 	if a.hasFailure {
-		flags.StringVar(&a.errorCode, "error-code", "", "what to call the failure")
-		flags.StringVar(&a.errorMessage, "error-message", "", "what happened")
+		flags.StringVar(&a.errorCode, "error-code", "", "error code of the failure")
+		flags.StringVar(&a.errorMessage, "error-message", "", "error message of the failure")
 		argument(cmd, "error-code", "error-message")
 	}
 }
@@ -118,7 +118,7 @@ func (a *actFlags) register(cmd *cobra.Command) {
 func (a *actFlags) prepare(n int) error {
 	if a.ifMatch != "" {
 		if n > 1 {
-			return usageError{errors.New("--if-match is one record's: give one id with it")}
+			return usageError{errors.New("--if-match applies to one record: give one id")}
 		}
 		if !strings.HasPrefix(a.ifMatch, `"`) && !strings.HasPrefix(a.ifMatch, "W/") && a.ifMatch != "*" {
 			a.ifMatch = `"` + a.ifMatch + `"` // shells eat quotes
@@ -154,8 +154,8 @@ func (c *adminCall) each(noun string, ids []string, key string, do func(id strin
 			return err // stdout is gone
 		}
 		if key != "" && (e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable) {
-			e.Detail += "; it may have been done"
-			e.Advice = strings.TrimSpace(e.Advice + " The same command with --idempotency-key " + key + " does it once in all.")
+			e.Detail += "; the action may have been applied"
+			e.Advice = strings.TrimSpace(e.Advice + " The same command with --idempotency-key " + key + " is safe to repeat.")
 		}
 		if len(ids) == 1 {
 			return e

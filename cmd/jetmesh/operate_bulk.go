@@ -40,8 +40,8 @@ func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	flags := cmd.Flags()
 	flags.BoolVar(&b.yes, "yes", false, "do not ask")
 	flags.BoolVar(&b.dryRun, "dry-run", false, "say how many would be "+v.done+" and which would be refused, and do nothing")
-	flags.BoolVar(&b.detach, "detach", false, "print the id of the job that does it by a filter, and do not wait for it")
-	flags.IntVar(&b.perSecond, "per-second", 0, "do no more than this many in a second (default: no limit)")
+	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
+	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
 	argument(cmd, "yes", "dry-run", "detach", "per-second")
 }
 
@@ -58,7 +58,7 @@ func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, a
 		return usageError{errors.New("--per-second must be 1 or more")}
 	}
 	if !bulk.yes && !bulk.dryRun && !c.asksPerson() {
-		return usageError{fmt.Errorf("nobody is there to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun)}
+		return usageError{fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun)}
 	}
 	shown := ""
 	if bulk.dryRun || !bulk.yes {
@@ -88,7 +88,7 @@ func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, a
 			if shown != "" {
 				return operate.Advise("jetmesh jobs ls shows it.", e)
 			}
-			return operate.Advise("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" starts it once in all.", e)
+			return operate.Advise("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" is safe to repeat.", e)
 		}
 		return err
 	}
@@ -108,7 +108,7 @@ func (c *adminCall) printPreview(k kind, v verb, preview operate.Answer[client.B
 	}
 	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", operate.Count(preview.Value.Count, k.noun, k.noun+"s"), v.done, operate.Number(refusals(preview.Value)))
 	if p := preview.Value; p.Examined < p.Total {
-		c.note("Only the oldest %s were looked at: of the others some may be refused, too.", operate.Number(p.Examined))
+		c.note("Only the oldest %s were checked: more may be refused.", operate.Number(p.Examined))
 	}
 	return c.printRefused(preview.Value.Refused)
 }
@@ -178,7 +178,7 @@ func (c *adminCall) ask(question string) error {
 			return nil
 		case "":
 			if errors.Is(answer.err, io.EOF) {
-				return usageError{errors.New("nobody answers: give --yes")}
+				return usageError{errors.New("no answer on stdin: give --yes")}
 			}
 		}
 		return operate.Failed("not confirmed, nothing was changed", operate.ExitFailed)
@@ -229,11 +229,11 @@ type many struct {
 // newReplay is the command that replays.
 func newReplay(s *settings, k kind, m many) *cobra.Command {
 	m.verb, m.asJob = toReplay, asJob
-	m.short = "Replay failed or skipped " + k.noun + "s: these, or all that a filter chooses"
-	m.long = `Their retry counts stay, and what has used up its retries gets one attempt more; --reset-retries gives a fresh budget. Up
-to 100 are done one after the other; - takes them from stdin, one on each line. More, and what a filter chooses, a job
-of the admin server replays: it is first said how many, and asked (--yes does not ask, and is needed without a
-terminal); the progress is shown, and ctrl-C leaves the job to itself. --dry-run changes nothing.`
+	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
+	m.long = `Retry counts are kept, so an exhausted record gets one more attempt; --reset-retries resets them.
+Up to 100 ids are replayed one by one; - reads ids from stdin, one per line. More ids, or a filter,
+start a job on the admin server. The command shows the count and asks first; --yes skips the question
+and is required without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	if !k.numbered {
 		m.long += "\n\nWithout --status a filter chooses failed ones; --status skipped revives skipped ones."
 	}
@@ -243,9 +243,9 @@ terminal); the progress is shown, and ctrl-C leaves the job to itself. --dry-run
 // newMarks is a command that decides about records in another way.
 func newMarks(s *settings, k kind, m many) *cobra.Command {
 	m.asJob, m.short = mostIDs, m.one.short
-	m.long = `Several ids are done one after the other; - takes them from stdin, one on each line. What a filter chooses, a job of the
-admin server does: it is first said how many, and asked (--yes does not ask, and is needed without a terminal); the
-progress is shown, and ctrl-C leaves the job to itself. --dry-run changes nothing.`
+	m.long = `Ids are processed one by one; - reads them from stdin, one per line. A filter starts a job on the
+admin server. The command shows the count and asks first; --yes skips the question and is required
+without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	if !k.numbered {
 		m.long += " Without --status a filter\nchooses failed ones."
 	}
@@ -271,7 +271,7 @@ func newMany(s *settings, k kind, m many) *cobra.Command {
 		}
 		flags := m.one.flags
 		if flags.ifMatch != "" {
-			return usageError{errors.New("--if-match is one record's: give one id with it")}
+			return usageError{errors.New("--if-match applies to one record: give one id")}
 		}
 		again := flags.key != ""
 		if err := flags.prepare(1); err != nil {

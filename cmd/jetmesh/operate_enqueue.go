@@ -36,19 +36,19 @@ type newRecord struct {
 
 func (n *newRecord) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&n.consumer, "consumer", "", "who is to handle it (required)")
+	flags.StringVar(&n.consumer, "consumer", "", "consumer that handles it (required)")
 	flags.StringVar(&n.kind, "type", "", "its type (required)")
-	flags.StringVar(&n.aggregateType, "aggregate-type", "", "type of its aggregate")
-	flags.StringVar(&n.aggregateID, "aggregate-id", "", "id of its aggregate")
-	flags.StringVar(&n.key, "key", "", "its idempotency key: if there is one with it already, nothing is written")
-	flags.StringVar(&n.traceID, "trace-id", "", "its trace (default: a new one)")
-	flags.IntVar(&n.maxRetries, "max-retries", -1, "how many failures exhaust it (default: 10, unless its handler has another)")
+	flags.StringVar(&n.aggregateType, "aggregate-type", "", "aggregate type")
+	flags.StringVar(&n.aggregateID, "aggregate-id", "", "aggregate id")
+	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
+	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
+	flags.IntVar(&n.maxRetries, "max-retries", -1, "failures before retries stop (default: the handler's setting, or 10)")
 	flags.Lookup("max-retries").DefValue = "0" // which help does not show
 	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be given several times")
-	flags.StringVar(&n.payload, "payload", "", "its payload: JSON, or with --content-type anything")
+	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file of the payload, - for stdin")
-	flags.StringVar(&n.contentType, "content-type", "", "of a payload that is not JSON")
-	flags.StringVar(&n.requestKey, "idempotency-key", "", "of the request: one that is repeated with its key is not done twice (default: a new one)")
+	flags.StringVar(&n.contentType, "content-type", "", "content type of a payload that is not JSON")
+	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	n.notBefore.Ahead = true
 	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
 	argument(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
@@ -84,12 +84,12 @@ func (n *newRecord) read(stdin io.Reader) error {
 	case err != nil:
 		errs = append(errs, err)
 	case len(payload) == 0 && isJSON:
-		errs = append(errs, errors.New("give the payload by --payload or --payload-file; {} is one without content"))
+		errs = append(errs, errors.New("give the payload by --payload or --payload-file; use {} for an empty payload"))
 	case len(payload) == 0:
 	case json.Valid(payload) && isJSON:
 		n.json = payload
 	case n.contentType == "":
-		errs = append(errs, errors.New("the payload is no JSON: say what it is with --content-type"))
+		errs = append(errs, errors.New("the payload is not JSON: give its --content-type"))
 	default:
 		n.base64 = base64.StdEncoding.EncodeToString(payload)
 	}
@@ -168,7 +168,7 @@ func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueued, 
 		return err
 	}
 	if a.differs {
-		c.note("What exists has another payload, consumer or type than what was given: the key stands for something else.")
+		c.note("The existing record has another payload, consumer or type: the key is already used for something else.")
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ type paging struct {
 
 func (p *paging) register(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&p.limit, "limit", 50, "records of a page, 1 to 200")
-	cmd.Flags().StringVar(&p.cursor, "cursor", "", "go on where a page ended: its nextCursor")
+	cmd.Flags().StringVar(&p.cursor, "cursor", "", "nextCursor of the previous page")
 	cmd.Flags().BoolVar(&p.all, "all", false, "all pages")
 	argument(cmd, "limit", "cursor", "all")
 }
@@ -77,7 +77,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		rows += len(page.Items)
 		next := page.NextCursor
 		if f := page.Freshness; f != nil && !f.Complete && (next == "" || !p.all) {
-			c.note("The failure ledger could not be read whole; this is as of %s.", operate.Time(f.AsOf))
+			c.note("The failure ledger could not be read completely; this is as of %s.", operate.Time(f.AsOf))
 		}
 		switch {
 		case next == "":
@@ -86,7 +86,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 			c.note("%s shown, there are more: --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
 			return nil
 		case next == p.cursor:
-			return operate.Failed("the server's list of "+l.many+" does not go on", operate.ExitFailed)
+			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
 		}
 		p.cursor = next
 	}
@@ -104,7 +104,7 @@ func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 		case first && (next == "" || !p.all):
 			return operate.PrintJSON(c.out, body)
 		case next != "" && next == p.cursor:
-			return operate.Failed("the server's list of "+l.many+" does not go on", operate.ExitFailed)
+			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
 		}
 		if err := printItems(c.out, page.Items, first); err != nil {
 			return err

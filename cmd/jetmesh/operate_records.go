@@ -22,21 +22,21 @@ type recordFilter struct {
 // registerGroup registers what also chooses groups of a summary. kind is the API's name of the type: "eventType".
 func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.consumer, "consumer", "", "those of this consumer")
-	flags.StringVar(&f.kind, "type", "", "those of this type ("+kind+")")
-	flags.StringVar(&f.aggregateType, "aggregate-type", "", "those whose aggregate is of this type")
+	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
+	flags.StringVar(&f.kind, "type", "", "only this type ("+kind+")")
+	flags.StringVar(&f.aggregateType, "aggregate-type", "", "only this aggregate type")
 	argument(cmd, "consumer", "type", "aggregate-type")
 }
 
 func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
 	f.registerGroup(cmd, kind)
 	flags := cmd.Flags()
-	flags.StringVar(&f.status, "status", "", "those in this state: "+oneOf(statuses))
-	flags.StringVar(&f.aggregateID, "aggregate-id", "", "those of this aggregate")
-	flags.StringVar(&f.key, "key", "", "the one with this idempotency key")
-	flags.StringVar(&f.traceID, "trace-id", "", "those of this trace")
-	flags.Var(&f.since, "since", "those created then or later (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
-	flags.Var(&f.until, "until", "those created before then (createdTo), in the same form")
+	flags.StringVar(&f.status, "status", "", "only this status: "+oneOf(statuses))
+	flags.StringVar(&f.aggregateID, "aggregate-id", "", "only this aggregate id")
+	flags.StringVar(&f.key, "key", "", "only this idempotency key")
+	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
+	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
 	argument(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
 	complete(cmd, "status", statuses...)
 }
@@ -86,7 +86,7 @@ func newAction(s *settings, k kind, a action) *cobra.Command {
 	cmd := &cobra.Command{Use: a.name + " " + k.id + "...", Short: a.short, Args: k.oneOrMore(),
 		Long: a.short + `.
 
-Several are done one after the other; - takes them from stdin, one on each line.`}
+Ids are processed one by one; - reads them from stdin, one per line.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := k.ids(cmd, args)
 		if err != nil {
@@ -125,7 +125,7 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 
 // advice is what to do about a refusal that says nothing itself.
 func (k kind) advice(id string) string {
-	return "jetmesh " + k.command + " show " + id + " tells how it stands."
+	return "jetmesh " + k.command + " show " + id + " shows its state."
 }
 
 // newShow is the command that shows one record or more.

@@ -85,7 +85,7 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"events show":                                                             "which event?",
-		"events skip ..":                                                          "is no id",
+		"events skip ..":                                                          "is not an id",
 		"events ls --limit 201":                                                   "--limit must be between 1 and 200",
 		"events ls --since yesterday":                                             "--since",
 		"events ls -o yaml":                                                       "-o must be table or json",
@@ -94,13 +94,13 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 		"events ls --token s3cret --token-file " + empty:                          "are two tokens",
 		"events ls --token-file " + empty:                                         "holds no token",
 		"events ls --token-file " + dir + "/missing":                              "no such file",
-		"events skip 1 2 --if-match 7":                                            "--if-match is one record's",
+		"events skip 1 2 --if-match 7":                                            "--if-match applies to one record",
 		"events replay":                                                           "which events? Give ids, or a filter",
 		"events replay 1 --consumer orders":                                       "give ids or a filter, not both",
-		"events replay --consumer orders":                                         "nobody is there to confirm a replay of many events: give --yes",
+		"events replay --consumer orders":                                         "no terminal to confirm a replay of many events: give --yes",
 		"events replay --consumer orders --yes --per-second -1":                   "--per-second",
 		"events enqueue":                                                          "give --consumer and --type",
-		"events enqueue --consumer a --type b --payload x":                        "the payload is no JSON",
+		"events enqueue --consumer a --type b --payload x":                        "the payload is not JSON",
 		"events enqueue --consumer a --type b":                                    "--payload",
 		"commands enqueue --consumer a --type b":                                  "--payload-file",
 		"events enqueue --consumer a --type b --header x":                         "--header must be NAME=VALUE",
@@ -141,7 +141,7 @@ func TestNobodyThereIsSaidTheSameWayEverywhere(t *testing.T) {
 		if code != operate.ExitUnreachable || out != "" || !strings.Contains(errs, url) {
 			t.Errorf("%s: code %d, stdout %q, stderr %q", line, code, out, errs)
 		}
-		if may := strings.Contains(errs, "it may have been done") || strings.Contains(errs, "may have been started"); may != !strings.Contains(line, "ls") && !strings.Contains(line, "trace") {
+		if may := strings.Contains(errs, "the action may have been applied") || strings.Contains(errs, "may have been started"); may != !strings.Contains(line, "ls") && !strings.Contains(line, "trace") {
 			t.Errorf("%s: %s", line, errs)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 func newOutbox(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "outbox", Short: "Look after an outbox whose database was moved or cloned, or is gone", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s))
 	return cmd
@@ -20,13 +20,13 @@ func newOutbox(s *settings) *cobra.Command {
 
 func newOutboxAdopt(s *settings) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{Use: "adopt [SOURCE...]", Short: "Say that the database is gone that this one is a copy of, as after pg_upgrade",
-		Long: `Say that the database is gone that this one is a copy of: after pg_upgrade, a restored dump, or a move by logical
-replication. The outbox takes the place of the original. Outcomes on their way to that settle rows here, and its failure
-records and dead letters go with their events.
+	cmd := &cobra.Command{Use: "adopt [SOURCE...]", Short: "Let a copied database replace its original, as after pg_upgrade",
+		Long: `Let a copied database replace an original that is gone: after pg_upgrade, a restored dump, or a move by logical
+replication. Outcomes addressed to the original then settle rows here. The original's failure
+records and dead letters are purged with their events.
 
 Relays refuse the new database until then. It also works after serve --adopt-copy. It needs the URLs of Postgres, as the
-schema's owner, and of NATS, as admin. An original whose relay works is refused. To repeat it does no harm.
+schema's owner, and of NATS, as admin. It refuses while the original's relay runs. It is safe to repeat.
 
 SOURCE names further ids under which this outbox has published. jetmesh doctor shows them as outboxes.unread.`,
 		RunE: func(cmd *cobra.Command, further []string) error {
@@ -71,6 +71,6 @@ func printAdopted(w io.Writer, a outbox.Adoption) error {
 		_, err := fmt.Fprintf(w, "the outbox goes on as %s: start its relay\n", a.Source)
 		return err
 	}
-	_, err := fmt.Fprintf(w, "outbox %s has taken the place of %s; its relay begins anew within some seconds\n", a.Source, strings.Join(a.Takes, ", "))
+	_, err := fmt.Fprintf(w, "outbox %s has taken the place of %s; its relay restarts within a few seconds\n", a.Source, strings.Join(a.Takes, ", "))
 	return err
 }

@@ -40,7 +40,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	o.expect(operate.ExitConflict, "", "the original is in use: stop that relay", "outbox", "adopt", "--yes")
 	stop()
 	stop = begin(env)
-	o.expect(exitOK, "began as a copy of "+source(original)+"; if that is gone, run `jetmesh outbox adopt`", "", "doctor", "--timeout", "20s")
+	o.expect(exitOK, "began as a copy of "+source(original)+"; if the original is gone, run `jetmesh outbox adopt`", "", "doctor", "--timeout", "20s")
 	o.expect(exitUsage, "", "give --yes", "outbox", "adopt")
 	if code, _, errs := o.run("n\n", "outbox", "adopt"); code != exitFailure || !strings.Contains(errs, "Is the original gone for good") {
 		t.Errorf("code %d, stderr %q", code, errs)

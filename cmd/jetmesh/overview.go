@@ -12,8 +12,8 @@ import (
 )
 
 func newOverview(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "overview", Short: "Say what is the matter, and which command shows each cause", Args: usage(cobra.NoArgs),
-		Long: `Say what is the matter, and which command shows each cause. What needs a person begins with !; the rest is retried, or ends by itself.`}
+	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: usage(cobra.NoArgs),
+		Long: `List current problems, and the command that shows each cause. Problems marked ! need an operator.\nThe others are retried or end by themselves.`}
 	s.alone(cmd)
 	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })

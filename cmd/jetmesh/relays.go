@@ -10,7 +10,7 @@ import (
 )
 
 func newRelays(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "relays", Short: "Show who relays the outbox, its lease, and what waits", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: usage(cobra.NoArgs)}
 	s.alone(cmd)
 	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {
@@ -20,7 +20,7 @@ func newRelays(s *settings) *cobra.Command {
 				state, pending := "works", operate.Number(r.Pending)
 				switch {
 				case r.LeaseHolder == "":
-					state = "none works"
+					state = "none active"
 				case r.Asleep:
 					state = "asleep"
 				}

@@ -226,7 +226,7 @@ func TestManyAreSkippedAndMarked(t *testing.T) {
 	o.failing()
 	o.writeFailed(12)
 	o.expect(exitOK, "12 events would be skipped, 0 refused", "", "events skip --consumer mail --dry-run")
-	o.expect(exitUsage, "", "nobody is there to confirm skipping of many events: give --yes", "events skip --consumer mail")
+	o.expect(exitUsage, "", "no terminal to confirm skipping of many events: give --yes", "events skip --consumer mail")
 	id := strings.TrimSpace(o.expect(exitOK, "", "", "events dispatch --consumer mail --yes --detach --per-second 1"))
 	o.expect(exitOK, "is paused", "", "jobs pause "+id)
 	o.expect(exitOK, "paused", "", "jobs show "+id)

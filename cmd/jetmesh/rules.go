@@ -53,7 +53,7 @@ func newRules(s *settings) *cobra.Command {
 			return c.DeleteNotificationRule(ctx, id, client.DeleteNotificationRuleParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 		},
 		told: func(any) string { return "is removed" }}
-	return s.group("rules", "See and change by which rules people are told of failures",
+	return s.group("rules", "Manage the rules that notify people of failures",
 		newRulesList(s), newShow(s, ofRules, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ofRules, rm), newRulesTest(s))
 }
 

@@ -45,18 +45,18 @@ type ruleFlags struct {
 
 func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.name, "name", "", "what to call it")
-	flags.StringVar(&f.source, "source", "", "what it reports, see above (default for a new rule: all)")
+	flags.StringVar(&f.name, "name", "", "name of the rule")
+	flags.StringVar(&f.source, "source", "", "source to report, see above (default for a new rule: all)")
 	flags.StringVar(&f.consumer, "consumer", "", "only of this consumer")
 	flags.StringVar(&f.kind, "type", "", "only of this type of event or command")
 	flags.StringArrayVar(&f.to, "to", nil, "a receiver, see above; may be repeated")
 	flags.StringVar(&f.secretFile, "secret-file", "", "file with the secret that signs webhook: and alert: requests")
 	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
 	flags.DurationVar(&f.window, "dedupe-window", 0, "least time between repeats, 1m to 168h (default 1h)")
-	flags.BoolVar(&f.disabled, "disabled", false, "it is kept and tells nobody")
+	flags.BoolVar(&f.disabled, "disabled", false, "disable the rule")
 	argument(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
 	if update {
-		flags.BoolVar(&f.enabled, "enabled", false, "it tells from now on")
+		flags.BoolVar(&f.enabled, "enabled", false, "enable the rule")
 		argument(cmd, "enabled")
 		f.act.hasIfMatch = true
 	}
@@ -142,7 +142,7 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 
 func newRulesCreate(s *settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Make a rule", Long: "Make a rule." + ruleHelp, Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Create a rule", Long: "Create a rule." + ruleHelp, Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		if f.name == "" {
 			return usageError{errors.New("give --name and --to")}
@@ -163,8 +163,8 @@ func newRulesCreate(s *settings) *cobra.Command {
 
 func newRulesUpdate(s *settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "update NAME", Short: "Change what is given of a rule, and nothing else", Args: usage(cobra.ExactArgs(1)),
-		Long: `Change what is given of a rule, and nothing else. --to replaces all receivers.
+	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: usage(cobra.ExactArgs(1)),
+		Long: `Change the given fields of a rule. --to replaces all receivers.
 It is refused if somebody else changes the rule meanwhile.` + ruleHelp}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)

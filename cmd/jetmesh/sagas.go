@@ -17,17 +17,17 @@ var sagaOutcomes = []string{"running", "committed", "aborting", "compensated", "
 
 func newSagas(s *settings) *cobra.Command {
 	get := (*client.Client).GetSaga
-	replay := action{name: "replay", short: "Have dead sagas compensated again, and waiting ones at once", flags: actFlags{hasIfMatch: true},
+	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).ReplaySaga, (*actFlags).plain), told: toldOutcome}
-	return s.group("sagas", "See sagas, and decide about those that could not be undone, by the admin API",
-		newSagasList(s), newShow(s, ofSagas, "Show sagas whole, with their steps", get, showSaga), newAction(s, ofSagas, replay), newSagasSkipStep(s))
+	return s.group("sagas", "Inspect sagas and resolve failed compensations, by the admin API",
+		newSagasList(s), newShow(s, ofSagas, "Show sagas in full, with their steps", get, showSaga), newAction(s, ofSagas, replay), newSagasSkipStep(s))
 }
 
 func newSagasList(s *settings) *cobra.Command {
 	var p paging
 	var outcome, name, traceID string
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "ls", Short: "List sagas, those that began last first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List sagas, the newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Saga]{
 			many: "sagas",
@@ -44,11 +44,11 @@ func newSagasList(s *settings) *cobra.Command {
 	})
 	p.register(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&outcome, "outcome", "", "those with this outcome: "+oneOf(sagaOutcomes))
-	flags.StringVar(&name, "name", "", "those of this name")
-	flags.StringVar(&traceID, "trace-id", "", "those of this trace")
-	flags.Var(&since, "since", "those that began then or later (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
-	flags.Var(&until, "until", "those that began before then (createdTo), in the same form")
+	flags.StringVar(&outcome, "outcome", "", "only this outcome: "+oneOf(sagaOutcomes))
+	flags.StringVar(&name, "name", "", "only sagas with this name")
+	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
+	flags.Var(&since, "since", "begun at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	flags.Var(&until, "until", "begun before (createdTo), in the same form")
 	argument(cmd, "outcome", "name", "trace-id", "since", "until")
 	complete(cmd, "outcome", sagaOutcomes...)
 	return cmd
@@ -90,9 +90,9 @@ func newSagasSkipStep(s *settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.SkipSagaStep(ctx, id, client.SagaSkipStep{Step: step, Reason: a.reason}, client.SkipSagaStepParams{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
 		}}
-	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Say that nothing is to be undone of a step any more", Args: usage(cobra.ExactArgs(2)),
-		Long: `Say that nothing is to be undone of a step any more: somebody did it by hand, or accepts that it stays. A saga without
-another step to undo is compensated then. STEP is a number, as show prints it.`}
+	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: usage(cobra.ExactArgs(2)),
+		Long: `Skip the compensation of a step that you undid by hand, or whose effect may stay. If no other step
+is left to undo, the saga becomes compensated. STEP is the number that show prints.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) (err error) {
 		ids, err := ofSagas.ids(cmd, args[:1])
 		if err != nil {

@@ -29,25 +29,25 @@ func newServe(s *settings) *cobra.Command {
 	var roles serveRoles
 	cmd := &cobra.Command{
 		Use:   "serve",
-		Short: "Run the mesh's relay, and its part in commands, sagas and webhooks, against given servers, until interrupted",
-		Long: `Run the mesh's relay, and its part in commands, sagas and webhooks, against given servers, until interrupted.
+		Short: "Run the relay and the other server roles until interrupted",
+		Long: `Run the relay and the other server roles until interrupted.
 
-The role relay publishes events and settles their rows. The role commands makes compensation commands of what services
+The role relay publishes events and settles their rows. The role commands submits the compensation commands that services
 wrote in their transactions, and wakes executors again whose wake-up was lost; services execute them. It works as the
 handler user of nats.conf: give that by --commands-nats-url where --nats-url has the relay user.
 
-The role saga gives up sagas that no service's saga.Relay ends: services compensate theirs themselves, since they alone
-have the code of it. It needs Postgres alone.
+The role saga gives up sagas that no service's saga.Relay ends: only a service has the code to compensate
+its sagas. The role needs only Postgres.
 
 The role webhook delivers events by HTTP: to the endpoints of the settings that begin with --webhook, and to those that
 operators make (jetmesh webhooks). It works as the webhook user of nats.conf: give that by --webhook-nats-url.
 
 The role admin answers the admin API, as the admin user of nats.conf: give that by --admin-nats-url where --nats-url has
-another. Whoever asks it needs a token: jetmesh token create.
+another. Clients need a token: jetmesh token create.
 
 Streams and buckets that do not exist are created, also when they are lost with a server's disk, where the NATS user may
 create them. The relay user of nats.conf may not: there run jetmesh topology apply first. The schema must be migrated
-(jetmesh migrate up). Several processes may serve the same outbox: one works, the others take over when it ends.
+(jetmesh migrate up). Several processes may serve the same outbox: one relay is active, the others stand by.
 
 Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 		Args: usage(cobra.NoArgs),
@@ -116,16 +116,16 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	roles.register(flags)
 	s.nats.registerRoles(flags)
 	registerTopology(flags, &topology)
-	flags.DurationVar(&cfg.PollInterval, outboxFlags+"poll-interval", 0, "how often the relay looks for events that no wake-up told of (default 1s)")
-	flags.DurationVar(&cfg.Grace, outboxFlags+"grace", 0, "how long a publish may be without an answer before it is repeated (default 10s)")
+	flags.DurationVar(&cfg.PollInterval, outboxFlags+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
+	flags.DurationVar(&cfg.Grace, outboxFlags+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
 	flags.IntVar(&cfg.BatchSize, outboxFlags+"batch-size", 0, "rows that the relay reads at once (default 1000)")
-	flags.IntVar(&cfg.MaxAttempts, outboxFlags+"max-attempts", 0, "how often the server may refuse an event itself, as one that is too large, before it fails (default 1)")
-	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "messages that an owner may have unanswered before further events wait in the table (default 100000)")
-	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long an event may be handled and without an outcome before it is delivered again (default 10m)")
+	flags.IntVar(&cfg.MaxAttempts, outboxFlags+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
+	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per owner; above this limit its events wait in the table (default 100000)")
+	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
 	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events for late taps (default 1h)")
 	flags.DurationVar(&cfg.Retention, "retention", 0, "how long settled events and their keys are kept (default 168h)")
-	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long the inbox knows what handlers did; longer than --retention (default 720h)")
-	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a profile of the processor's time to, for go tool pprof")
+	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long inbox notes of Once handlers are kept; must exceed --retention (default 720h)")
+	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a CPU profile to, for go tool pprof")
 	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: publish its waiting events and compensate its running sagas")
 	argument(cmd, "cpu-profile", "adopt-copy")
 	return cmd
@@ -168,7 +168,7 @@ func registerTopology(flags *pflag.FlagSet, t *mesh.Topology) {
 	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: as those that exist, else 1)")
 	flags.Int64Var(&t.MaxBytes, "max-bytes", 0, "size of the events stream to create, in bytes (default 4 GiB)")
 	flags.Int64Var(&t.MaxCommandBytes, "max-command-bytes", 0, "size of the bucket of compensation commands to create, in bytes (default 512 MiB)")
-	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "how long the stream to create for operators' actions keeps them (default 8760h)")
+	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "retention of the audit stream to create (default 8760h)")
 }
 
 // relay prepares the streams and makes a relay that is ready to run, and its mesh.

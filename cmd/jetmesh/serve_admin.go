@@ -34,15 +34,15 @@ type adminSettings struct {
 
 func (a *adminSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
-	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names under which the admin API may be asked, beside localhost and addresses (default: none)")
-	flags.StringVar(&a.consoleURL, "console-url", "", "where people reach this server, such as https://mesh.example.com: notifications lead there (default: links are paths)")
-	flags.StringVar(&a.traceURL, "console-trace-url", "", "address of a trace in your tracing, with {traceId} in its place (default: none)")
-	flags.StringVar(&a.runbookURL, "console-runbook-url", "", "address of what to do about a failure, with {consumer} and {eventType} in their places (default: none)")
+	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names that the admin API accepts besides localhost and IP addresses (default: none)")
+	flags.StringVar(&a.consoleURL, "console-url", "", "public URL of this server for links in notifications, such as https://mesh.example.com (default: links are paths)")
+	flags.StringVar(&a.traceURL, "console-trace-url", "", "URL of a trace in your tracing tool, with the placeholder {traceId} (default: none)")
+	flags.StringVar(&a.runbookURL, "console-runbook-url", "", "URL of your runbook for a failure, with the placeholders {consumer} and {eventType} (default: none)")
 	flags.StringSliceVar(&a.hidden, "admin-hide-fields", nil, "names of JSON fields whose values are hidden in all payloads that the admin API shows (default: none)")
 	flags.StringVar(&a.userHeader, "admin-proxy-user-header", "", "header by which a trusted proxy names the user for the audit log, such as X-Forwarded-User (default: none)")
-	flags.StringSliceVar(&a.proxies, "admin-trusted-proxies", nil, "networks of the proxies that are trusted to do so, such as 10.0.0.0/8 (default: none)")
+	flags.StringSliceVar(&a.proxies, "admin-trusted-proxies", nil, "networks of the proxies that may name the user, such as 10.0.0.0/8 (default: none)")
 	registerBackupKey(flags, &a.backupKey)
-	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is remembered that an operator marked as succeeded, or skipped (default 720h)")
+	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is kept after an operator skipped it or marked it succeeded (default 720h)")
 	a.notify.register(flags)
 }
 

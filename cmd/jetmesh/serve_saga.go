@@ -19,7 +19,7 @@ type sagaSettings struct{ orphanAfter, retention time.Duration }
 const defaultOrphanAfter = time.Hour
 
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
-	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", defaultOrphanAfter, "how long the role saga leaves a saga that is due to the services that know its actions; after that it is given up in five passes")
+	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", defaultOrphanAfter, "how long the role saga waits for a service to take a due saga; then it gives the saga up in five passes")
 	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: for ever")
 }
 

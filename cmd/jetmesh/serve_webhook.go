@@ -33,7 +33,7 @@ func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config
 	works := &webhooks{made: made, settings: settings}
 	if !w.enabled {
 		if settings.Endpoint.URL != "" || len(settings.Endpoints) > 0 {
-			cfg.Logger.Warn().Msg("the settings name webhook endpoints, which are sent nothing")
+			cfg.Logger.Warn().Msg("configured webhook endpoints get no events: --webhook-enabled is off")
 		}
 		return works, nil
 	}

@@ -21,8 +21,8 @@ import (
 )
 
 func newSubs(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions: who takes which events, and how far", Args: usage(cobra.NoArgs),
-		Long: "List and change subscriptions: who takes which events, and how far.\n\n" + exitCodes,
+	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: usage(cobra.NoArgs),
+		Long: "List and change subscriptions.\n\n" + exitCodes,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
 		newSubsPause(s), newSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
@@ -79,7 +79,7 @@ func printJSON(w io.Writer, v any) error {
 }
 
 func newSubsList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions, how far each lags, and what its taps missed", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: usage(cobra.NoArgs)}
 	return s.subsRead(cmd, listAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
@@ -160,7 +160,7 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 	line("state", "%s", stateOf(sub))
 	if d := sub.Durable; d != nil {
 		line("durable", "%s, made %s", d.Name, d.Created.UTC().Format(time.RFC3339))
-		line("lag", "%d not delivered, %d not answered for good", d.Pending, d.AckPending)
+		line("lag", "%d pending, %d unacked", d.Pending, d.AckPending)
 		line("delivered", "up to message %d", d.Delivered)
 		line("answered", "up to message %d", d.AckFloor)
 	}
@@ -216,8 +216,8 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "also while processes consume it, which make it again unless they end")
-	cmd.Flags().BoolVar(&o.Forget, "forget", false, "its checkpoint, failure records and dead letters too: whoever takes the name begins with the oldest event")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "remove it even while processes consume it; running processes create it again")
+	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscription of this name starts at the oldest event")
 	argument(cmd, "yes", "force", "forget")
 	return cmd
 }
@@ -231,7 +231,7 @@ func confirm(cmd *cobra.Command, question string) error {
 		return nil
 	case "":
 		if err != nil {
-			return usageError{errors.New("nobody answers: give --yes")}
+			return usageError{errors.New("no answer on stdin: give --yes")}
 		}
 	}
 	return errors.New("not confirmed, nothing was changed")
@@ -239,8 +239,8 @@ func confirm(cmd *cobra.Command, question string) error {
 
 func newSubsRename(s *settings) *cobra.Command {
 	var force bool
-	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Give a subscription another name; its place, failures and replays go along", Args: usage(cobra.ExactArgs(2)),
-		Long: `Give a subscription another name; its place, failures and replays go along.
+	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: usage(cobra.ExactArgs(2)),
+		Long: `Rename a subscription, keeping its position, failures and replays.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
 listed under both. Where handlers are made with Once, give --database-url of their database: their inbox goes along.
@@ -268,7 +268,7 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 				return err
 			})
 		}}
-	cmd.Flags().BoolVar(&force, "force", false, "also while processes consume it; what they are handling runs again")
+	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes consume it; events in progress run again")
 	argument(cmd, "force")
 	return cmd
 }
@@ -279,10 +279,10 @@ func newSubsFilter(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "filter NAME --consumers A,B", Short: "Change the consumers whose events a subscription takes", Args: usage(cobra.ExactArgs(1)),
 		Long: `Change the consumers whose events a subscription takes.
 
-Stop its processes, change it, and start processes whose code has the new consumers. What is stored of an added
-consumer is not lost: the subscription goes back to the first of it, and what it had handled of its other
-consumers since runs again (the answer counts it). With --keep-place it stays where it is instead, and what was
-published before for an added consumer is skipped.
+Stop its processes, change it, and start processes whose code has the new consumers. The subscription
+rewinds to the first stored event of an added consumer. Later events of its other consumers run
+again; the output counts them. With --keep-place the subscription keeps its position, and skips
+the earlier events of added consumers.
 
 To pass a consumer from one owner to another, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -301,7 +301,7 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 		}}
 	cmd.Flags().StringSliceVar(&consumers, "consumers", nil, "all consumers that it takes from now on, joined by commas")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "also while processes consume it")
-	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "skip what is stored of added consumers from before the subscription's place")
+	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep the subscription's position, and skip earlier events of added consumers")
 	argument(cmd, "consumers", "force", "keep-place")
 	return cmd
 }

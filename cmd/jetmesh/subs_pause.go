@@ -20,7 +20,7 @@ func newSubsPause(s *settings) *cobra.Command {
 		},
 		told: toldOfSubscription}
 	cmd := newAction(s, ofSubscriptions, pause)
-	cmd.Flags().Var(&until, "until", "when they go on by themselves: a time like 2026-01-31T08:00:00Z, or in how long, 90m or 7d (required)")
+	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or in how long, 90m or 7d (required)")
 	argument(cmd, "until")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := ofSubscriptions.oneOrMore()(cmd, args); err != nil {
@@ -36,7 +36,7 @@ func newSubsPause(s *settings) *cobra.Command {
 }
 
 func newSubsResume(s *settings) *cobra.Command {
-	resume := action{name: "resume", short: "Let paused subscriptions go on",
+	resume := action{name: "resume", short: "Resume paused subscriptions",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.keyOf(id)})
 		},

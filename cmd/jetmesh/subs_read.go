@@ -21,8 +21,8 @@ import (
 func (s *settings) subsRead(cmd *cobra.Command, asked func(*adminCall, []string) error, read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
-With the URL of NATS (--nats-url) it asks there, as the admin user of nats.conf; without, the admin API, which knows
-neither gaps nor former names.`
+With --nats-url the command reads from NATS, as the admin user of nats.conf. Otherwise it uses the
+admin API, which reports neither gaps nor former names.`
 	s.onAdmin(s.alone(cmd), asked)
 	ask := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -77,7 +77,7 @@ func showAsked(c *adminCall, args []string) error {
 		t.Field("kind", sub.Kind)
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
 		t.Field("state", askedState(sub))
-		t.Field("lag", fmt.Sprintf("%d not delivered, %d not answered for good, %d of them wait for a retry", sub.Lag, sub.AckPending, sub.Parked))
+		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them wait for a retry", sub.Lag, sub.AckPending, sub.Parked))
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
 		for _, key := range sub.BlockedKeys {
 			t.Field("blocked", key)

@@ -46,7 +46,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 			}
 			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
 				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
-					return fmt.Errorf("%s is no tap but owns %s, and its handler would run again for each event: add --owner if it is to", args[0], strings.Join(sub.Consumers, ", "))
+					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
 				}
 				var dbs databases
 				defer dbs.close()
@@ -72,7 +72,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 			})
 		}}
 	flags := cmd.Flags()
-	flags.StringVar(&consumer, "consumer", "", "whose events")
+	flags.StringVar(&consumer, "consumer", "", "consumer whose events are published again")
 	flags.StringVar(&from, "from", "", "a time like 2026-01-31T08:00:00Z, or how long ago, like 30d")
 	flags.StringVar(&to, "to", "", "likewise (default now)")
 	flags.StringSliceVar(&opts.Types, "type", nil, "only events of these types")

@@ -83,7 +83,7 @@ hosts, users, consumers and event types: read it before you send it.
 	flags.StringArrayVar(&c.metricsURLs, "metrics-url", nil, "metrics to include; may be repeated (default: those of serve)")
 	flags.StringVar(&c.logPath, "log", "", "log file whose last 200 warnings and errors to include")
 	flags.BoolVar(&c.fullErrors, "full-errors", false, "keep numbers, ids, addresses and quoted values in handlers' errors")
-	flags.DurationVar(&c.timeout, "timeout", 5*time.Second, "of each check and request")
+	flags.DurationVar(&c.timeout, "timeout", 5*time.Second, "timeout of each check and request")
 	argument(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
 	return s.alone(cmd)
 }

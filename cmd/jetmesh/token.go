@@ -17,11 +17,11 @@ import (
 )
 
 func newToken(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "token", Short: "Make, list and revoke tokens for the admin API", Args: usage(cobra.NoArgs),
-		Long: `Make, list and revoke tokens for the admin API.
+	cmd := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens for the admin API", Args: usage(cobra.NoArgs),
+		Long: `Create, list and revoke tokens for the admin API.
 
 They are kept in NATS, and these commands go there directly, as the admin user of nats.conf
-(JETMESH_NATS_URL=nats://admin:password@host:4222): the API itself knows no way to them. A revoked token is refused at
+(JETMESH_NATS_URL=nats://admin:password@host:4222): the admin API cannot manage tokens. A revoked token is refused at
 once.
 
 Where JETMESH_DATABASE_URL names the outbox's database, changes are copied there at once, else by the admin server while
@@ -54,7 +54,7 @@ func (s *settings) changeTokens(cmd *cobra.Command, fn func(context.Context, *ad
 		defer cancel()
 		conn, err := s.connectDB(connecting)
 		if err != nil {
-			log.Warn().Err(err).Msg("tokens are changed in NATS alone, until an admin server copies that to Postgres")
+			log.Warn().Err(err).Msg("token changes are only in NATS until an admin server copies them to Postgres")
 			return fn(ctx, tokens)
 		}
 		defer conn.Close(context.WithoutCancel(ctx))
@@ -73,14 +73,14 @@ func newTokenCreate(s *settings) *cobra.Command {
 	var o format
 	cmd := &cobra.Command{
 		Use:     "create --name NAME --permission PERMISSION [--permission …] [--expires-in 720h]",
-		Short:   "Make a token and print it, this once",
+		Short:   "Create a token and print it once",
 		Example: "  jetmesh token create --name console --permission outbox:event:view --permission outbox:event:replay --expires-in 2160h",
-		Long: `Make a token and print it, this once: only its SHA-256 is kept. Give it to jetmesh as JETMESH_TOKEN.
+		Long: `Create a token and print it once: only its SHA-256 is kept. Give it to jetmesh as JETMESH_TOKEN.
 
 The name stands in the audit log beside everything that is done with the token. A permission is one of the admin API's,
 such as outbox:event:view, or * for all of them.
 
-Each is for one kind of work, and some of that reaches further:
+Some permissions allow more than their names suggest:
 
   outbox:webhook-endpoint:update   reads every event that an endpoint can be sent
   outbox:notification-rule:update  reads errors, ids and keys of failed events, commands and sagas
@@ -89,7 +89,7 @@ Each is for one kind of work, and some of that reaches further:
   outbox:event:create              makes handlers do whatever an event makes them do
   outbox:audit:view                reads who did what to all kinds of records
 
-None for events reaches compensation commands. Whoever begins a job may see, pause and cancel it.
+Event permissions do not cover compensation commands. The token that starts a job may see, pause and cancel it.
 
 With --tenant the token is for a customer: it manages that tenant's webhook endpoints and sees their
 deliveries, and nothing else. It takes no --permission.`,
@@ -125,12 +125,12 @@ deliveries, and nothing else. It takes no --permission.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&name, "name", "", "who will use it, for the audit log")
-	flags.StringArrayVar(&permissions, "permission", nil, "what it may do, again for each; * for everything")
-	flags.DurationVar(&lifetime, "expires-in", 0, "how long it is good (default: until it is revoked)")
+	flags.StringVar(&name, "name", "", "name of the token's user, for the audit log")
+	flags.StringArrayVar(&permissions, "permission", nil, "permission to grant, or * for all; may be repeated")
+	flags.DurationVar(&lifetime, "expires-in", 0, "lifetime of the token (default: until it is revoked)")
 	o.register(cmd)
 	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")
-	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "whose events the tenant's endpoints may get; may be repeated (default webhook)")
+	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "consumer whose events the tenant's endpoints may get; may be repeated (default webhook)")
 	argument(cmd, "tenant", "consumer", "name", "permission", "expires-in")
 	return cmd
 }
@@ -165,7 +165,7 @@ func newTokenList(s *settings) *cobra.Command {
 
 func newTokenRevoke(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke ID", Short: "Make a token useless, at once and for good", Args: usage(cobra.ExactArgs(1)),
+		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: usage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.changeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])

@@ -18,7 +18,7 @@ import (
 )
 
 func newTopology(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "topology", Short: "Make the mesh's streams on a NATS server, and say who may use them", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "topology", Short: "Set up the mesh's streams and permissions on a NATS server", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newTopologyApply(s), newTopologyRestore(s), newTopologyCopy(s), newTopologyPermissions(s), newTopologyServer(s))
 	return cmd
@@ -157,12 +157,12 @@ func newTopologyServer(s *settings) *cobra.Command {
 		Short: "Write the configuration, certificate and keys of a NATS server that other machines reach",
 		Long: `Write the configuration, certificate and keys of a NATS server that other machines reach.
 
-Connections are encrypted, and each role of the mesh proves by an NKEY who it is. On the server's machine:
+Connections are encrypted, and each role of the mesh logs in with an NKEY. On the server's machine:
 
   jetmesh topology server --host 10.0.0.1 /etc/nats && nats-server -c /etc/nats/nats.conf
 
 A machine that runs jetmesh needs a copy of ca.pem and of the keys of its roles; one with services ca.pem and handler.nk
-(mesh.KeyFrom). They tell jetmesh where these lie:
+(mesh.KeyFrom). Point jetmesh to these files:
 
   export JETMESH_NATS_URL=tls://10.0.0.1:4222 JETMESH_NATS_KEYS=/etc/nats`,
 		Args: usage(cobra.ExactArgs(1)),
@@ -190,7 +190,7 @@ export JETMESH_NATS_URL=tls://%s JETMESH_NATS_KEYS=%s
 		},
 	}
 	cmd.Flags().StringSliceVar(&server.Hosts, "host", nil, "names and addresses by which clients reach the server, with commas")
-	cmd.Flags().IntVar(&server.Port, "port", 4222, "where it listens, on all addresses")
+	cmd.Flags().IntVar(&server.Port, "port", 4222, "port that the server listens on, on all addresses")
 	cmd.Flags().StringVar(&server.Store, "store", "", "folder of its streams (default: jetstream in the new folder)")
 	argument(cmd, "host", "port", "store")
 	return cmd

@@ -17,10 +17,10 @@ func newTopologyRestore(s *settings) *cobra.Command {
 	var partial bool
 	cmd := &cobra.Command{
 		Use:   "restore",
-		Short: "Bring back tokens, notification rules and webhook endpoints after the loss of a NATS store",
-		Long: `Bring back tokens, notification rules and webhook endpoints after the loss of a NATS store, one line for each.
+		Short: "Restore tokens, notification rules and webhook endpoints after the loss of a NATS store",
+		Long: `Restore tokens, notification rules and webhook endpoints after the loss of a NATS store, one line for each.
 
-The admin server keeps a copy of them in its database. What NATS holds, or was deleted there, stays as it is: so the
+The admin server keeps a copy of them in its database. Entries that exist or were deleted in NATS are left alone, so the
 command can be repeated. A token that was revoked comes back revoked, an endpoint that was disabled stays so.
 
 It needs the streams (jetmesh topology apply), the admin user of nats.conf, the owner of the schema in Postgres, and the
@@ -55,7 +55,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 				case err != nil:
 					return err
 				case failed > 0:
-					return fmt.Errorf("%d of %d did not come back, see above", failed, all)
+					return fmt.Errorf("%d of %d were not restored, see above", failed, all)
 				case all == 0:
 					fmt.Fprintln(cmd.OutOrStdout(), "nothing to restore: NATS holds everything that has a copy")
 				}
@@ -64,7 +64,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 		},
 	}
 	registerBackupKey(cmd.Flags(), &key)
-	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also bring back what cannot be decrypted: disabled, and without its secrets")
+	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
 	argument(cmd, "without-secrets")
 	return cmd
 }

@@ -167,7 +167,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	meshtest.Await(t, "the server to be ready", func() bool { return strings.HasPrefix(m.readyz(), "200") })
 	meshtest.Await(t, "the token to be unknown", func() bool { return m.status(good) == 401 })
 	t.Setenv("JETMESH_BACKUP_KEY", otherBackupKey)
-	m.expect(exitFailure, "encrypted with another key", "did not come back", "topology restore")
+	m.expect(exitFailure, "encrypted with another key", "were not restored", "topology restore")
 	t.Setenv("JETMESH_BACKUP_KEY", backupKey)
 	m.expect(exitOK, "(acme)", "", "topology restore")
 
@@ -230,7 +230,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 
 	id := m.idOf("acme", "webhooks ls")
 	m.expect(exitOK, "restored without its secrets", "", "webhooks show "+id)
-	m.expect(exitUsage, "", "url is only what is shown of one", "webhooks enable "+id)
+	m.expect(exitUsage, "", "url is masked", "webhooks enable "+id)
 	m.expect(exitUsage, "", "X-Key", "webhooks update "+id+" --url https://hooks.example.com/s3cr3t --secret-file "+secret)
 	m.expect(exitOK, "changed", "", "webhooks update "+id+" --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
 	m.expect(exitOK, "", "", "webhooks enable "+id)

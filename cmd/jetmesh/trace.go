@@ -12,9 +12,9 @@ import (
 )
 
 func newTrace(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "trace ID", Short: "Tell the whole life of one id, in order of time", Args: usage(cobra.ExactArgs(1)),
-		Long: `Tell the whole life of one id, in order of time: what was written, published, attempted, failed, given up, decided and settled;
-the saga that wrote an event, webhook deliveries, notifications, and what operators did.
+	cmd := &cobra.Command{Use: "trace ID", Short: "Show the history of one id, in order of time", Args: usage(cobra.ExactArgs(1)),
+		Long: `Show the history of one id, in order of time: writes, publishes, attempts, failures and outcomes;
+the saga that wrote an event, webhook deliveries, notifications, and operators' actions.
 
 The id is that of an event, a command or a saga, an idempotency key, an aggregate's id or a trace's.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
@@ -33,7 +33,7 @@ The id is that of an event, a command or a saga, an idempotency key, an aggregat
 				}
 			})
 		if len(incomplete) > 0 {
-			c.note("Not all could be asked, what they know is missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
+			c.note("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
 		}
 		return operate.About(ids[0], err)
 	})

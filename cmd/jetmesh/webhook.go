@@ -29,20 +29,20 @@ func (w *webhookSettings) register(flags *pflag.FlagSet) {
 	w.cfg.Metrics = webhook.NewMetrics()
 	e := &w.cfg.Endpoint
 	flags.BoolVar(&w.enabled, "webhook-enabled", false, "deliver the events of --webhook-consumer by HTTP, as these settings say; endpoints of jetmesh webhooks need none of them")
-	flags.StringVar(&w.cfg.Consumer, "webhook-consumer", "webhook", "whose events they are")
+	flags.StringVar(&w.cfg.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
 	flags.StringVar(&e.URL, "webhook-endpoint", "", "URL of the default endpoint (default: none)")
-	flags.StringVar(&w.secret, "webhook-secret", "", "secret that requests are signed with; set JETMESH_WEBHOOK_SECRET rather than this: command lines are seen and remembered")
+	flags.StringVar(&w.secret, "webhook-secret", "", "signing secret; prefer JETMESH_WEBHOOK_SECRET, since other users can see command lines")
 	flags.BoolVar(&w.signing, "webhook-signing-enabled", true, "sign requests")
-	flags.StringVar(&e.Scheme, "webhook-scheme", webhook.SchemeMesh, "of signatures: sha256, standard (Standard Webhooks) or both")
+	flags.StringVar(&e.Scheme, "webhook-scheme", webhook.SchemeMesh, "signature scheme: sha256, standard (Standard Webhooks) or both")
 	flags.StringVar(&e.Method, "webhook-method", "POST", "method of requests")
 	flags.StringVar(&e.ContentType, "webhook-content-type", "", "content type of requests (default: the event's, application/json)")
-	flags.IntVar(&e.SuccessMin, "webhook-success-status-min", 200, "least status of an answer that means success")
-	flags.IntVar(&e.SuccessMax, "webhook-success-status-max", 299, "greatest one")
+	flags.IntVar(&e.SuccessMin, "webhook-success-status-min", 200, "lowest HTTP status that counts as success")
+	flags.IntVar(&e.SuccessMax, "webhook-success-status-max", 299, "highest HTTP status that counts as success")
 	flags.DurationVar(&e.ConnectTimeout, "webhook-connect-timeout", 5*time.Second, "how long a connection may take")
 	flags.DurationVar(&e.RequestTimeout, "webhook-request-timeout", 15*time.Second, "how long a request may take, up to the end of its answer")
-	flags.StringVar(&w.endpointsFile, "webhook-endpoints-file", "", "YAML file of further endpoints, each under its key: event types, or what events name")
+	flags.StringVar(&w.endpointsFile, "webhook-endpoints-file", "", "YAML file of further endpoints, keyed by event type or by the key that an event names")
 	flags.BoolVar(&w.cfg.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
-	flags.BoolVar(&w.block, "webhook-ssrf-block-private-networks", true, "reach public addresses alone; also for notifications")
+	flags.BoolVar(&w.block, "webhook-ssrf-block-private-networks", true, "send webhooks and notifications to public addresses only")
 	flags.StringSliceVar(&w.cfg.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
 	flags.StringSliceVar(&w.denied, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own (default: none)")
 	flags.StringSliceVar(&w.nat64, "webhook-ssrf-nat64-prefixes", nil, "prefixes of NAT64 gateways, beside 64:ff9b::/96 and the one that DNS64 reveals (default: none)")
@@ -134,7 +134,7 @@ func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
 	dec.KnownFields(true)
 	if err := dec.Decode(&entries); err != nil && !errors.Is(err, io.EOF) {
 		if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {
-			return nil, fmt.Errorf("%s:%s: is no setting of an endpoint, or no value for it", path, at[1])
+			return nil, fmt.Errorf("%s:%s: unknown endpoint setting, or invalid value", path, at[1])
 		}
 		return nil, fmt.Errorf("%s: holds no endpoints", path)
 	}

@@ -22,15 +22,15 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 	get := (*client.Client).GetWebhookEndpoint
 	told := func(what string) func(any) string { return func(any) string { return what } }
 	actions := []action{
-		{name: "rm", short: "Remove endpoints; what of them waits is not sent", told: told("is removed"),
+		{name: "rm", short: "Remove endpoints, and drop their unsent events", told: told("is removed"),
 			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 				return c.DeleteWebhookEndpoint(ctx, id, client.DeleteWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 			}},
-		{name: "enable", short: "Let endpoints take events again, those that have waited first", told: told("is enabled"),
+		{name: "enable", short: "Enable endpoints; waiting events are sent first", told: told("is enabled"),
 			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 				return c.EnableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.EnableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 			}},
-		{name: "disable", short: "Keep events back from endpoints until they are enabled", told: told("is disabled"),
+		{name: "disable", short: "Disable endpoints; their events wait until they are enabled", told: told("is disabled"),
 			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 				return c.DisableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.DisableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 			}},
@@ -57,9 +57,9 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 
 func newWebhooksList(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, the oldest first", Args: usage(cobra.NoArgs),
-		Long: `List all endpoints, the oldest first. Those of the settings of a process are there when they were disabled or fail.`}
+		Long: `List all endpoints, the oldest first. Endpoints from a process's settings appear only after they failed or were disabled.`}
 	var p client.ListWebhookEndpointsParams
-	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only those of this tenant")
+	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
 	argument(cmd, "tenant")
 	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
@@ -157,7 +157,7 @@ func newWebhooksPing(s *settings) *cobra.Command {
 				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(id), a.Status, took(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
 			}
 			if err == nil && !a.Succeeded {
-				err = operate.Failed("it is not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
+				err = operate.Failed("the ping was not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
 			}
 			return err
 		})
@@ -168,10 +168,10 @@ func newWebhooksPing(s *settings) *cobra.Command {
 
 func newWebhooksRedeliver(s *settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send an endpoint events once more, whatever became of them there; nobody else is sent them",
+	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError{errors.New("give the endpoint's ID, and an event's or more, or - for stdin")}
+				return usageError{errors.New("give the endpoint's ID and at least one event id, or - for stdin")}
 			}
 			return nil
 		}}

@@ -31,22 +31,22 @@ type hookFlags struct {
 
 func (f *hookFlags) register(cmd *cobra.Command) {
 	flags, in := cmd.Flags(), &f.input
-	flags.StringVar(&in.Name, "name", "", "what to call it")
-	flags.StringVar(&in.Url, "url", "", "where events are sent")
+	flags.StringVar(&in.Name, "name", "", "name of the rule")
+	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
 	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or order.* for all that begin so; may be given several times")
 	flags.StringArrayVar(&f.headers, "header", nil, "further header of the requests, NAME=VALUE; may be given several times")
 	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
 	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (that of Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
 	flags.StringVar(&f.method, "method", "", "POST, PUT, PATCH or DELETE (default POST)")
-	flags.StringVar(&in.ContentType, "content-type", "", "of the requests (default: the event's own)")
-	flags.IntVar(&in.SuccessStatusMin, "success-status-min", 0, "least status that means success (default 200)")
-	flags.IntVar(&in.SuccessStatusMax, "success-status-max", 0, "greatest one (default 299)")
+	flags.StringVar(&in.ContentType, "content-type", "", "content type of requests (default: the event's own)")
+	flags.IntVar(&in.SuccessStatusMin, "success-status-min", 0, "lowest HTTP status that counts as success (default 200)")
+	flags.IntVar(&in.SuccessStatusMax, "success-status-max", 0, "highest HTTP status that counts as success (default 299)")
 	flags.BoolVar(&f.retryClientErrors, "retry-client-errors", true, "try again after an answer of 4xx")
-	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "from the connection to the end of the answer, 1s to 5m (default 15s)")
+	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "request timeout, from connecting to the end of the response, 1s to 5m (default 15s)")
 	flags.IntVar(&in.Concurrency, "concurrency", 0, "requests at once (default 16)")
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests in a second (default: no bound)")
-	flags.IntVar(&in.MaxRetries, "max-retries", 0, "of an event, before it is a dead letter (default 300: about a day; 10 for an owner)")
-	flags.DurationVar(&f.disableAfter, "disable-after", 0, "of nothing but failures it is disabled; negative: never (default 120h)")
+	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failures before an event becomes a dead letter (default 300: about a day; 10 for an owner)")
+	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after it has only failed for this long; negative: never (default 120h)")
 	argument(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
 	complete(cmd, "signature-scheme", "sha256", "standard", "both")
@@ -180,8 +180,8 @@ func newWebhooksCreate(s *settings) *cobra.Command {
 	var consumers []string
 	var owner, tenant string
 	var ordered bool
-	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Make an endpoint, which is sent what is published from now on", Args: usage(cobra.NoArgs),
-		Long: `Make an endpoint, which is sent what is published from now on.
+	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: usage(cobra.NoArgs),
+		Long: `Create an endpoint for events published from now on.
 
 Requests are signed: give the receiver the secret that is printed. It is shown this once.
 
@@ -212,7 +212,7 @@ the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the r
 			})
 		})
 	})
-	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "whose events it is sent; may be given several times, and cannot be changed (default webhook)")
+	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "consumer whose events the endpoint gets; may be given several times, and cannot be changed (default webhook)")
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
@@ -225,8 +225,8 @@ the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the r
 func newWebhooksUpdate(s *settings) *cobra.Command {
 	f := hookFlags{act: actFlags{hasIfMatch: true}}
 	var secret string
-	cmd := &cobra.Command{Use: "update ID", Short: "Change what is given of an endpoint, and nothing else", Args: usage(cobra.ExactArgs(1)),
-		Long: `Change what is given of an endpoint, and nothing else. It is refused if somebody else changes the endpoint meanwhile.`}
+	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: usage(cobra.ExactArgs(1)),
+		Long: `Change the given fields of an endpoint. It is refused if somebody else changes the endpoint meanwhile.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := ofWebhooks.ids(cmd, args)
 		if err != nil {
@@ -259,7 +259,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 		})
 	})
 	f.register(cmd)
-	cmd.Flags().StringVar(&secret, "secret-file", "", "file that holds the secret to sign with, at once in place of all others; to replace one without a break: rotate (default: the secrets stay)")
+	cmd.Flags().StringVar(&secret, "secret-file", "", "file with a signing secret that replaces all others at once; for an overlap use rotate (default: the secrets stay)")
 	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be given several times")
 	argument(cmd, "secret-file", "remove-header")
 	return cmd

@@ -32,7 +32,7 @@ func (o *hookOptions) register(cmd *cobra.Command) {
 		"client-cert-file":  "PEM client certificate to show the receiver",
 		"client-key-file":   "PEM key of the client certificate",
 		"oauth-token-url":   "where to get a bearer token by client credentials",
-		"oauth-client-id":   "client id for that",
+		"oauth-client-id":   "OAuth client id",
 		"oauth-secret-file": "file that holds the client secret",
 		"oauth-audience":    "audience to ask for",
 	} {

@@ -37,7 +37,7 @@ func (p *phase) startAdmin(ctx context.Context) (*adminClient, error) {
 	}
 	found := adminAddress.FindStringSubmatch(process.output.tail())
 	if found == nil {
-		return nil, fmt.Errorf("the admin does not say its address: %s", process.output.tail())
+		return nil, fmt.Errorf("the admin server did not print its address: %s", process.output.tail())
 	}
 	api := &adminClient{url: found[1], token: token, http: &http.Client{Timeout: time.Minute, Transport: &http.Transport{}}}
 	p.stops = append(p.stops, func() error { api.http.CloseIdleConnections(); return nil })

@@ -91,7 +91,7 @@ func (h *bareHandlers) handle(msg jetstream.Msg) {
 
 func checkBare(id, source string, data []byte) error {
 	if id == "" || source == "" || len(data) == 0 {
-		return errors.New("it is no event")
+		return errors.New("the message is not an event")
 	}
 	return nil
 }

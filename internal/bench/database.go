@@ -27,7 +27,7 @@ type Durability struct {
 
 func (d Durability) check() error {
 	if slices.Contains([]string{d.Fsync, d.SynchronousCommit, d.FullPageWrites}, "off") {
-		return fmt.Errorf("this Postgres does not keep what it commits (fsync %s, synchronous_commit %s, full_page_writes %s): all three must be on for figures that mean something",
+		return fmt.Errorf("this Postgres is not durable (fsync %s, synchronous_commit %s, full_page_writes %s): all three must be on for figures that mean something",
 			d.Fsync, d.SynchronousCommit, d.FullPageWrites)
 	}
 	return nil

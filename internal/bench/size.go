@@ -101,11 +101,11 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 	if err != nil {
 		return err
 	}
-	p.say("the start took of the processor: %s", used.since(sizeSample{}))
+	p.say("CPU time of the start: %s", used.since(sizeSample{}))
 	if err := sleep(ctx, p.Duration/2); err != nil { // what the start left to do
 		return err
 	}
-	p.say("nothing happens for %s", p.Duration)
+	p.say("idling for %s", p.Duration)
 	from, err := look()
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 	if err != nil {
 		return err
 	}
-	p.say("to come back took of the processor: %s", back.since(used))
+	p.say("CPU time of the recovery: %s", back.since(used))
 	return nil
 }
 

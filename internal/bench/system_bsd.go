@@ -26,5 +26,5 @@ func endedPeak(state *os.ProcessState) int64 {
 }
 
 func processorTime(int) (time.Duration, error) {
-	return 0, errors.New("this system does not tell the processor's time of a running process: use Linux")
+	return 0, errors.New("this system does not report the CPU time of a running process: use Linux")
 }

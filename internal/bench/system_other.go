@@ -13,5 +13,5 @@ func livePeak(int) int64 { return 0 }
 func endedPeak(*os.ProcessState) int64 { return 0 }
 
 func processorTime(int) (time.Duration, error) {
-	return 0, errors.New("this system does not tell the processor's time of a running process: use Linux")
+	return 0, errors.New("this system does not report the CPU time of a running process: use Linux")
 }

@@ -17,7 +17,7 @@ var checkClashes = check{"subscription.programs", func(ctx context.Context, e *e
 	var findings []Finding
 	for _, c := range mesh.Clashes(processes, e.m.Now()) {
 		if c.Programs != nil {
-			f := ok("different services run it and take each other's events: %s", strings.Join(c.Programs, ", ")).
+			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
 				level(Warning, "give each service a consumer of its own, and write an event for each").fact("programs", c.Programs)
 			f.Subject = c.Subscription
 			findings = append(findings, f)

@@ -252,13 +252,13 @@ func TestLeaseThatNobodyHolds(t *testing.T) {
 			t.Errorf("%+v", f)
 		}
 	}
-	lease("no relay has worked")
+	lease("no relay has run")
 	_, by := examine(t, p.cfg)
 	expect(t, by, "outbox.copied", doctor.Warning, "a copy")
 	p.serve()()
-	lease("ended in good order")
+	lease("shut down cleanly")
 	p.exec(`update mesh.meta set lease_holder = 'host-1', lease_until = clock_timestamp() - interval '10 min'`)
-	lease("host-1, epoch 1, ran out 10m")
+	lease("host-1, epoch 1, expired 10m")
 	p.exec(`update mesh.meta set lease_until = clock_timestamp() + interval '1 h'`)
 	lease("void")
 }
@@ -299,7 +299,7 @@ func TestWhatWaits(t *testing.T) {
 	expect(t, by, "outbox.unsettled", doctor.Warning, "the oldest for 1h")
 	expect(t, by, "outbox.failed", doctor.Warning, "1 exhausted")
 	expect(t, by, "dead_letters", doctor.Warning, "1, the oldest for")
-	f := expect(t, by, "subscription.lag orders", doctor.Error, "1 wait, 0 delivered and not answered for good; no process")
+	f := expect(t, by, "subscription.lag orders", doctor.Error, "1 pending, 0 unacked; no process")
 	if f.Facts["pending"] != 1.0 || f.Facts["served"] != false || !strings.Contains(f.Advice, "jetmesh subs rm orders") {
 		t.Errorf("%+v", f)
 	}
@@ -327,7 +327,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	stop()
 	_, by := examine(t, p.cfg)
 	expect(t, by, "webhooks", doctor.OK, "no endpoint is disabled")
-	if f := expect(t, by, "subscription.lag hook_1", doctor.Warning, "no process asks"); !strings.Contains(f.Advice, "role webhook") {
+	if f := expect(t, by, "subscription.lag hook_1", doctor.Warning, "no process is fetching"); !strings.Contains(f.Advice, "role webhook") {
 		t.Errorf("%+v", f)
 	}
 	states := webhook.NewStates(m)
@@ -398,19 +398,19 @@ func TestOutcomesThatNobodyReads(t *testing.T) {
 	}
 	_, by := examine(t, p.cfg)
 	expect(t, by, "outboxes", doctor.OK, "this outbox is")
-	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes wait"); !strings.Contains(f.Advice, "jetmesh outbox forget "+source) {
+	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes are unread"); !strings.Contains(f.Advice, "jetmesh outbox forget "+source) {
 		t.Errorf("%+v", f)
 	}
 	// A copy of it, and one that has taken its place while a relay of an older release works.
 	p.exec(`update mesh.meta set original_sources = array['` + source + `']::uuid[]`)
 	_, by = examine(t, p.cfg)
-	expect(t, by, "outbox.copied", doctor.OK, "a copy of "+source+"; if that is gone, run `jetmesh outbox adopt`")
-	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes wait"); !strings.Contains(f.Advice, "run `jetmesh outbox adopt`, else") {
+	expect(t, by, "outbox.copied", doctor.OK, "a copy of "+source+"; if the original is gone, run `jetmesh outbox adopt`")
+	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes are unread"); !strings.Contains(f.Advice, "run `jetmesh outbox adopt`, else") {
 		t.Errorf("%+v", f)
 	}
 	p.exec(`update mesh.meta set original_sources = '{}', former_sources = original_sources`)
 	_, by = examine(t, p.cfg)
-	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes wait"); !strings.Contains(f.Advice, "start a relay of this release") || by["outbox.copied"].Check != "" {
+	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes are unread"); !strings.Contains(f.Advice, "start a relay of this release") || by["outbox.copied"].Check != "" {
 		t.Errorf("%+v", f)
 	}
 	// Another database's outbox, or another server.
@@ -526,7 +526,7 @@ func TestLeastRightsInPostgres(t *testing.T) {
 	if !strings.Contains(f.Advice, "grant") {
 		t.Errorf("%+v", f)
 	}
-	expect(t, by, "postgres.oldest_transaction", doctor.Warning, "not visible")
+	expect(t, by, "postgres.oldest_transaction", doctor.Warning, "cannot see the transactions")
 	p.exec(`grant usage on schema mesh to ` + role)
 	p.exec(`grant select on all tables in schema mesh to ` + role)
 	p.exec(`grant pg_monitor to ` + role)
@@ -591,14 +591,14 @@ func TestPermissionsThatAreMissing(t *testing.T) {
 	t.Cleanup(nc.Close)
 	meshtest.On(t, nil, nc)
 	_, by := examine(t, as("god"))
-	expect(t, by, "nats.permissions", doctor.OK, "may do everything")
+	expect(t, by, "nats.permissions", doctor.OK, "permissions of every role")
 	r, by := examine(t, as("admin"))
-	expect(t, by, "nats.permissions", doctor.OK, "as admin")
+	expect(t, by, "nats.permissions", doctor.OK, "for admin")
 	if r.Errors != 0 {
 		t.Errorf("the admin user cannot see everything: %+v", r)
 	}
 	r, by = examine(t, as("relay"))
-	expect(t, by, "nats.permissions", doctor.OK, "as relay")
+	expect(t, by, "nats.permissions", doctor.OK, "for relay")
 	if expect(t, by, "subscription", doctor.OK, ""); r.Errors != 0 {
 		t.Errorf("%+v", r)
 	}

@@ -56,7 +56,7 @@ func TestForgottenTransactionsAndSlots(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	for _, slot := range []string{"standby_1", "warehouse"} {
-		f := expect(t, by, "postgres.replication_slots "+slot, doctor.Warning, "nobody reads it")
+		f := expect(t, by, "postgres.replication_slots "+slot, doctor.Warning, "inactive")
 		if f.Facts["active"] != false || !strings.Contains(f.Advice, "pg_drop_replication_slot('"+slot+"')") {
 			t.Errorf("%+v", f)
 		}

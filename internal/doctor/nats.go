@@ -26,7 +26,7 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 	rtt, err := nc.RTT()
 	if err != nil {
 		nc.Close()
-		return nil, fmt.Errorf("ask for a sign of life: %w", err)
+		return nil, fmt.Errorf("ping: %w", err)
 	}
 	e.m = m
 	f := ok("connected to %s, server %s", nc.ConnectedUrlRedacted(), nc.ConnectedServerName()).
@@ -44,7 +44,7 @@ var checkServer = check{"nats.server", func(ctx context.Context, e *examination)
 		fact("version", nc.ConnectedServerVersion()).fact("maxPayload", nc.MaxPayload())
 	if err := e.m.CheckServer(ctx); err != nil {
 		f.Found = err.Error()
-		f = f.level(Error, "the mesh does not start on this server: see what is wrong there")
+		f = f.level(Error, "the mesh cannot start on this server: check its version, JetStream settings and log")
 	}
 	return []Finding{f}, nil
 }}

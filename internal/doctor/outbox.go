@@ -30,19 +30,19 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	switch {
 	case held:
 	case l.Epoch == 0:
-		f.Found = "no relay has worked on this outbox yet"
+		f.Found = "no relay has run on this outbox yet"
 	case l.Holder == "":
-		f.Found = fmt.Sprintf("no relay works: the last one ended in good order, epoch %d", l.Epoch)
+		f.Found = fmt.Sprintf("no relay is active: the last relay shut down cleanly, epoch %d", l.Epoch)
 	case l.Void():
-		f.Found = fmt.Sprintf("no relay works: the lease of %s ends %s from now, as after a clock that was set back, and is void", l.Holder, age(l.Left))
+		f.Found = fmt.Sprintf("no relay is active: the lease of %s ends %s from now and is void; a clock was probably set back", l.Holder, age(l.Left))
 	default:
-		f.Found = fmt.Sprintf("no relay works: the lease of %s, epoch %d, ran out %s ago: it was killed, or does not reach Postgres", l.Holder, l.Epoch, age(-l.Left))
+		f.Found = fmt.Sprintf("no relay is active: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, age(-l.Left))
 	}
 	if !held && e.obstacle != "" {
 		f.Found = "no relay holds the lease, and Postgres holds up writes"
 		f = f.level(Error, "see %s first: a running relay then resumes by itself", e.obstacle)
 	} else if !held {
-		f = f.level(Error, "run `jetmesh serve`: until a relay works, nothing that is committed is published")
+		f = f.level(Error, "run `jetmesh serve`: committed events are not published without a relay")
 	}
 	findings := []Finding{f}
 	if f, copied := copied(st, e.sources); copied {
@@ -53,16 +53,16 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 
 // copied tells of an outbox that is a copy, until its relay works or somebody says that the original is gone.
 func copied(st outbox.State, is outbox.Sources) (Finding, bool) {
-	const beware = "if both are in use, mind that unsettled events of the copy are published too, under the same keys; the relay gives the copy a source id of its own"
+	const beware = "if both databases are in use, the copy's unsettled events are published too, under the same keys; the relay gives the copy a new source id"
 	var f Finding
 	switch {
 	case st.Copied && len(is.Original) > 0:
-		f = ok("this database is a copy: the outbox in it was made in another one, and had a relay there").
+		f = ok("this database is a copy: its outbox was created in another database, and had a relay there").
 			level(Warning, "if the original is gone, as after pg_upgrade, run `jetmesh outbox adopt` before you start a relay; for a clone, `jetmesh outbox detach`. Until then relays refuse it")
 	case st.Copied:
-		f = ok("this database is a copy: the outbox in it was made in another one").level(Warning, beware)
+		f = ok("this database is a copy: its outbox was created in another database").level(Warning, beware)
 	case len(is.Original) > 0:
-		f = ok("this outbox began as a copy of %s; if that is gone, run `jetmesh outbox adopt`", is.Original[len(is.Original)-1])
+		f = ok("this outbox began as a copy of %s; if the original is gone, run `jetmesh outbox adopt`", is.Original[len(is.Original)-1])
 	default:
 		return Finding{}, false
 	}
@@ -82,9 +82,9 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 		about = "about "
 	}
 	unpublished := e.waits("outbox.unpublished", about, b.Pending, b.OldestPending, e.Unpublished,
-		"is a relay at work, do owners exist and keep up? See relay.lease, outbox.waiting and subscription.lag")
+		"check that a relay is active and that owners keep up: see relay.lease, outbox.waiting and subscription.lag")
 	unsettled := e.waits("outbox.unsettled", "", 0, b.OldestUnsettled, e.Unsettled,
-		"find out what its handler does, or whether it runs at all; see subscription.lag")
+		"check whether the event's handler is stuck or not running; see subscription.lag")
 	if b.OldestUnsettled > 0 {
 		unsettled.Found = "the oldest for " + age(b.OldestUnsettled)
 	}
@@ -119,7 +119,7 @@ var checkFailed = check{"outbox.failed", func(ctx context.Context, e *examinatio
 	}
 	f := ok("%d exhausted, %d wait for another attempt", exhausted, retrying).fact("exhausted", exhausted).fact("retrying", retrying)
 	if exhausted > 0 {
-		f = f.level(Warning, "find out why they failed, then replay or skip them: they are kept until somebody does")
+		f = f.level(Warning, "fix the cause, then replay or skip the events: they are kept until then")
 	}
 	return []Finding{f}, nil
 }}
@@ -139,7 +139,7 @@ var checkWaiting = check{"outbox.waiting", func(ctx context.Context, e *examinat
 	}
 	var findings []Finding
 	for _, c := range list {
-		f := ok("%d events wait, the oldest for %s: nobody owns the consumer, or its owner lags", c.Rows, age(c.Oldest)).
+		f := ok("%d events wait, the oldest for %s: no subscription owns the consumer, or its owner lags", c.Rows, age(c.Oldest)).
 			level(Warning, "start the service that handles consumer %s; if there is none any more, skip the events", c.Consumer).
 			fact("rows", c.Rows).fact("oldestAgeSeconds", seconds(c.Oldest))
 		f.Subject = c.Consumer
@@ -167,9 +167,9 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	switch {
 	case waits > sagaOverdue:
 		f.Found += fmt.Sprintf("; one has waited for a relay for %s", age(waits))
-		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that began it; if there is no such service any more, `jetmesh serve --roles saga` gives it up")
+		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that began the saga; if that service is gone, `jetmesh serve --roles saga` gives it up")
 	case dead > 0:
-		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: mend what keeps them from being undone, then replay them, or undo them by hand and skip their steps")
+		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: fix the failing compensation and replay the sagas, or undo the steps by hand and skip them")
 	}
 	return []Finding{f}, nil
 }}
@@ -201,7 +201,7 @@ var checkTable = check{"outbox.table", func(ctx context.Context, e *examination)
 	if vacuumed != nil {
 		when = fmt.Sprintf("vacuumed %s ago", age(now.Sub(*vacuumed)))
 	}
-	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. How much disk is left on the server, SQL does not tell", size(total), size(indexes), live, dead, when).
+	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. Postgres does not report free disk space", size(total), size(indexes), live, dead, when).
 		fact("bytes", total).fact("indexBytes", indexes).fact("liveRows", live).fact("deadRows", dead)
 	if dead > deadRows && float64(dead) > deadShare*float64(live) {
 		f = f.level(Warning, "autovacuum does not keep up, or is held back: see postgres.oldest_transaction, then `vacuum %s.outbox`", strings.ToLower(string(e.Schema)))

@@ -24,7 +24,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	}
 	f := ok("user %s of account %s", orDash(info.Data.User), orDash(info.Data.Account)).fact("user", info.Data.User).fact("account", info.Data.Account)
 	if info.Data.Permissions == nil {
-		f.Found += " may do everything: relay, handler, webhook and admin"
+		f.Found += " has the permissions of every role: relay, handler, webhook and admin"
 		return []Finding{f.fact("roles", []string{"relay", "handler", "webhook", "admin"})}, nil
 	}
 	may, lacks := []string{}, map[mesh.Role][]string{}
@@ -40,12 +40,12 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	}
 	f = f.fact("roles", may)
 	if len(may) > 0 {
-		f.Found += " may do all that is needed as " + strings.Join(may, ", ")
+		f.Found += " has all permissions for " + strings.Join(may, ", ")
 		return []Finding{f}, nil
 	}
-	f.Found += fmt.Sprintf(" may do the whole work of no role; for the role %s it lacks %s", meant, firstOf(lacks[meant], ", "))
+	f.Found += fmt.Sprintf(" has too few permissions for any role; for the role %s it lacks %s", meant, firstOf(lacks[meant], ", "))
 	f = f.fact("role", string(meant)).fact("lacks", lacks[meant])
-	return []Finding{f.level(Error, "allow that, as nats.conf does, or `jetmesh topology permissions` prints it")}, nil
+	return []Finding{f.level(Error, "grant the missing permissions: `jetmesh topology permissions` prints them")}, nil
 }}
 
 // lacks lists what of a role's permissions a user does not have. Its answers it receives under a prefix of its own.

@@ -85,7 +85,7 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 		return nil, err
 	}
 	if pid == conn.Conn().PgConn().PID() {
-		return []Finding{ok("none: sessions with the server itself").fact("proxy", false)}, nil
+		return []Finding{ok("none: connected directly to Postgres").fact("proxy", false)}, nil
 	}
 	// A proxy gives its client another number. Whether it lends out sessions, or only transactions, shows when somebody listens.
 	hears, err := hears(ctx, e)
@@ -94,8 +94,8 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 	}
 	f := ok("a proxy that pools sessions").fact("proxy", true).fact("listen", hears)
 	if !hears {
-		f.Found = "a proxy that pools transactions or statements: nothing is heard through it"
-		f = f.level(Warning, "services may write through it; give jetmesh serve a database URL past it, or an idle relay finds an event only by its poll interval (1s)")
+		f.Found = "a proxy that pools transactions or statements: LISTEN does not work through it"
+		f = f.level(Warning, "services may write through the proxy; give jetmesh serve a direct database URL, or an idle relay finds events only at its poll interval (1s)")
 	}
 	return []Finding{f}, nil
 }}
@@ -138,7 +138,7 @@ var checkIndexes = check{"schema.indexes", func(ctx context.Context, e *examinat
 	f := ok("all are built").fact("missing", missing)
 	if len(missing) > 0 {
 		f.Found = "missing, or left unusable by an interrupted build: " + strings.Join(missing, ", ")
-		f = f.level(Warning, "run `jetmesh migrate up`, unless it is at work: it builds them while services write. Until then lists of events come in short pages")
+		f = f.level(Warning, "run `jetmesh migrate up`, unless it is running: it builds the indexes while services write. Until then event lists return short pages")
 	}
 	return []Finding{f}, nil
 }}
@@ -152,7 +152,7 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 	all, err := e.Schema.MigrationStatus(ctx, conn.Conn())
 	var wrong *outbox.SchemaError
 	if errors.As(err, &wrong) {
-		f := ok("%s", wrong.Reason).level(Error, "use the program of the version that migrated the schema")
+		f := ok("%s", wrong.Reason).level(Error, "use the jetmesh version that migrated the schema")
 		return []Finding{f}, nil
 	}
 	if err != nil {
@@ -204,7 +204,7 @@ func (e *examination) clock(whose string, said, began, ended time.Time) Finding 
 			word = "behind"
 		}
 		f.Found = fmt.Sprintf("the clock of %s is %s %s this machine's", whose, age(off.Abs()), word)
-		f = f.level(Warning, "let both keep time by NTP: retries do not depend on it, but times in rows, records and logs do not agree")
+		f = f.level(Warning, "synchronize both clocks with NTP: retries are not affected, but times in rows, records and logs disagree")
 	}
 	return f
 }

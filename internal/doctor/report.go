@@ -115,7 +115,7 @@ func (f Finding) fact(name string, value any) Finding {
 
 // failed makes a finding of a check that could not be carried out.
 func failed(name string, err error) Finding {
-	f := Finding{Check: name, Level: Error, Found: inShort(err), Advice: "see what the lines before say of its server, and the server's log"}
+	f := Finding{Check: name, Level: Error, Found: inShort(err), Advice: "see the earlier findings about this server, and the server's log"}
 	var pg *pgconn.PgError
 	switch {
 	case overloadAdvice(err) != "":
@@ -128,7 +128,7 @@ func failed(name string, err error) Finding {
 	case errors.Is(err, context.DeadlineExceeded):
 		f.Found, f.Advice = "no answer within the time limit: "+inShort(err), "look at the server's load and log, or try again with a longer --timeout"
 	case errors.As(err, new(*mesh.PermissionError)), errors.Is(err, nats.ErrPermissionViolation):
-		f.Level, f.Advice = Warning, "this user may not look: examine as the admin user to learn it"
+		f.Level, f.Advice = Warning, "this NATS user lacks the permission: run doctor as the admin user"
 	}
 	return f
 }

@@ -16,7 +16,7 @@ import (
 var checkStreams = check{"streams.configuration", func(ctx context.Context, e *examination) ([]Finding, error) {
 	err := e.m.VerifyTopology(ctx, mesh.Topology{})
 	if err == nil {
-		return []Finding{ok("streams and buckets are as this program needs them")}, nil
+		return []Finding{ok("streams and buckets are configured correctly")}, nil
 	}
 	var findings []Finding
 	var other []error
@@ -31,7 +31,7 @@ var checkStreams = check{"streams.configuration", func(ctx context.Context, e *e
 			findings = append(findings, f)
 		default:
 			f := ok("differs: %s", strings.Join(wrong.Fields, "; ")).
-				level(Error, "change it with the nats tool; what cannot be changed needs a new stream").fact("differences", wrong.Fields)
+				level(Error, "change the setting with the nats CLI; if NATS cannot change it, create the stream again").fact("differences", wrong.Fields)
 			f.Subject = wrong.Stream
 			findings = append(findings, f)
 		}
@@ -79,8 +79,8 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	share := float64(used) / float64(most)
 	f.Found += fmt.Sprintf(" of %s (%.0f %%)", size(most), 100*share)
 	if info.Config.Discard == jetstream.DiscardOld {
-		if f.Found += "; when it is full the oldest go first"; name == names.AuditStream() && share > fullError {
-			return f.level(Warning, "entries go before their time, the oldest is of %s: give it a larger max_bytes", info.State.FirstTime.UTC().Format(time.DateOnly))
+		if f.Found += "; when full, it drops the oldest messages"; name == names.AuditStream() && share > fullError {
+			return f.level(Warning, "audit entries are dropped early, the oldest is from %s: raise max_bytes", info.State.FirstTime.UTC().Format(time.DateOnly))
 		}
 		return f
 	}
@@ -89,16 +89,16 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		f = f.fact("fullInSeconds", seconds(left))
 	}
 	if name == names.QueuesStream() && share > 0.5 {
-		return f.level(Warning, "each endpoint's queue is cut to 100 events: mend or remove those that are away, or run `jetmesh topology apply --webhook-queue-bytes BYTES`")
+		return f.level(Warning, "each endpoint's queue is cut to 100 events: fix or remove unreachable endpoints, or run `jetmesh topology apply --webhook-queue-bytes BYTES`")
 	}
 	advice := map[string]string{
 		names.EventsStream():           "let its subscriptions catch up, see subscription.lag: when it is full the relay pauses",
 		names.DeadStream():             "replay or discard dead letters, see `jetmesh dead ls`",
 		names.OutcomesStream():         "run the relays that read it, see outboxes.unread",
-		"KV_" + names.FailuresBucket(): "replay or skip failed events, see `jetmesh events summary`: their records go with them",
-		"KV_" + names.CommandsBucket(): "have the commands that wait executed, or skip them, see `jetmesh commands ls`; those that have ended go after their retention. Above 90 % new ones are refused",
-		"KV_" + names.AdminBucket():    "finished jobs go after 7 days, and answers after one",
-		"KV_" + names.RulesBucket():    "mend the receivers of notifications, see `jetmesh rules test`; those that were sent go when their dedupe window ends",
+		"KV_" + names.FailuresBucket(): "replay or skip failed events, see `jetmesh events summary`: that frees their failure records",
+		"KV_" + names.CommandsBucket(): "execute or skip the waiting commands, see `jetmesh commands ls`; finished commands expire after their retention. Above 90 % new commands are refused",
+		"KV_" + names.AdminBucket():    "finished jobs expire after 7 days, stored responses after one day",
+		"KV_" + names.RulesBucket():    "fix the notification receivers, see `jetmesh rules test`; sent notifications expire with their dedupe window",
 		"KV_" + names.WebhooksBucket(): "delete webhook endpoints that nobody needs, see `jetmesh webhooks ls`",
 	}[name]
 	if advice != "" {
@@ -132,7 +132,7 @@ func replicas(f Finding, info *jetstream.StreamInfo) Finding {
 		case p.Offline:
 			bad = append(bad, p.Name+" is offline")
 		case !p.Current && p.Active > replicaLag:
-			bad = append(bad, fmt.Sprintf("%s was last heard of %s ago", p.Name, age(p.Active)))
+			bad = append(bad, fmt.Sprintf("%s was last seen %s ago", p.Name, age(p.Active)))
 		case !p.Current:
 			bad = append(bad, fmt.Sprintf("%s is %d operations behind", p.Name, p.Lag))
 		}
@@ -157,7 +157,7 @@ var checkAccountSpace = check{"nats.storage", func(ctx context.Context, e *exami
 		return nil, fmt.Errorf("ask for JetStream's limits: %w", err)
 	}
 	used, most := int64(info.Store), info.Limits.MaxStore
-	f := ok("%s stored, the account has no limit of its own. How much disk is left on the server, it does not tell a user", size(used)).
+	f := ok("%s stored, the account has no limit. NATS does not report free disk space to clients", size(used)).
 		fact("bytes", used).fact("maxBytes", most).fact("reservedBytes", info.ReservedStore)
 	if most > 0 {
 		share := float64(used) / float64(most)

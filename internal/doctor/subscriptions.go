@@ -22,7 +22,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	list, err := e.m.Subscriptions(ctx)
 	unanswered := (*mesh.UnansweredError)(nil)
 	if errors.As(err, &unanswered) {
-		f := ok("no leader tells how they stand: %s", strings.Join(unanswered.Durables, ", ")).level(Warning, "try again in a few seconds")
+		f := ok("no leader reports the state of these durables: %s", strings.Join(unanswered.Durables, ", ")).level(Warning, "try again in a few seconds")
 		return []Finding{f}, nil
 	}
 	if err != nil {
@@ -33,7 +33,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 		return nil, err
 	}
 	if len(list) == 0 {
-		f := ok("none has ever been made: what is written waits in the outbox")
+		f := ok("no subscription exists yet: events wait in the outbox")
 		return []Finding{f}, nil
 	}
 	var findings []Finding
@@ -86,14 +86,14 @@ func (e *examination) served(ctx context.Context, first []mesh.SubscriptionState
 
 func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	d := s.Durable
-	f := ok("%s of %s: %d wait, %d delivered and not answered for good", s.Kind, strings.Join(s.Consumers, ", "), d.Pending, d.AckPending).
+	f := ok("%s of %s: %d pending, %d unacked", s.Kind, strings.Join(s.Consumers, ", "), d.Pending, d.AckPending).
 		fact("kind", s.Kind).fact("consumers", s.Consumers).fact("pending", d.Pending).fact("ackPending", d.AckPending).fact("served", served)
 	f.Check, f.Subject = "subscription.lag", s.Name
 	if e.resting[s.Name] {
 		f.Found += "; its webhook endpoint is disabled"
 		return f
 	}
-	const more = "give it more processes or a higher Concurrency, or find out why its handler is slow"
+	const more = "run more processes, raise Concurrency, or find out why the handler is slow"
 	switch {
 	case d.Lag() > 10*e.Lag:
 		f = f.level(Error, more)
@@ -103,8 +103,8 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	if served {
 		return f
 	}
-	f.Found += "; no process asks for messages"
-	advice := fmt.Sprintf("start its service, or end it with `jetmesh subs rm %s`", s.Name)
+	f.Found += "; no process is fetching"
+	advice := fmt.Sprintf("start the subscription's service, or remove the subscription with `jetmesh subs rm %s`", s.Name)
 	if endpoints.IsRouter(&s) {
 		advice = "start `jetmesh serve` with the role webhook"
 	}
@@ -113,7 +113,7 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	}
 	switch {
 	case d.AckPending > 0: // all handlers of a process may be busy: then it does not ask
-		advice += "; if it runs, all its handlers are busy"
+		advice += "; if it is running, all its handlers are busy"
 		if f.Level == OK {
 			f.Level = Warning
 		}
@@ -142,8 +142,8 @@ func gaps(s mesh.SubscriptionState) (Finding, bool) {
 	if missed == 0 {
 		return Finding{}, false
 	}
-	f := ok("missed %d messages that were trimmed before it came, since %s", missed, since.UTC().Format(time.RFC3339)).
-		level(Warning, "publish them to it again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.Name).fact("missed", missed)
+	f := ok("missed %d messages that were trimmed before it read them, since %s", missed, since.UTC().Format(time.RFC3339)).
+		level(Warning, "publish the missed events again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.Name).fact("missed", missed)
 	f.Check, f.Subject = "subscription.gap", s.Name
 	return f, true
 }
@@ -159,7 +159,7 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 	if info.State.Msgs > 0 {
 		old := info.TimeStamp.Sub(info.State.FirstTime)
 		f = ok("%d, the oldest for %s", info.State.Msgs, age(old)).fact("count", info.State.Msgs).fact("oldestAgeSeconds", seconds(old)).
-			level(Warning, "find out why they failed, then replay or skip their events, or discard them")
+			level(Warning, "fix the cause, then replay or skip the events, or discard the dead letters")
 	}
 	return []Finding{f}, nil
 }}
@@ -207,16 +207,16 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			others++
 		}
 		if waits := r.Pending + uint64(r.AckPending); !read[source] && waits > 0 {
-			f := ok("%d outcomes wait for its relay, and none reads them", waits).fact("waiting", waits)
+			f := ok("%d outcomes are unread: no relay of this outbox is running", waits).fact("waiting", waits)
 			f.Check, f.Subject = "outboxes.unread", source
 			f = f.level(Warning, "%s", e.unread(source))
 			findings = append(findings, f)
 		}
 	}
-	f := ok("this outbox is %s; relays of %d others work on this mesh", own, others).fact("source", own).fact("others", others).fact("known", known)
+	f := ok("this outbox is %s; relays of %d other outboxes use this mesh", own, others).fact("source", own).fact("others", others).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
-		f = f.level(Warning, "do --database-url and --nats-url, and --prefix, belong together?")
+		f = f.level(Warning, "check that --database-url, --nats-url and --prefix name the same mesh")
 	}
 	return append([]Finding{f}, findings...), nil
 }}
@@ -225,12 +225,11 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 func (e *examination) unread(source string) string {
 	switch {
 	case slices.Contains(e.sources.Former, source):
-		return "it is a former id of this outbox: start a relay of this release, older ones do not read it"
+		return "this is a former id of this outbox: start a relay of this release, older relays do not read its outcomes"
 	case slices.Contains(e.sources.Original, source):
-		return "this outbox is a copy of it: if the original is gone, run `jetmesh outbox adopt`, else start its relay"
+		return "this outbox is a copy of that outbox: if the original is gone, run `jetmesh outbox adopt`, else start its relay"
 	default:
-		return fmt.Sprintf("start its relay; if its database was moved to this one, run `jetmesh outbox adopt %s`; if that outbox is gone, "+
-			"run `jetmesh outbox forget %[1]s`: unread outcomes fill the stream for everybody", source)
+		return fmt.Sprintf("start its relay; if its database was moved to this one, run `jetmesh outbox adopt %s`; if that outbox is gone, run `jetmesh outbox forget %[1]s`: unread outcomes fill a stream that all outboxes share", source)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // What keeps Postgres from removing dead rows: the outbox's table is changed all the time, and grows as long as somebody
 // can still see its old versions.
 
-const bloats = "meanwhile no dead row of the outbox is removed, its table grows and its reads slow down"
+const bloats = "until then vacuum cannot remove the outbox's dead rows, so the table grows and reads slow down"
 
 // checkTransactions reads one row per session of the server; no table.
 var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Context, e *examination) ([]Finding, error) {
@@ -53,7 +53,7 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 	case open > e.Transaction:
 		f = f.level(Warning, "find out why it stays open, or end it with pg_terminate_backend(%d): %s", pid, bloats)
 	case !seesAll:
-		f.Found += "; those of other users are not visible to this one"
+		f.Found += "; this user cannot see the transactions of other users"
 		f = f.level(Warning, "grant pg_read_all_stats (or pg_monitor) to the user of --database-url")
 	}
 	return []Finding{f}, nil
@@ -73,7 +73,7 @@ var checkPrepared = check{"postgres.prepared_transactions", func(ctx context.Con
 		f.Found = fmt.Sprintf("%d, the oldest prepared %s ago, one of them %q", n, age(time.Duration(secs*float64(time.Second))), gid)
 	}
 	if secs > e.Transaction.Seconds() {
-		f = f.level(Warning, "commit or roll back what its coordinator has forgotten (commit prepared, rollback prepared): %s", bloats)
+		f = f.level(Warning, "commit or roll back the abandoned transactions (commit prepared, rollback prepared): %s", bloats)
 	}
 	return []Finding{f}, nil
 }}
@@ -112,11 +112,11 @@ var checkSlots = check{"postgres.replication_slots", func(ctx context.Context, e
 	}
 	var findings []Finding
 	for _, s := range slots {
-		f := ok("active, %s of WAL are kept for it", size(s.WAL)).fact("active", s.Active).fact("walBytes", s.WAL).fact("transactions", s.XIDs)
+		f := ok("active, retains %s of WAL", size(s.WAL)).fact("active", s.Active).fact("walBytes", s.WAL).fact("transactions", s.XIDs)
 		f.Subject = s.Name
 		switch {
 		case !s.Active:
-			f.Found = fmt.Sprintf("nobody reads it, %s of WAL are kept for it", size(s.WAL))
+			f.Found = fmt.Sprintf("inactive, retains %s of WAL", size(s.WAL))
 			if s.HoldsRows {
 				f.Found += ", and dead rows too"
 			}

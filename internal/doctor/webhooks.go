@@ -55,7 +55,7 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 			f.Found += ": " + st.Reason
 		}
 		f.Found += "; its events wait"
-		return f.level(Warning, "when the receiver is well: `jetmesh webhooks enable %s`", id), true
+		return f.level(Warning, "when the receiver works again: `jetmesh webhooks enable %s`", id), true
 	case st.PausedUntil.After(time.Now()):
 		f = ok("asked by Retry-After for a pause until %s", st.PausedUntil.Format(time.RFC3339)).fact("pausedUntil", st.PausedUntil)
 		return f.level(Warning, "wait, or end the pause with `jetmesh webhooks enable %s`", id), true
@@ -96,7 +96,7 @@ func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err
 		case len(gaps[name]) > 0:
 			g := gaps[name][0]
 			f = ok("its queue was full; events since %s wait in outbox %s", g.Since.UTC().Format(time.RFC3339), g.Source).fact("since", g.Since).
-				level(Warning, "mend the endpoint before --retention purges them; an admin server on that outbox refills the queue")
+				level(Warning, "fix the endpoint before --retention purges the events; an admin server on that outbox refills the queue")
 		case until.After(time.Now()):
 			f = ok("paused until %s", until.Format(time.RFC3339)).level(Warning, "`jetmesh subs resume %s` ends the pause", name)
 		default:

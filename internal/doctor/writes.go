@@ -34,7 +34,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 			err = stream.Purge(ctx, jetstream.WithPurgeSubject("jetmesh-doctor-matches-nothing"), jetstream.WithPurgeSequence(2))
 		}
 		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && api.ErrorCode == purgeFailed {
-			f := ok("refuses every write since: %s", api.Description).level(Error, "free the disk, then restart NATS; events wait in the outbox meanwhile")
+			f := ok("refuses every write after this error: %s", api.Description).level(Error, "free the disk, then restart NATS; events wait in the outbox meanwhile")
 			f.Subject = name
 			findings = append(findings, f)
 		} else if err != nil {

@@ -49,7 +49,7 @@ func StartChild(ctx context.Context, exe string, args, env []string) (*Child, er
 // StartSelf is StartChild of this very program, which must begin with MaybeChildMain: a test binary in its TestMain.
 func StartSelf(ctx context.Context, args ...string) (*Child, error) {
 	if os.Getenv(ChildVariable) != "" {
-		return nil, errors.New("natsd: start child: this is one already: does TestMain begin with natsd.MaybeChildMain()?")
+		return nil, errors.New("natsd: start child: this process is already a child: does TestMain begin with natsd.MaybeChildMain()?")
 	}
 	exe, err := os.Executable()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 // ErrIncomplete: a replica that is catching up lacks messages.
-var ErrIncomplete = errors.New("the server that was asked lacks messages")
+var ErrIncomplete = errors.New("the replica that answered lacks messages")
 
 // A Source is the messages of a stream whose subjects match. In a KV bucket that is the newest one of each subject.
 type Source struct {

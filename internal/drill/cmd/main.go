@@ -23,8 +23,8 @@ import (
 func main() {
 	natsd.MaybeChildMain()
 	var cfg drill.Config
-	flag.DurationVar(&cfg.Duration, "duration", 20*time.Minute, "of the faults; settling comes on top")
-	flag.Uint64Var(&cfg.Seed, "seed", 1, "from which the plan of faults follows")
+	flag.DurationVar(&cfg.Duration, "duration", 20*time.Minute, "how long faults are injected; settling takes extra time")
+	flag.Uint64Var(&cfg.Seed, "seed", 1, "random seed of the fault plan")
 	flag.Float64Var(&cfg.Rate, "rate", 80, "events a second")
 	flag.BoolVar(&cfg.Keep, "keep", false, "keep logs, journals and databases also when everything is clean")
 	flag.BoolVar(&cfg.Verbose, "v", false, "say each fault as it begins")

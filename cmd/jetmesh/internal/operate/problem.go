@@ -177,15 +177,15 @@ func explain(err error) error {
 	e := own(refused.Code, refused.Title, refused.Detail, ExitUnreachable)
 	switch foreign := errors.Is(err, client.ErrForeign); {
 	case foreign && e.Code == "":
-		e.Code, e.Exit, e.Advice = codeFailed, ExitFailed, "Something else listens there, or is in between: check --admin-url."
+		e.Code, e.Exit, e.Advice = codeFailed, ExitFailed, "Another program or a proxy answered: check --admin-url."
 	case foreign:
-		e.Status, e.Advice = refused.Status, "A proxy before it may answer while it is away."
+		e.Status, e.Advice = refused.Status, "A proxy may be answering while the admin server is down."
 	case e.Code == client.CodeInterrupted:
 		e.Exit = ExitInterrupted
 	case e.Code == client.CodeTimeout:
-		e.Advice = "Look at its /readyz and its log, or give it longer with --admin-timeout."
+		e.Advice = "Check the admin server's /readyz and log, or raise --admin-timeout."
 	default:
-		e.Advice = "Does the admin server run there? --admin-url or JETMESH_ADMIN_URL say where it is."
+		e.Advice = "Check that the admin server is running at --admin-url or JETMESH_ADMIN_URL."
 	}
 	return e
 }
@@ -199,15 +199,15 @@ func meaning(code string, status int) (exit int, advice string) {
 	case client.CodeDenied:
 		return ExitDenied, "Use a token that was made with that permission: jetmesh token create --permission."
 	case "cross_site":
-		return ExitDenied, "The admin server does not know itself by the host in --admin-url."
+		return ExitDenied, "The admin server does not accept the host name in --admin-url."
 	case client.CodeNotFound:
 		return ExitNotFound, ""
 	case "no_such_path", "method_not_allowed":
-		return ExitFailed, "Is the admin server's version another than this program's?"
+		return ExitFailed, "Check that the admin server has this program's version."
 	case client.CodePrecondition:
-		return ExitConflict, "It was changed meanwhile: look at it again, and give its new etag if it is still to be done."
+		return ExitConflict, "The record has changed: show it again, and retry with its new etag if needed."
 	case client.CodeKeyReused:
-		return ExitConflict, "Something else was done under that key: leave --idempotency-key away, or give another."
+		return ExitConflict, "That key was used for another request: omit --idempotency-key, or give a new key."
 	case client.CodeTransition, client.CodeConflict, client.CodeKeyInUse:
 		return ExitConflict, ""
 	case client.CodeUnavailable, client.CodeTimeout, "too_many_requests":
