@@ -58,7 +58,6 @@ func logOutages(nc *nats.Conn, log zerolog.Logger) {
 
 func (c *connLog) hook(nc *nats.Conn) {
 	server := serverFields(&nc.Opts)
-	//lint:ignore SA1019 the client stops calling this handler once the newer kind is set
 	next, nextOld := nc.DisconnectErrHandler(), nc.Opts.DisconnectedCB
 	nc.SetDisconnectErrHandler(func(nc *nats.Conn, err error) {
 		if err != nil { // nil when the program itself closes or reconnects

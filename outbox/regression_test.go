@@ -82,7 +82,7 @@ func bulk(t *testing.T, env *meshtest.Env, consumer string, bytes, n int) {
 }
 
 // settle sends outcomes as a handler's process would.
-func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...wire.Outcome) {
+func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...mesh.Outcome) {
 	t.Helper()
 	for i := range outcomes {
 		outcomes[i].StartedAt, outcomes[i].PublishedAt = time.Now(), time.Now()
