@@ -67,6 +67,44 @@ func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 	return nil
 }
 
+// placeQueue makes an endpoint's missing queue. An endpoint that is older than the stream of events was restored after a lost store. The
+// router has passed it over until then, so that time becomes a gap.
+func (t *endpointTaps) placeQueue(ctx context.Context, e *endpoints.Endpoint) error {
+	events, err := t.s.Mesh.Events(ctx)
+	if err != nil {
+		return err
+	}
+	if created := events.CachedInfo().Created; e.QueuedAt.Before(created) {
+		if err := t.noteAbsence(ctx, e, created); err != nil {
+			return err
+		}
+	}
+	return t.s.Endpoints.Place(ctx, e)
+}
+
+func (t *endpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, since time.Time) error {
+	m := t.s.Mesh
+	bucket, err := m.Open(ctx, "KV_"+m.Names.WebhooksBucket())
+	if err != nil {
+		return err
+	}
+	restored, err := bucket.GetMsg(ctx, e.Revision)
+	if err != nil {
+		return err
+	}
+	own, err := t.s.ownSources(ctx)
+	if err != nil {
+		return err
+	}
+	for _, consumer := range e.Consumers {
+		gap := mesh.QueueGap{Consumer: consumer, Source: own[0], Since: since, Until: restored.Time}
+		if err := m.AddQueueGap(ctx, endpoints.SubscriptionOf(e.ID), gap); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 const refillEvery = 3 * time.Second
 
 // refillQueues brings the events of this outbox that found their queue full, until ctx ends.

@@ -130,6 +130,9 @@ func TestStoredEndpointMovesToAQueueWithItsPlace(t *testing.T) {
 		_, err := m.Subscription(t.Context(), e.Subscription)
 		return errors.Is(err, mesh.ErrNoSubscription)
 	})
+	if _, err := m.EndSubscription(t.Context(), e.Subscription, mesh.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
+		t.Errorf("ending a queue as a subscription: %v", err)
+	}
 	as[client.Replayed](s, s.token, "POST", fmt.Sprintf("/dead-letters/%d/replay", dead[0].Seq), "", 200)
 	ids = append(ids, writeFor(env, "acme"))
 	c.await(t, 1, ids...)

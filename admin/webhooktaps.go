@@ -82,7 +82,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 		tap := taps[name]
 		delete(taps, name)
 		_, hasQueue := queues[name]
-		placed := (hasQueue || !e.Queued()) && (!e.HasDurable() || tap != nil && tap.Durable != nil)
+		placed := !e.HasDurable() || tap != nil && tap.Durable != nil
 		for _, consumer := range e.Consumers {
 			if router := endpoints.RouterOf(consumer); e.Queued() && !routed[router] {
 				routed[router] = true
@@ -90,6 +90,8 @@ func (t *endpointTaps) look(ctx context.Context) error {
 			}
 		}
 		switch {
+		case e.Queued() && !hasQueue:
+			note(t.placeQueue(ctx, e), name)
 		case !placed:
 			note(t.s.Endpoints.Place(ctx, e), name)
 		case e.Queued():

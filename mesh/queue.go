@@ -68,13 +68,30 @@ func (m *Mesh) RemoveQueue(ctx context.Context, name string) error {
 
 // Destination is [Mesh.Subscription] that also finds queues.
 func (m *Mesh) Destination(ctx context.Context, name string) (SubscriptionState, error) {
-	if strings.HasPrefix(name, QueuePrefix) && validName(name, maxConsumer) {
-		q := new(Queue)
-		if _, found, err := m.checkpoints.get(ctx, queueKey(name), q); err != nil || found {
-			return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: q}, err
-		}
+	if q, found, err := m.queueNamed(ctx, name); err != nil || found {
+		return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: &q}, err
 	}
 	return m.Subscription(ctx, name)
+}
+
+func (m *Mesh) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
+	if strings.HasPrefix(name, QueuePrefix) && validName(name, maxConsumer) {
+		_, found, err = m.checkpoints.get(ctx, queueKey(name), &q)
+	}
+	return q, found, err
+}
+
+var errIsQueue = errors.New("is the queue of a webhook endpoint: use `jetmesh webhooks`")
+
+// noSubscription is the error for a name that has neither durable nor checkpoint.
+func (m *Mesh) noSubscription(ctx context.Context, name string) error {
+	switch _, found, err := m.queueNamed(ctx, name); {
+	case err != nil:
+		return err
+	case found:
+		return fmt.Errorf("%w: %q %w", ErrNoSubscription, name, errIsQueue)
+	}
+	return fmt.Errorf("%w: %.80q", ErrNoSubscription, name)
 }
 
 // Exists reports whether the server keeps events for the subscription.

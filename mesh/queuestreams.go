@@ -40,6 +40,9 @@ type WebhookStreams struct {
 	QueueBytes   int64 // of all waiting events; default 512 MiB
 	QueueDepth   int64 // waiting events of one endpoint; default 10,000, at least 2
 	FailureBytes int64 // of the log of failed requests; default 128 MiB
+
+	// NoNewQueues leaves MESH_HOOKS out unless it exists, so that endpoints keep their durables.
+	NoNewQueues bool
 }
 
 const queueDepth = 10_000
@@ -59,17 +62,25 @@ func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (s
 			return err
 		}
 		replicas, n := events.CachedInfo().Config.Replicas, m.Names
-		states = []StreamState{
-			m.applyOptional(ctx, sizes.QueueBytes, sizes.QueueDepth, jetstream.StreamConfig{
+		queues := !sizes.NoNewQueues
+		if !queues {
+			if queues, err = m.HasStream(ctx, n.QueuesStream()); err != nil {
+				return err
+			}
+		}
+		if states = nil; queues {
+			states = append(states, m.applyOptional(ctx, sizes.QueueBytes, sizes.QueueDepth, jetstream.StreamConfig{
 				Name: n.QueuesStream(), Subjects: []string{n.QueueSubject("*")}, Description: "events that wait for webhook endpoints", Replicas: replicas,
 				MaxBytes: 512 << 20, MaxMsgsPerSubject: queueDepth, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true, Duplicates: events.CachedInfo().Config.Duplicates,
-			}),
-			m.applyOptional(ctx, sizes.FailureBytes, 0, jetstream.StreamConfig{
-				Name: n.FailedAttemptsStream(), Subjects: []string{n.FailedAttemptSubject("*")}, Description: "failed requests to webhook endpoints", Replicas: replicas,
-				MaxBytes: 128 << 20, MaxMsgsPerSubject: 10_000, MaxAge: 30 * 24 * time.Hour, Discard: jetstream.DiscardOld,
-			}),
+			}))
+			err = states[0].Err
 		}
-		return errors.Join(states[0].Err, states[1].Err)
+		failures := m.applyOptional(ctx, sizes.FailureBytes, 0, jetstream.StreamConfig{
+			Name: n.FailedAttemptsStream(), Subjects: []string{n.FailedAttemptSubject("*")}, Description: "failed requests to webhook endpoints", Replicas: replicas,
+			MaxBytes: 128 << 20, MaxMsgsPerSubject: 10_000, MaxAge: 30 * 24 * time.Hour, Discard: jetstream.DiscardOld,
+		})
+		states = append(states, failures)
+		return errors.Join(err, failures.Err)
 	})
 	return states, err
 }

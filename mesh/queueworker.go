@@ -26,11 +26,15 @@ type queueWorker struct {
 	waiting   []queueEntry        // by due time
 	followers map[uint64][]uint64 // of an ordered queue: the sequences behind each aggregate's unsettled event
 	running   int
+	bytes     int       // of the running payloads
 	window    int       // requests at once: grows with each success and halves with each failure, so a hanging endpoint holds few
 	quiet     time.Time // nothing starts before
 }
 
 const firstWindow = 4
+
+// queueShare bounds the payloads that one queue holds, so that a hanging endpoint with batches of large events leaves memory to the others.
+const queueShare = queueMemory / 32
 
 type queueEntry struct {
 	seq       uint64
@@ -41,6 +45,7 @@ type queueEntry struct {
 type queueResult struct {
 	queueEntry
 	queueOutcome
+	bytes int
 }
 
 var aggregateSeed = maphash.MakeSeed()
@@ -67,7 +72,7 @@ func (w *queueWorker) run(taking, handlers context.Context) (empty bool) {
 		switch {
 		case w.running == 0 && len(w.waiting) == 0 && w.next > last:
 			return true
-		case wait > 0 || w.running >= w.window*h.Batch:
+		case wait > 0 || w.running >= w.window*h.Batch || w.bytes >= queueShare:
 		case due || w.next <= last:
 			if err := w.start(taking, handlers, h, due, last); err != nil && taking.Err() == nil {
 				w.r.failed(err)
@@ -128,10 +133,12 @@ func (w *queueWorker) start(taking, handlers context.Context, h *QueueHandler, r
 		return nil
 	}
 	w.running++
+	size := len(msg.Data)
+	w.bytes += size
 	go func() { // run waits for it
 		outcome := d.run(taking, handlers)
 		w.r.memory.Release(memory)
-		w.ended <- queueResult{entry, outcome}
+		w.ended <- queueResult{entry, outcome, size}
 	}()
 	return nil
 }
@@ -203,6 +210,7 @@ func (w *queueWorker) schedule(e queueEntry, delay time.Duration) {
 
 func (w *queueWorker) settle(r queueResult) {
 	w.running--
+	w.bytes -= r.bytes
 	if r.failed {
 		w.window = max(w.window/2, 2) // two, so that one event that always hangs does not block the others
 	} else if r.settled {

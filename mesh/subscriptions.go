@@ -94,7 +94,7 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 	}
 	found := slices.DeleteFunc(list, func(s SubscriptionState) bool { return s.Name != name })
 	if len(found) == 0 {
-		return SubscriptionState{}, fmt.Errorf("%w: %.80q", ErrNoSubscription, name)
+		return SubscriptionState{}, m.noSubscription(ctx, name)
 	}
 	// The name may be a former one of another subscription, or have been of another kind before.
 	slices.SortStableFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(a.gone(), b.gone()) })
@@ -154,7 +154,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
-		if !claimed && o.Forget && validName(name, maxConsumer) { // it may have ended before, and left failures
+		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && validName(name, maxConsumer) { // it may have ended before, and left failures
 			if left, forgetErr := m.forgetFailures(ctx, name); forgetErr != nil || left != (Ended{}) {
 				return left, forgetErr
 			}

@@ -187,6 +187,9 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	refund := command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "1", IdempotencyKey: "refund-1", Payload: []byte(`{}`)}
 	direct, err := commands().Enqueue(t.Context(), refund)
 	c.check(err)
+	_, err = c.admin.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
+	c.check(err)
+	c.check(c.admin.Enqueue(t.Context(), "hook_a", meshtest.Event("mail"), ""))
 	var written command.Enqueued
 	refund.IdempotencyKey = "refund-2"
 	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) (err error) { written, err = command.EnqueueTx(t.Context(), tx, refund); return err }))
@@ -217,4 +220,9 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	c.expectEffect(direct.Command.ID)
 	c.expectEffect(written.Command.ID)
 	c.eachOnce()
+	copied, err := mesh.New(next.Connect(mesh.RoleWebhook), mesh.Config{Logger: c.Log})
+	c.check(err)
+	if depths, err := copied.QueueDepths(t.Context(), "*"); depths.Waiting["hook_a"] != 1 {
+		t.Errorf("webhook queues of the copy: %+v, %v", depths, err)
+	}
 }

@@ -108,6 +108,6 @@ func (d *dev) applyTopology(ctx context.Context) error {
 	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return err
 	}
-	_, err = m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
+	_, err = m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{NoNewQueues: true})
 	return err
 }

@@ -48,13 +48,19 @@ Relay and handlers only look whether the streams are there.`,
 				return usageError{errors.New("--size needs --change")}
 			}
 			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
+				if !queues && (hooks.QueueBytes != 0 || hooks.QueueDepth != 0) {
+					if has, err := m.HasStream(ctx, m.Names.QueuesStream()); err == nil && !has {
+						return usageError{errors.New("there are no webhook queues to size: add --webhook-queues")}
+					}
+				}
 				var states []mesh.StreamState
 				if !change {
 					states, err = m.ApplyStreams(ctx, t)
 				} else if states, err = m.ChangeStreams(ctx, t, sizes); errors.As(err, new(*mesh.FieldError)) {
 					return usageError{err}
 				}
-				if err == nil && queues {
+				if err == nil {
+					hooks.NoNewQueues = !queues
 					var optional []mesh.StreamState
 					optional, err = m.ApplyWebhookStreams(ctx, hooks)
 					states = append(states, optional...)
@@ -79,7 +85,7 @@ Relay and handlers only look whether the streams are there.`,
 	registerTopology(cmd.Flags(), &t)
 	cmd.Flags().BoolVar(&change, "change", false, "alter the replicas and sizes of streams that exist")
 	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
-	cmd.Flags().BoolVar(&queues, "webhook-queues", true, "make the streams for many webhook endpoints, which the first release cannot deliver from")
+	cmd.Flags().BoolVar(&queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone, so upgrade all processes first")
 	cmd.Flags().Int64Var(&hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
 	cmd.Flags().Int64Var(&hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
 	cmd.Flags().Int64Var(&hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")

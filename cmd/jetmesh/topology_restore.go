@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +11,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
 )
 
 func newTopologyRestore(s *settings) *cobra.Command {
@@ -51,6 +53,9 @@ admin server's --backup-key, which has encrypted the secrets.`,
 						fmt.Fprintf(cmd.OutOrStdout(), "restored %s\n", what)
 					}
 				})
+				if err == nil {
+					err = restoreQueues(ctx, m)
+				}
 				switch {
 				case err != nil:
 					return err
@@ -67,4 +72,17 @@ admin server's --backup-key, which has encrypted the secrets.`,
 	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
 	argument(cmd, "without-secrets")
 	return cmd
+}
+
+// restoreQueues makes the stream of webhook queues if an endpoint needs it, which a plain topology apply cannot know.
+func restoreQueues(ctx context.Context, m *mesh.Mesh) error {
+	list, err := endpoints.NewRegistry(m).Current(ctx)
+	if err != nil || !slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
+		return err
+	}
+	states, err := m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
+	if err == nil && states[0].State == mesh.StreamSkipped {
+		return fmt.Errorf("webhook endpoints need the stream %s, which `jetmesh topology apply --webhook-queues` makes: %s", states[0].Stream, states[0].Note)
+	}
+	return err
 }

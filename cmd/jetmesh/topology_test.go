@@ -21,7 +21,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		return strings.Split(strings.TrimSpace(stdout.String()), "\n"), stderr.String(), code
 	}
 	all := func(state string) []string {
-		lines := []string{"MESH_EVENTS", "MESH_DEAD", "MESH_OUTCOMES", "KV_mesh-failures", "KV_mesh-floors", "MESH_COMMANDS", "KV_mesh-commands", "KV_mesh-admin", "MESH_AUDIT", "KV_mesh-rules", "MESH_NOTIFICATIONS", "KV_mesh-webhooks", "MESH_WEBHOOK_ATTEMPTS", "MESH_HOOKS", "MESH_WEBHOOK_FAILURES"}
+		lines := []string{"MESH_EVENTS", "MESH_DEAD", "MESH_OUTCOMES", "KV_mesh-failures", "KV_mesh-floors", "MESH_COMMANDS", "KV_mesh-commands", "KV_mesh-admin", "MESH_AUDIT", "KV_mesh-rules", "MESH_NOTIFICATIONS", "KV_mesh-webhooks", "MESH_WEBHOOK_ATTEMPTS", "MESH_WEBHOOK_FAILURES"}
 		for i := range lines {
 			lines[i] = state + " " + lines[i]
 		}
@@ -37,6 +37,13 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 	}
 	if lines, errors, code = apply(mesh.RoleAdmin); code != exitOK || !slices.Equal(lines, all("exists  ")) {
 		t.Fatalf("again: exit code %d, %q, %s", code, lines, errors)
+	}
+	for _, step := range [][2]string{
+		{"--webhook-queue-depth=50", "add --webhook-queues"}, {"--webhook-queues", "created  MESH_HOOKS"}, {"--webhook-queue-depth=50", "changed  MESH_HOOKS"},
+	} {
+		if lines, errors, _ = apply(mesh.RoleAdmin, step[0]); !strings.Contains(strings.Join(lines, "\n")+errors, step[1]) {
+			t.Errorf("%s: %q, %s", step[0], lines, errors)
+		}
 	}
 	lines, _, code = apply(mesh.RoleAdmin, "--audit-retention", "24h")
 	if code != exitFailure || !strings.HasPrefix(lines[8], "differs  MESH_AUDIT: max_age is 48h") {

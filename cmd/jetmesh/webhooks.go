@@ -64,10 +64,10 @@ func newWebhooksList(s *settings) *cobra.Command {
 	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
-			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS")
+			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS", "PAUSED UNTIL")
 			t.Piped("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE")
 			for _, e := range a.Value.Items {
-				t.Row(e.Id, e.Name, yesNo(e.Enabled), e.FailingSince, e.Url, operate.Clip(strings.Join(e.EventTypes, " "), 60), strings.Join(e.Consumers, " "))
+				t.Row(e.Id, e.Name, yesNo(e.Enabled), e.FailingSince, e.Url, operate.Clip(strings.Join(e.EventTypes, " "), 60), strings.Join(e.Consumers, " "), operate.Time(e.PausedUntil))
 			}
 		})
 	})

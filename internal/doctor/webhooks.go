@@ -80,7 +80,7 @@ func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err
 		return nil, err
 	} else if !has {
 		return []Finding{ok("%d endpoints need the stream %s, which is missing or denied", len(queues), stream).
-			level(Error, "give the NATS users the rights of `jetmesh topology permissions`, then run `jetmesh topology apply`")}, nil
+			level(Error, "give the NATS users the rights of `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}, nil
 	}
 	runners, _, err := e.m.QueueRunners(ctx)
 	if err != nil {

@@ -64,7 +64,7 @@ func (r Registry) admit(ctx context.Context, e *Endpoint) (queued bool, err erro
 	}
 	if err == nil && full && !queued {
 		err = &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would be that of one more than %d endpoints with a durable of their own: "+
-			"remove one, or run `jetmesh topology apply`, after which only owners need a durable", mostDurables)}
+			"remove one, or run `jetmesh topology apply --webhook-queues`, after which only owners need a durable", mostDurables)}
 	}
 	return queued, err
 }

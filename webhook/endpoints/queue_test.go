@@ -1,6 +1,7 @@
 package endpoints_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/promtest"
@@ -222,4 +225,41 @@ func TestFailingAndPausedEndpointsShowAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.await(t, "down", 2)
+}
+
+func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
+	t.Parallel()
+	f := newQueueFixture(t)
+	enqueue := func(queue string, size int) {
+		e := meshtest.Event("webhook")
+		e.ID, e.Source, e.Time, e.Payload = uuid.NewString(), "test", time.Now(), make([]byte, size)
+		if err := f.m.Enqueue(t.Context(), queue, e, ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const share = 16 // events of 256 KiB
+	for range share + 2 {
+		enqueue("hook_hangs", 256<<10)
+	}
+	var hanging, delivered atomic.Int32
+	outage, end := context.WithCancel(t.Context())
+	defer end()
+	handler := &mesh.QueueHandler{Concurrency: 16, Batch: 100, Handle: func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.Subscription == "hook_hangs" {
+			hanging.Add(1)
+			<-outage.Done()
+		}
+		delivered.Add(1)
+		return nil
+	}}
+	runner := mesh.NewQueueRunner(f.m, func(string) *mesh.QueueHandler { return handler })
+	f.Run("runner of queues", func(ctx context.Context) error { runner.Run(ctx); return nil })
+	meshtest.Await(t, "deliveries to hang", func() bool { return hanging.Load() >= share })
+	enqueue("hook_well", 1)
+	meshtest.Await(t, "the other queue's event", func() bool { return delivered.Load() == 1 })
+	if n := hanging.Load(); n != share {
+		t.Errorf("%d payloads are held", n)
+	}
+	end()
+	meshtest.Await(t, "all events", func() bool { return delivered.Load() == share+3 })
 }

@@ -99,7 +99,7 @@ const gap = "  "
 func (t *Table) Flush() error {
 	for n, row := range t.rows {
 		if t.piped != nil {
-			t.rows[n] = make([]string, len(row))
+			t.rows[n] = make([]string, len(t.piped))
 			for to, from := range t.piped {
 				t.rows[n][to] = row[from]
 			}

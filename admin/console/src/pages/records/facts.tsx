@@ -22,7 +22,7 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
         {row('Key', r.idempotencyKey && <span class="mono">{r.idempotencyKey}</span>, r.idempotencyKey)}
         {row('Trace', r.traceId && <><a class="link mono" href={link('find', { id: r.traceId })}>{r.traceId}</a>{traceUrl && <> <a class="link nowrap" href={traceUrl} target="_blank" rel="noreferrer">Open trace</a></>}</>, r.traceId)}
         {row('Written', <At at={r.createdAt} />)}
-        {row('Failures', `${r.retryCount}, of ${r.maxRetries} allowed`)}
+        {row('Failures', r.retryCount > r.maxRetries ? `${r.retryCount}, with those after replays` : `${r.retryCount}, of ${r.maxRetries} allowed`)}
         {row('Error', r.errorCode && <a class="link mono" href={link(kind.path, kind.noun === 'event' ? { errorCode: r.errorCode, consumer: r.consumer } : { status: r.status, consumer: r.consumer })}>{r.errorCode}</a>)}
         {row('Copy of', r.duplicateOf && <a class="link mono" href={link(kind.path, r.duplicateOf)}>{r.duplicateOf}</a>)}
       </dl>

@@ -42,7 +42,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
         return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. It waits for a person.{paused}</>;
       }
       if (r.retryCount === 0) return <>{r.consumer} takes nothing now. {paused || `It is offered again by itself${comes(r)}, and spends no retries.`}</>;
-      return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}, of {r.maxRetries} allowed. {paused || `It is tried again by itself${comes(r)}.`}</>;
+      return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && `, of ${r.maxRetries} allowed`}. {paused || `It is tried again by itself${comes(r)}.`}</>;
     case 'pending':
     default:
       return <>{waiting(kind, r, owner)}{paused}</>;

@@ -71,6 +71,7 @@ function Key({ sub, name, again }: { sub: Subscription; name: string; again: () 
 function AtHead({ sub, head: { event, etag, record, behind, atLeast }, again }: { sub: Subscription; head: Head; again: () => void }): JSX.Element {
   const next = record?.nextRetryAt ?? event.nextRetryAt;
   const wait = next ? Date.parse(next) - now.value : 0;
+  const [attempt, most] = [record?.retryCount ?? event.retryCount, record?.maxRetries ?? event.maxRetries];
   const since = record?.attempts?.[0]?.startedAt ?? event.createdAt;
   const target = { id: event.id, name: eventName(event), etag, after: again };
   return (
@@ -78,7 +79,7 @@ function AtHead({ sub, head: { event, etag, record, behind, atLeast }, again }: 
       {' '}<span class="faint">for <Ago at={since} /></span>
       <p class="dim">
         <a class="link" href={link('events', event.id)}>{event.eventType}</a> fails: {record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode}.{' '}
-        Attempt {record?.retryCount ?? event.retryCount} of {record?.maxRetries ?? event.maxRetries}{wait > 0 ? `, the next in ${span(wait)}` : ''}.
+        Attempt {attempt}{attempt <= most && ` of ${most}`}{wait > 0 ? `, the next in ${span(wait)}` : ''}.
       </p>
       {behind.length > 0 && (
         <p class="dim">

@@ -138,7 +138,7 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
     ['Delivery', [e.ordered && 'ordered by aggregate', (e.batchSize ?? 1) > 1 && `batches of up to ${e.batchSize ?? 1}`].filter(Boolean).join(', ')],
     ['Transformation', e.transform && <span class="mono">{e.transform}</span>],
     ['Credentials', [e.tls?.ca && 'own CA', e.tls?.certificate && 'client certificate', e.oauth && `OAuth as ${e.oauth.clientId ?? ''}`].filter(Boolean).join(', ')],
-    ['Signed', e.signingEnabled ? <>with {e.signatureScheme || 'sha256'}{ends && <>; the old secret ends at <Until at={ends} /></>}</> : 'not at all'],
+    ['Signed', e.signingEnabled ? <>with {e.signatureScheme === 'both' ? 'Standard Webhooks and sha256' : e.signatureScheme || 'sha256'}{ends && <>; the old secret ends at <Until at={ends} /></>}</> : 'not at all'],
     ['Headers', headers.join(', ')],
     ['Request', [e.method, e.contentType].filter(Boolean).join(', ')],
     ['Success is', e.successStatusMin || e.successStatusMax ? `${e.successStatusMin ?? 200} to ${e.successStatusMax ?? 299}` : ''],
