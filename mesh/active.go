@@ -46,7 +46,7 @@ func (o *order) take(handlers context.Context, msg *pulled) {
 	switch {
 	case o.r.stopped:
 		if err := msg.Nak(); err != nil {
-			o.r.log.Debug().Err(err).Msg("hand back")
+			o.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 		}
 		return
 	case o.term == nil || o.term.Err() != nil:
@@ -222,7 +222,7 @@ func (o *order) beat() {
 	o.r.mu.Unlock()
 	for _, h := range list {
 		if err := h.InProgress(); err != nil {
-			o.r.log.Debug().Err(err).Msg("heartbeat")
+			o.r.log.Debug().Err(err).Msg("cannot send a heartbeat")
 			return
 		}
 	}

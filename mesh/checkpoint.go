@@ -111,15 +111,15 @@ func misplaced(ctx context.Context, stream jetstream.Stream, d Durable, checkpoi
 		}
 		holds = !cut
 		if cut && d.AckFloor >= checkpoint.Seq {
-			why = fmt.Sprintf("the stream has lost its end since message %d was answered, and other messages have taken the numbers", checkpoint.Seq)
+			why = fmt.Sprintf("the stream lost its latest messages after message %d was acked, and their sequence numbers were reused", checkpoint.Seq)
 		}
 	}
 	switch {
 	case d.Delivered > info.State.LastSeq:
-		why = fmt.Sprintf("it stands at message %d beyond the stream's last, %d, and would not deliver what comes next", d.Delivered, info.State.LastSeq)
+		why = fmt.Sprintf("the durable is at message %d, beyond the stream's last message %d, and would skip new messages", d.Delivered, info.State.LastSeq)
 	case holds && d.Delivered < checkpoint.Seq:
 		// Delivered but not answered is another matter: that much a crash may take, and is delivered again.
-		why = fmt.Sprintf("its server set it back to message %d, which was past %d", d.Delivered, checkpoint.Seq)
+		why = fmt.Sprintf("the server reset the durable to message %d, before its checkpoint at %d", d.Delivered, checkpoint.Seq)
 	}
 	return why, holds, nil
 }
@@ -139,7 +139,7 @@ func (m *Mesh) checkpoint(runners []*runner) {
 			continue // it never began
 		}
 		if _, err := r.inspect(ctx); err != nil {
-			r.log.Debug().Err(err).Msg("last checkpoint")
+			r.log.Debug().Err(err).Msg("cannot store the final checkpoint")
 		}
 	}
 }

@@ -60,7 +60,7 @@ func Clashes(processes []Process, now time.Time) []Clash {
 func (m *Mesh) warnOfClashes(ctx context.Context, own Process) {
 	processes, err := m.Processes(ctx)
 	if err != nil {
-		m.log.Debug().Err(err).Msg("other processes of these subscriptions are not known")
+		m.log.Debug().Err(err).Msg("cannot list the other processes of these subscriptions")
 		return
 	}
 	for _, c := range Clashes(processes, m.Now()) {

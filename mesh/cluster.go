@@ -74,11 +74,11 @@ func placed(err error) error {
 	case !errors.As(err, &api):
 		return err
 	case api.ErrorCode == codeNotClustered:
-		return fmt.Errorf("3 replicas need a cluster of three servers, and this one stands alone: set replicas to 1, or make it a cluster: %w", err)
+		return fmt.Errorf("3 replicas need a cluster of three servers, but the server is standalone: set replicas to 1, or set up a cluster: %w", err)
 	case api.ErrorCode == codeNoStorage:
-		return fmt.Errorf("the server has no room left for what it reserves: raise max_file_store in its configuration, or make the mesh's streams smaller: %w", err)
+		return fmt.Errorf("JetStream storage is fully reserved: raise max_file_store in the server's configuration, or make the mesh's streams smaller: %w", err)
 	case noRoom(api):
-		return fmt.Errorf("the cluster's servers have no room for it: raise max_file_store in their configuration, or make the mesh's streams smaller: %w", err)
+		return fmt.Errorf("the cluster's JetStream storage is fully reserved: raise max_file_store on its servers, or make the mesh's streams smaller: %w", err)
 	case api.ErrorCode == codeNoPeers:
 		return fmt.Errorf("each replica needs a server of its own: start the missing servers, or set replicas to 1: %w", err)
 	}

@@ -31,15 +31,15 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
-	buildDesc = desc("jetmesh_build_info", "Always 1; the labels tell which jetmesh runs in this process.", version.LabelNames...)
+	buildDesc = desc("jetmesh_build_info", "Always 1. The labels give the jetmesh version of this process.", version.LabelNames...)
 	upDesc    = desc("jetmesh_mesh_up",
-		"1 if the NATS server answered the last question for the subscriptions' durables, at most 5 seconds ago; 0 if not, then the metrics it would have told are missing.")
+		"1 if the latest NATS query for the subscriptions' durables succeeded (at most 5 seconds ago). If 0, the metrics read from NATS are missing.")
 	runningDesc = desc("jetmesh_handlers_running",
-		"Handlers at work now, among them those that were given up at their timeout and have not returned.", "subscription")
+		"Running handlers, including those that were abandoned at their timeout and have not returned.", "subscription")
 	slotsDesc   = desc("jetmesh_handler_slots", "Handlers that may run at once in this process: the subscription's Concurrency.", "subscription")
 	activeDesc  = desc("jetmesh_ordered_lease_held", "1 if this process is the active one of an ordered subscription, 0 if it stands by.", "subscription")
 	lagDesc     = desc("jetmesh_subscription_pending_messages", "Messages in the stream that were not delivered yet to any process of the subscription.", "subscription")
-	ackDesc     = desc("jetmesh_subscription_ack_pending_messages", "Messages delivered and not answered for good: they are being handled, or wait for a retry.", "subscription")
+	ackDesc     = desc("jetmesh_subscription_ack_pending_messages", "Delivered but unacked messages: being handled, or waiting for a retry.", "subscription")
 	depthDesc   = desc("jetmesh_dead_letter_depth", "Dead letters of the subscription that are stored.", "subscription")
 	deadAgeDesc = desc("jetmesh_dead_letter_oldest_age_seconds", "Age of the subscription's oldest dead letter, in seconds; 0 if there is none.", "subscription")
 	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, activeDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
@@ -179,7 +179,7 @@ func (c *collector) look(m *Mesh, runners []*runner) (sample, map[string]deadLet
 		ctx, cancel := context.WithTimeout(context.Background(), deadTime)
 		defer cancel()
 		if err := c.lookAtDead(ctx, m, runners, now); err != nil && m.nc.IsConnected() {
-			m.log.Warn().Err(err).Msg("metrics lack what there is of dead letters; may this user look at them?")
+			m.log.Warn().Err(err).Msg("cannot read dead letters for metrics: check the NATS user's permissions")
 		}
 	}
 	return c.sample, c.dead.by

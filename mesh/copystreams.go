@@ -21,7 +21,7 @@ func (m *Mesh) CopyStreams(ctx context.Context, to *Mesh, replicas int, copied f
 		return fieldErrorf("replicas", "must be 1 or 3, not %d", replicas)
 	}
 	if m.nc.ConnectedServerId() == to.nc.ConnectedServerId() && m.nc.ConnectedUrl() == to.nc.ConnectedUrl() {
-		return fieldErrorf("target", "is the NATS that the mesh is on: name the new one")
+		return fieldErrorf("target", "is the mesh's current NATS: name the new one")
 	}
 	streams, err := m.Streams(ctx)
 	if err != nil {
@@ -39,7 +39,7 @@ func (m *Mesh) CopyStreams(ctx context.Context, to *Mesh, replicas int, copied f
 			return err
 		}
 		if other := streamNamed(there, s.Config.Name); other != nil && !sameEnd(s, other) {
-			return refuseChange("the new NATS has a stream %s that is no copy of the present one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
+			return refuseChange("the new NATS has a stream %s that is not a copy of the current one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
 		}
 	}
 	for _, s := range streams {

@@ -17,7 +17,7 @@ func parseCursor(version string, filter any, cursor string) (below uint64, err e
 	_, scanErr := fmt.Sscanf(string(data), version+".%16x.%d", &hash, &below)
 	switch {
 	case decodeErr != nil || scanErr != nil || below == 0:
-		return 0, fieldErrorf("cursor", "is none that a list has returned")
+		return 0, fieldErrorf("cursor", "is not a cursor that a list returned")
 	case cursorOf(version, filter, below) != cursor:
 		return 0, fieldErrorf("cursor", "belongs to a list with another filter")
 	}

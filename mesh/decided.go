@@ -100,10 +100,10 @@ func (d *decided) follow(ctx context.Context, m *Mesh) {
 	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, read.Follower{
 		Take:   func(msg *read.Message) { d.add(msg); d.lookSoon(); m.notice(msg.Subject) },
 		Look:   d.look,
-		Failed: func(err error) { logRare(m.log, err).Msg("open decisions cannot be followed, trying again") },
+		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch open operator decisions, retrying") },
 		Current: func(read.Moment) {
 			if err := d.drop(ctx); err != nil && ctx.Err() == nil {
-				logRare(m.log, err).Msg("open decisions cannot be listed, trying again")
+				logRare(m.log, err).Msg("cannot list open operator decisions, retrying")
 			}
 		},
 	})

@@ -52,7 +52,7 @@ func (d *delivery) run(handlers context.Context, w worker) {
 // handBack returns a message to the server that was not started.
 func (d *delivery) handBack() {
 	if err := d.msg.Nak(); err != nil {
-		d.r.log.Debug().Err(err).Msg("hand back")
+		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 	}
 	d.r.forget(d)
 }
@@ -65,7 +65,7 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) {
 	d.mu.Unlock()
 	switch {
 	case late:
-		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("a handler that had been given up has returned")
+		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		fault("handled")
 		d.settle(handlers, d.failure)
@@ -89,7 +89,7 @@ func (d *delivery) abandon(handlers context.Context) {
 	d.over = true
 	d.moved = d.r.giveUp(handlers)
 	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).
-		Msg("handler ignores the end of its context and was given up; its goroutine still runs")
+		Msg("handler ignores its context and was abandoned; its goroutine still runs")
 	go func() {
 		defer d.r.running.Done()
 		d.settle(handlers, Failed(CodeTimeout, "handler did not return within %s and ignores its context", d.r.sub.Timeout))
@@ -253,7 +253,7 @@ func (d *delivery) takeBack(handlers context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
 	defer cancel()
 	if _, err := d.r.m.ledger.put(ctx, rec, d.revision); err != nil {
-		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("take back a recorded start")
+		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot remove the handler's start from the failure record")
 	}
 }
 
@@ -335,7 +335,7 @@ func (d *delivery) dead(ctx context.Context) {
 // reject buries a message that is no event of the mesh; there is no row to settle.
 func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
-		Msg("message is no event of the mesh, dead-lettered")
+		Msg("message is not a jetmesh event, dead-lettered")
 	// Nobody kept room in it for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.m.nc.MaxPayload())-wireReserve)]
 	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}

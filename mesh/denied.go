@@ -33,7 +33,7 @@ func (e *PermissionError) Error() string {
 	}
 	switch {
 	case e.Inbox:
-		return fmt.Sprintf("mesh: %s may not receive answers on %s: set the inbox prefix that its permissions name", user, e.Subject)
+		return fmt.Sprintf("mesh: %s may not receive replies on %s: set the inbox prefix that its permissions name", user, e.Subject)
 	case e.Subscribe:
 		return fmt.Sprintf("mesh: %s may not subscribe to %s: its permissions on the server do not allow it", user, e.Subject)
 	}
@@ -194,7 +194,7 @@ func (m *Mesh) logDenials() (stop func()) {
 		defer mu.Unlock()
 		if last.IsZero() || time.Since(last) > deniedEvery {
 			last = time.Now()
-			logFault(m.log, e).Msg("the server denies what the mesh needs")
+			logFault(m.log, e).Msg("the NATS user lacks a permission")
 		}
 		return true
 	}})

@@ -101,7 +101,7 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 	documents.HeadersOnly = true
 	documents.Follow(ctx, read.Follower{
 		Failed: func(err error) {
-			logFault(b.Mesh.log, err).Str("bucket", b.Bucket).Msg("bucket cannot be followed, trying again")
+			logFault(b.Mesh.log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
 		},
 		Begin: func() { current = false },
 		Take: func(*read.Message) {

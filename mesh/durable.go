@@ -117,7 +117,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		if err != nil || why == "" {
 			return c, err
 		}
-		r.log.Error().Str("durable", want.Durable).Str("reason", why).Msg("durable is made anew")
+		r.log.Error().Str("durable", want.Durable).Str("reason", why).Msg("recreating the durable")
 		if err := stream.DeleteConsumer(ctx, want.Durable); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return nil, fmt.Errorf("mesh: delete durable %s: %w", want.Durable, err)
 		}
@@ -126,7 +126,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	case checkpoint == nil:
 		r.sub.Start.apply(&want)
 	case !checkpoint.covers(r.sub.consumers()):
-		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint knows only these consumers: the subscription begins with the oldest event")
+		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint covers only these consumers: the subscription starts at the oldest event")
 	default:
 		if err := checkpoint.resume(ctx, stream, &want); err != nil {
 			return nil, err
@@ -138,7 +138,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		c, err = stream.Consumer(ctx, want.Durable)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("mesh: make durable %s: %w", want.Durable, err)
+		return nil, fmt.Errorf("mesh: create durable %s: %w", want.Durable, err)
 	}
 	if err := r.compare(want, c.CachedInfo().Config); err != nil {
 		return nil, err

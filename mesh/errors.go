@@ -7,7 +7,7 @@ import (
 )
 
 // ErrConflict: somebody else changed a record or a document meanwhile; look at it and decide again.
-var ErrConflict = errors.New("mesh: it was changed by somebody else meanwhile")
+var ErrConflict = errors.New("mesh: the record was changed concurrently")
 
 // FieldError says which field of an event or a setting cannot be accepted, and why.
 // Several come joined with [errors.Join]; find one with [errors.As].

@@ -254,7 +254,7 @@ func checkHeaders(headers map[string]string) error {
 		return nil
 	}
 	if len(headers) > maxHeaders {
-		return fieldErrorf("headers", "are %d, more than the limit of %d", len(headers), maxHeaders)
+		return fieldErrorf("headers", "have %d entries, more than the limit of %d", len(headers), maxHeaders)
 	}
 	var errs []error
 	seen := make(map[string]bool, len(headers))

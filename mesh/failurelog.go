@@ -20,7 +20,7 @@ func (d *delivery) logFailure(rec *Record) {
 // logDeadLetter logs every dead letter, even in a flood: each one needs an operator.
 func (d *delivery) logDeadLetter(rec *Record) {
 	if rec.EventID != "" { // reject has logged a message that is no event
-		d.withFailure(d.r.log.Error(), rec).Msg("handler failed for good, the event is a dead letter")
+		d.withFailure(d.r.log.Error(), rec).Msg("handler failed permanently, the event is a dead letter")
 	}
 }
 

@@ -64,7 +64,7 @@ func (f *fill) tellLocked(log zerolog.Logger, stream string) {
 	if now := time.Now(); f.told.IsZero() || now.Sub(f.told) > fillTold {
 		f.told = now
 		log.Warn().Str("stream", stream).
-			Msg("no room for new failure records: replay or skip what failed, forget subscriptions that are gone, or enlarge the stream")
+			Msg("no room for new failure records: replay or skip failed events, forget removed subscriptions, or enlarge the stream")
 	}
 }
 

@@ -24,7 +24,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 			}
 			for _, d := range r.snapshot() {
 				if err := d.msg.InProgress(); err != nil {
-					r.log.Debug().Err(err).Msg("heartbeat")
+					r.log.Debug().Err(err).Msg("cannot send a heartbeat")
 				}
 			}
 		case now := <-overdue.C:

@@ -86,7 +86,7 @@ func NewScopedKey(consumer, resource, action, businessID string) (ScopedKey, err
 func ParseScopedKey(s string) (ScopedKey, error) {
 	if n := strings.Count(s, ":") + 1; n != 4 {
 		return ScopedKey{}, &KeyError{s, "key", fmt.Sprintf(
-			"has %d part(s), wanted are the 4 of consumer:resource:action:businessId", n)}
+			"has %d part(s), but needs 4: consumer:resource:action:businessId", n)}
 	}
 	return scopedKey(strings.Split(s, ":"), true)
 }

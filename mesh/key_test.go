@@ -132,9 +132,9 @@ func TestBadPartOfANewScopedKeyIsNamed(t *testing.T) {
 
 func TestParseRefusesWhatIsNotCanonical(t *testing.T) {
 	for _, c := range []struct{ key, part, reason string }{
-		{"", "key", "has 1 part(s), wanted are the 4 of consumer:resource:action:businessId"},
-		{"a:b:c", "key", "has 3 part(s), wanted are the 4 of consumer:resource:action:businessId"},
-		{"a:b:c:d:e", "key", "has 5 part(s), wanted are the 4 of consumer:resource:action:businessId"},
+		{"", "key", "has 1 part(s), but needs 4: consumer:resource:action:businessId"},
+		{"a:b:c", "key", "has 3 part(s), but needs 4: consumer:resource:action:businessId"},
+		{"a:b:c:d:e", "key", "has 5 part(s), but needs 4: consumer:resource:action:businessId"},
 		{":b:c:d", "consumer", "is empty"},
 		{"a::c:d", "resource", "is empty"},
 		{"a:b::d", "action", "is empty"},

@@ -14,7 +14,7 @@ import (
 func KeyFrom(dir, user string) (nats.Option, error) {
 	ca, seed := filepath.Join(dir, "ca.pem"), filepath.Join(dir, user+".nk")
 	if _, err := os.Stat(ca); err != nil {
-		return nil, fmt.Errorf("mesh: the certificate of the server's authority: %w", err)
+		return nil, fmt.Errorf("mesh: the server's CA certificate: %w", err)
 	}
 	key, err := nats.NkeyOptionFromSeed(seed)
 	if err != nil {

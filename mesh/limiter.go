@@ -144,7 +144,7 @@ func (l *limiter) run(ctx, handlers context.Context) {
 		n, first, err := l.reserve(ctx, me)
 		switch {
 		case err != nil && !errors.Is(err, ErrConflict) && ctx.Err() == nil:
-			logFault(l.r.log, err).Msg("the subscription's limit cannot be checked: no handler starts until it can")
+			logFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
 			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
 		case err == nil && n > 0 && l.start(handlers, n, first, asked):
 			served, again = time.Now(), time.After(0)

@@ -42,15 +42,15 @@ func newMeters() meters {
 	return meters{
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "jetmesh_handler_duration_seconds",
-			Help: "Time that a handler took from its call to its return, in seconds, whatever it returned.",
+			Help: "Handler duration in seconds, for successes and failures.",
 			// From a query's time to the default timeout of 10 minutes.
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
 		}, []string{"subscription", "event_type"}),
 		outcomes: counter("jetmesh_handler_outcomes_total",
-			"Attempts by how they ended: succeeded, failed (another follows), dead (exhausted, a dead letter), uncounted (cut off at a shutdown, or another delivery was faster).",
+			"Attempts by result: succeeded, failed (will be retried), dead (exhausted, dead-lettered), uncounted (cancelled at shutdown, or another delivery finished first).",
 			"subscription", "event_type", "outcome"),
-		deliveries:   counter("jetmesh_deliveries_total", "Messages that were taken to be handled; an ordered subscription counts each attempt.", "subscription"),
-		redeliveries: counter("jetmesh_redeliveries_total", "Those of the deliveries that were not the first of their message: retries, and what came again after a crash.", "subscription"),
+		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
+		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
 	}
 }

@@ -80,7 +80,7 @@ func (m *Mesh) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (don
 	case !validName(mv.To, maxConsumer):
 		return done, fieldErrorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
 	case mv.From == mv.To:
-		return done, fieldErrorf("to", "must be another name than %s: the name is what keeps the former service's processes out", mv.From)
+		return done, fieldErrorf("to", "must differ from %s: a new name keeps the former service's processes out", mv.From)
 	case mv.Wait < 0:
 		return done, fieldErrorf("wait", "must be positive, not %s", mv.Wait)
 	}

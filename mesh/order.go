@@ -93,7 +93,7 @@ func (o *order) await(ctx context.Context) context.Context {
 func (o *order) keep(ctx, handlers context.Context) {
 	for ctx.Err() == nil {
 		ends, orderly, ok := o.lease.acquire(ctx, func(err error) {
-			logFault(o.r.log, err).Msg("an ordered subscription needs a lease, trying again")
+			logFault(o.r.log, err).Msg("cannot acquire the lease of an ordered subscription, retrying")
 		})
 		if !ok {
 			return
@@ -131,7 +131,7 @@ func (o *order) serve(ctx, handlers context.Context, ends leaseEnd, orderly bool
 	if ctx.Err() != nil {
 		o.handOver()
 	} else {
-		o.r.log.Warn().Msg("the lease of an ordered subscription was lost; its handlers were cut off, their events are delivered again")
+		o.r.log.Warn().Msg("the lease of an ordered subscription was lost; its handlers were cancelled, their events will be redelivered")
 	}
 	end()
 	o.clear()
@@ -166,7 +166,7 @@ func (o *order) void(why error) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
 	if o.term != nil && o.term.Err() == nil {
-		o.r.log.Warn().Err(why).Msg("an ordered subscription begins anew")
+		o.r.log.Warn().Err(why).Msg("ordered subscription restarting")
 		o.end()
 	}
 }
@@ -181,7 +181,7 @@ func (o *order) boundTo(created time.Time) bool {
 	if before.IsZero() || before.Equal(created) {
 		return false
 	}
-	o.void(errors.New("its durable was made anew"))
+	o.void(errors.New("the durable was recreated"))
 	return true
 }
 
@@ -212,6 +212,6 @@ func (o *order) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
 	defer cancel()
 	if err := o.lease.release(ctx); err != nil {
-		o.r.log.Debug().Err(err).Msg("release the lease")
+		o.r.log.Debug().Err(err).Msg("cannot release the lease")
 	}
 }

@@ -16,7 +16,7 @@ import (
 // Errors of [Mesh.ForgetOutbox].
 var (
 	ErrNoOutbox    = errors.New("mesh: no outbox of this source id has a durable or outcomes here")
-	ErrOutboxInUse = errors.New("mesh: a relay reads the outcomes of this outbox: stop it for good, then try again in 5 s")
+	ErrOutboxInUse = errors.New("mesh: a relay reads the outcomes of this outbox: stop that relay permanently, then try again in 5 s")
 )
 
 // UnreadOutcomes counts the messages of the outcomes stream by source id, also those of an outbox whose durable was deleted.

@@ -115,7 +115,7 @@ func (m *Mesh) ReconcilePauses(ctx context.Context) error {
 		if wanted.Equal(there) {
 			continue
 		}
-		m.log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("pause of a subscription follows its checkpoint")
+		m.log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")
 		if err := m.applyPause(ctx, s.Durable.Name); err != nil && !errors.Is(err, ErrNoSubscription) {
 			return err
 		}

@@ -61,7 +61,7 @@ func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 		return err
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("there is more behind the value")
+		return errors.New("unexpected data after the JSON value")
 	}
 	if !p.RequireFields {
 		return nil

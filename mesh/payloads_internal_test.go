@@ -54,7 +54,7 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 		"embedded field is missing": {strict, "", strings.Replace(whole, `"at":"2026-01-02T03:04:05Z",`, "", 1), 0, "field at is missing"},
 		"optional struct":           {strict, "", strings.Replace(whole, "}]", `}],"gift":{}`, 1), 0, "field gift.product is missing"},
 		"null counts as there":      {strict, "", strings.Replace(whole, `[{"product":"tea"}]`, "null", 1), 12, ""},
-		"more behind it":            {strict, "", whole + "{}", 0, "more behind"},
+		"trailing data":             {strict, "", whole + "{}", 0, "after the JSON value"},
 		"older form":                {cents, "", strings.Replace(whole, "total", "euros", 1), 12, ""},
 		"today's form":              {cents, "2", whole, 12, ""},
 		"form of tomorrow":          {cents, "3", whole, 0, `upcast from version "3": not known yet`},

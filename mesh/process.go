@@ -92,7 +92,7 @@ func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 }
 
 // errNotForProcesses: those that were killed may have left much, which only an admin server removes.
-var errNotForProcesses = errors.New("mesh: the bucket of checkpoints is half full, and the rest is not for processes")
+var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
 
 // describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
 // subscription waits for the processes that are listed.
@@ -120,7 +120,7 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 			_, err = change(ctx, m.checkpoints, key, func(now *Process, _ bool) bool { *now = p; return true })
 		}
 		if err != nil && ctx.Err() == nil {
-			m.log.Debug().Err(err).Msg("this process is not shown to operators")
+			m.log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
 		}
 		select {
 		case <-tick.C:

@@ -172,7 +172,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.hear()
 	body := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"idle_heartbeat":%d}`, batch, p.expiry.Nanoseconds(), p.heartbeat.Nanoseconds())
 	if err := p.r.m.nc.PublishRequest(p.subject, reply, body); err != nil {
-		p.r.log.Debug().Err(err).Msg("pull") // repeated after the reconnect
+		p.r.log.Debug().Err(err).Msg("pull request failed") // repeated after the reconnect
 	}
 	return reply
 }
@@ -223,7 +223,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 		return err
 	}
 	if !p.clustered() { // no election explains it: it may have been made anew
-		return fmt.Errorf("mesh: durable %s was away: %w", name, nats.ErrNoResponders)
+		return fmt.Errorf("mesh: durable %s was unavailable: %w", name, nats.ErrNoResponders)
 	}
 	retry.Sleep(ctx, pullRetry)
 	return nil

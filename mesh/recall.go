@@ -39,7 +39,7 @@ func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bo
 			err = o.nakRange(ctx, info, from, min(from+recallChunk-1, last), all)
 		}
 		if err != nil {
-			o.r.log.Debug().Err(err).Msg("recall unacked messages")
+			o.r.log.Debug().Err(err).Msg("cannot recall unacked messages")
 			return
 		}
 	}

@@ -126,7 +126,7 @@ const headerRoom = 1 << 10
 
 // ErrUnreadable: what stands in the place of a failure record is none, as after somebody wrote it by hand. Delete its key
 // in the bucket, and the event's row alone counts.
-var ErrUnreadable = errors.New("it does not decode: delete its key in the bucket of failure records")
+var ErrUnreadable = errors.New("the record does not decode: delete its key in the bucket of failure records")
 
 // ledger reads and writes records. Reads ask the stream's leader: the bucket has no
 // direct access, see [Topology].

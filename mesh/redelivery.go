@@ -80,7 +80,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 	for {
 		rec := d.base()
 		if rec.Starts >= crashLoop {
-			f := Failed(CodeCrashLoop, "the handler was started %d times and never came to an end: it seems to kill its process", rec.Starts+1)
+			f := Failed(CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
 			d.settle(ctx, f)
 			return false

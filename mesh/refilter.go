@@ -26,7 +26,7 @@ type RefilterOptions struct {
 func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	consumers = slices.Compact(slices.Sorted(slices.Values(consumers)))
 	if len(consumers) == 0 {
-		return 0, fieldErrorf("consumers", "are none: to end the subscription, remove it")
+		return 0, fieldErrorf("consumers", "are empty: to end the subscription, remove it")
 	}
 	for _, c := range consumers {
 		err = errors.Join(err, checkConsumer(c))

@@ -22,7 +22,7 @@ func (r *runner) noteRetries(ctx context.Context) {
 		return !same
 	})
 	if err != nil {
-		r.log.Debug().Err(err).Msg("operators do not learn how often the subscription retries")
+		r.log.Debug().Err(err).Msg("cannot store the subscription's retry limit; operators will not see it")
 	}
 }
 
@@ -46,7 +46,7 @@ func (v *retriesView) follow(ctx context.Context, m *Mesh) {
 	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.subject(retriesKey("*"))}
 	source.Follow(ctx, read.Follower{
 		Every:  viewFresh,
-		Failed: func(err error) { logRare(m.log, err).Msg("retries of subscriptions cannot be followed, trying again") },
+		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
 		Take: func(msg *read.Message) {
 			n := 0
 			if msg.Deleted() || json.Unmarshal(msg.Data, &n) != nil {

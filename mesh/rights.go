@@ -80,7 +80,7 @@ func (m *Mesh) checkSettling(ctx context.Context, subs []*Subscription) error {
 		}
 	}
 	if missing != nil {
-		logFault(m.log, missing).Msg("the server denies what the mesh needs")
+		logFault(m.log, missing).Msg("the NATS user lacks a permission")
 	}
 	return nil
 }

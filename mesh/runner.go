@@ -117,7 +117,7 @@ func (r *runner) run(ctx context.Context) {
 	case <-time.After(r.m.cfg.DrainTimeout):
 	}
 	cutOff() // from here on whatever a handler returns is not counted
-	r.log.Warn().Dur("drain_timeout", r.m.cfg.DrainTimeout).Msg("handlers cut off; their events are delivered again")
+	r.log.Warn().Dur("drain_timeout", r.m.cfg.DrainTimeout).Msg("handlers cancelled at shutdown; their events will be redelivered")
 	select {
 	case <-done:
 	case <-time.After(abandonAfter):

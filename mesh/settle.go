@@ -167,12 +167,12 @@ func (m *Mesh) persist(ctx context.Context, what string, do func() error) bool {
 			return true
 		}
 		if ctx.Err() != nil || m.nc.IsClosed() {
-			m.log.Warn().Err(err).Str("what", what).Msg("given up at shutdown; the events are delivered again")
+			m.log.Warn().Err(err).Str("what", what).Msg("stopped retrying at shutdown; the events will be redelivered")
 			return false
 		}
 		denied := errors.Is(err, nats.ErrPermissionViolation)
 		if b.Pause >= time.Second || denied {
-			logFault(m.log, err).Str("what", what).Msg("failed, trying again")
+			logFault(m.log, err).Str("what", what).Msg("NATS request failed, retrying")
 		}
 		if denied {
 			b.Pause = max(b.Pause, time.Second) // it takes a person

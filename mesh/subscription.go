@@ -283,13 +283,13 @@ func (s *Subscription) complete() error {
 	check(len(s.Title) <= 200 && !hasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	check(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	check(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
-	check(s.Limit.valid(), "limit", "free of negative values, with Per at most 1000h and only beside a Rate", fmt.Sprintf("%+v", s.Limit))
+	check(s.Limit.valid(), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	check(s.Timeout > 0 && s.Timeout <= maxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	check(s.AckWait >= time.Second && s.AckWait <= maxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	check(s.AwaitHandler > 0 && s.AwaitHandler <= maxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
 	check(s.Backoff.Base > 0 && s.Backoff.Cap >= s.Backoff.Base && s.Backoff.Cap <= maxWait,
 		"backoff", "positive, with a cap between the base and 1000h", s.Backoff)
-	check(s.tap || s.Start == Start{}, "start", "left open, since an owner begins with the oldest event", s.Start)
+	check(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	check(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
 }

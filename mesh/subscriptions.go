@@ -264,7 +264,7 @@ func (m *Mesh) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Durat
 	f.pause(&cfg, m.Now())
 	c, err := stream.CreateConsumer(ctx, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("mesh: make durable %s: %w", cfg.Durable, err)
+		return nil, fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
 	}
 	d, _ := durableOf(c.CachedInfo())
 	return &d, nil

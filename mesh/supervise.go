@@ -33,7 +33,7 @@ func (r *runner) supervise(ctx context.Context) {
 			left = restLooks
 		}
 		if err != nil && ctx.Err() == nil {
-			logRare(r.log, err).Msg("checkpoint")
+			logRare(r.log, err).Msg("cannot inspect and checkpoint the durable")
 		}
 		if info != nil && r.idle.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
 			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))
@@ -80,7 +80,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return info, err
 	}
 	if why != "" {
-		r.bindAgain(fmt.Errorf("mesh: durable %s is out of place: %s", name, why))
+		r.bindAgain(fmt.Errorf("mesh: durable %s is at a wrong position: %s", name, why))
 		return info, nil
 	}
 	next := checkpoint

@@ -39,7 +39,7 @@ const recountAfter = time.Second
 // begin opens the term with the takeover of what earlier holders left.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
-	if !o.r.m.persist(ctx, "ask for the durable of an ordered subscription", func() (err error) {
+	if !o.r.m.persist(ctx, "cannot look up the durable of an ordered subscription", func() (err error) {
 		info, err = o.info(ctx)
 		return err
 	}) {
@@ -100,7 +100,7 @@ func (o *order) resolve(ctx context.Context) {
 		}
 		if err == nil && d == o.takeover && o.resolvedLocked(d, info) {
 			o.takeover = nil
-			o.r.log.Debug().Dur("after", time.Since(d.since)).Int("held", len(o.lanes.bySeq)).Msg("no unanswered message is elsewhere")
+			o.r.log.Debug().Dur("after", time.Since(d.since)).Int("held", len(o.lanes.bySeq)).Msg("takeover complete: no other process holds an unacked message")
 			for _, ln := range o.lanes.byKey {
 				o.promoteLocked(ln)
 			}
@@ -153,7 +153,7 @@ func (o *order) shorten(ctx context.Context, d *takeover, info *jetstream.Consum
 // resolvedLocked reports whether everything unanswered is here.
 func (o *order) resolvedLocked(d *takeover, info *jetstream.ConsumerInfo) bool {
 	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(d.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
-		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed, what has not come again was answered")
+		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed: messages that were not redelivered count as acked")
 		return true
 	}
 	if d.foreign {

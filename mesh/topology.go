@@ -160,7 +160,7 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 			err = m.allowConsumers(ctx, want.Name)
 		}
 		if most := full[want.Name].MaxBytes; most > 0 && info.Config.MaxBytes <= 0 {
-			note = fmt.Sprintf("has no size and is left so; %d bytes are enough", most)
+			note = fmt.Sprintf("has no size limit, and none was set; %d bytes are enough", most)
 		}
 		return info, err
 	}, func(name string, err error) {

@@ -37,7 +37,7 @@ func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failur
 	defer h.mu.Unlock()
 	if time.Since(h.at) > handlersEvery {
 		if err := h.read(ctx, m); err != nil && ctx.Err() == nil {
-			logRare(m.log, err).Msg("which event types other processes handle cannot be read")
+			logRare(m.log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	key := s.Name + " " + e.Type
@@ -53,7 +53,7 @@ func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failur
 	if now.Sub(met.last) > s.AwaitHandler {
 		met.first = now
 		m.log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
-			Msg("no process of the subscription handles this event type: its events wait for one, then they fail")
+			Msg("no process of the subscription handles this event type: its events fail unless a handler starts in time")
 	}
 	met.last = now
 	if h.alone == nil || len(h.alone) >= unhandledMost {

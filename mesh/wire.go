@@ -160,7 +160,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	number := func(dst *int, key, value string) {
 		n, convErr := strconv.Atoi(value)
 		if convErr != nil || n < 0 {
-			err = fieldErrorf(key, "is no number from 0: %.60q", value)
+			err = fieldErrorf(key, "is not a non-negative integer: %.60q", value)
 			return
 		}
 		*dst = n
@@ -184,7 +184,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		case hdrTime:
 			t, timeErr := time.Parse(time.RFC3339Nano, value)
 			if e.Time = t; timeErr != nil || e.checkTime() != nil {
-				err = fieldErrorf(hdrTime, "is no RFC 3339 time: %.60q", value)
+				err = fieldErrorf(hdrTime, "is not an RFC 3339 time: %.60q", value)
 			}
 		case hdrContentType:
 			text(&e.ContentType, lower, value)
@@ -235,7 +235,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		err = errors.Join(checkConsumer(e.Consumer), checkType(hdrType, e.Type))
 	}
 	if err != nil {
-		return e, fmt.Errorf("mesh: message is no event: %w", err)
+		return e, fmt.Errorf("mesh: message is not an event: %w", err)
 	}
 	return e, nil
 }

@@ -98,7 +98,7 @@ func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 		return fmt.Errorf("outbox: adopt: %w", err)
 	}
 	if tag.RowsAffected() == 0 {
-		return &AdoptionError{a.Takes[0], "its relay has started meanwhile, or somebody else has adopted: look again"}
+		return &AdoptionError{a.Takes[0], "the outbox's relay has started meanwhile, or another adopt came first: run `jetmesh doctor`"}
 	}
 	return nil
 }

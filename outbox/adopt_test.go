@@ -192,9 +192,9 @@ func TestAdoptionIsRefused(t *testing.T) {
 	began(t, original)()
 	env := original.Copy()
 	stop := began(t, original)
-	refused("the original works, the copy has not begun", env, "a relay works for it")
+	refused("the original works, the copy has not begun", env, "its relay is active")
 	began(t, env)
-	refused("the original works", env, "a relay works for it")
+	refused("the original works", env, "its relay is active")
 	stop()
 
 	refused("no id", env, "source must be a UUID", "orders")
@@ -207,7 +207,7 @@ func TestAdoptionIsRefused(t *testing.T) {
 	_, stop = other.Handle((&sink{}).on("bills"))
 	awaitAcked(t, other, "bills", 1)
 	stop()
-	refused("another outbox", env, "it is another outbox's", scan[string](t, other, sourceID))
+	refused("another outbox", env, "belongs to another outbox", scan[string](t, other, sourceID))
 
 	// Two operators who have seen the same.
 	op := operator(env, m)
@@ -218,7 +218,7 @@ func TestAdoptionIsRefused(t *testing.T) {
 	if err := op.Adopt(t.Context(), first); err != nil {
 		t.Fatal(err)
 	}
-	if err := op.Adopt(t.Context(), first); err == nil || !strings.Contains(err.Error(), "look again") {
+	if err := op.Adopt(t.Context(), first); err == nil || !strings.Contains(err.Error(), "another adopt came first") {
 		t.Errorf("the second one: %v", err)
 	}
 }

@@ -127,7 +127,7 @@ func (s Schema) status(ctx context.Context, conn *pgx.Conn) ([]Migration, error)
 			m.Newer = true
 			all = append(all, m)
 		case m.Version != all[i].Version || m.Checksum != all[i].Checksum:
-			return nil, &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is not the one of this program: its checksum is %.12s, not %.12s", m.Version, m.Name, string(s), m.Checksum, all[i].Checksum)}
+			return nil, &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s differs from this program's: its checksum is %.12s, not %.12s", m.Version, m.Name, string(s), m.Checksum, all[i].Checksum)}
 		default:
 			all[i].AppliedAt = m.AppliedAt
 		}

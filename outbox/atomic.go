@@ -142,7 +142,7 @@ func (p *publisher) paced(count func(now time.Time)) {
 	count(time.Now())
 	if pace.batches != before {
 		p.s.log.Debug().Bool("batches", pace.batches).Float64("single_per_s", pace.ways[0].rate).Float64("batch_per_s", pace.ways[1].rate).Dur("pause", pace.pause).
-			Msg("a backlog is published the other way")
+			Msg("switching between batched and single publishes for the backlog")
 	}
 }
 

@@ -85,7 +85,7 @@ func (s *settler) followClock(ctx context.Context) error {
 		return fmt.Errorf("move due times with the clock: %w", err)
 	}
 	s.clock.done(by)
-	s.log.Warn().Dur("by", by).Int64("events", events).Msg("the clock of Postgres was set: retries and postponed events were moved with it")
+	s.log.Warn().Dur("by", by).Int64("events", events).Msg("the Postgres clock jumped: due times of retries and postponed events were adjusted")
 	s.wake.signal()
 	return nil
 }

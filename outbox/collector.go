@@ -30,7 +30,7 @@ func (r *Relay) Collector() prometheus.Collector {
 		meters: r.meters(),
 		mesh:   r.meshCollector(),
 		up: desc("jetmesh_outbox_up",
-			"1 if Postgres answered the last look at the table, at most 5 seconds ago; 0 if not, then the metrics that only the table knows are missing."),
+			"1 if the latest query of the outbox table succeeded (at most 5 seconds ago). If 0, the metrics read from the table are missing."),
 		pending: desc("jetmesh_outbox_pending_events",
 			"Events committed and not known to be published; an estimate beyond 20,000."),
 		oldestPending: desc("jetmesh_outbox_oldest_unpublished_age_seconds",
@@ -38,13 +38,13 @@ func (r *Relay) Collector() prometheus.Collector {
 		oldestUnsettled: desc("jetmesh_outbox_oldest_unsettled_age_seconds",
 			"Age of the oldest event without any outcome, published or not, in seconds; 0 if there is none."),
 		oldest: desc("jetmesh_outbox_oldest_waiting_age_seconds",
-			"Age of the oldest event without an outcome, in seconds, by what it waits for: the relay, an owner of its consumer that is absent or lags, or its outcome; 0 if there is none.", "waits_for"),
+			"Age of the oldest event without an outcome, in seconds, by cause: waiting for the relay, for an absent or lagging owner, or for the outcome; 0 if there is none.", "waits_for"),
 		tracked: desc("jetmesh_outbox_tracked_rows",
 			"Rows that left the fast path, by state, up to 100,000 of each: pending (their owner is absent or lags), dispatching (no outcome for 15 seconds), failed (tried again, or exhausted), skipped, replay, retry, republish, redeliver.", "state"),
 		exhausted: desc("jetmesh_outbox_exhausted_events",
 			"Failed events without another attempt, which wait for a person to replay or skip them; at most 100,000 are counted."),
 		transaction: desc("jetmesh_outbox_oldest_transaction_age_seconds",
-			"Age of the oldest open or prepared transaction of the database, in seconds; 0 if there is none. Those of other users only if the relay's may see them (pg_read_all_stats)."),
+			"Age of the oldest open or prepared transaction of the database, in seconds; 0 if there is none. Includes other users' transactions only if the relay's user has pg_read_all_stats."),
 	}
 }
 
@@ -120,7 +120,7 @@ func (c *collector) look() (s sample, tells bool, err error) {
 		cancel()
 		c.at = time.Now()
 		if c.err != nil {
-			c.relay.log.Debug().Err(c.err).Msg("the outbox cannot be looked at for metrics")
+			c.relay.log.Debug().Err(c.err).Msg("cannot query the outbox for metrics")
 		}
 	}
 	return c.sample, c.tells, c.err

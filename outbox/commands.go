@@ -88,7 +88,7 @@ type commandsKeeper struct {
 func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, commandsEvery) {
 		if err := k.look(ctx); err != nil && ctx.Err() == nil {
-			k.fault(zerolog.WarnLevel, err).Msg("the bucket of compensation commands cannot be looked after, trying again")
+			k.fault(zerolog.WarnLevel, err).Msg("cannot check the command bucket for lost commands, retrying")
 		}
 	}
 	return nil
@@ -133,7 +133,7 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 	batch := k.lease.fenced(3 * time.Second)
 	batch.Queue(k.cfg.Schema.sql(`update {{schema}}.meta set commands_bucket = $1, commands_last = $2`), is.name, is.last)
 	if err := k.lease.commit(ctx, batch); err != nil {
-		return fmt.Errorf("note the bucket of commands: %w", err)
+		return fmt.Errorf("record the state of the command bucket: %w", err)
 	}
 	k.known, k.to = &is, ""
 	return nil
@@ -159,7 +159,7 @@ func (k *commandsKeeper) bringBack(ctx context.Context) error {
 	defer func() {
 		k.stats.republished.Add(total)
 		if total > 0 {
-			k.log.Warn().Int64("commands", total).Msg("the bucket of compensation commands was made anew, or has lost its end: those that have not ended come back")
+			k.log.Warn().Int64("commands", total).Msg("the command bucket was recreated or lost its latest writes: restoring unfinished commands")
 		}
 	}()
 	for more := true; more; {
@@ -168,7 +168,7 @@ func (k *commandsKeeper) bringBack(ctx context.Context) error {
 		batch := k.lease.fenced(3 * time.Second)
 		batch.Queue(k.cfg.Schema.sql(bringBackCommands), k.from, commandsStep).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &more, &back) })
 		if err := k.lease.commit(ctx, batch); err != nil {
-			return fmt.Errorf("bring back commands: %w", err)
+			return fmt.Errorf("restore commands: %w", err)
 		}
 		k.from, total = next, total+back
 		if back > 0 {

@@ -60,9 +60,9 @@ func (q *Query) parseCursor(cursor string) (after place, err error) {
 	}
 	switch {
 	case err != nil || doc.Version != 1 || doc.Before < 1:
-		return place{}, &mesh.FieldError{Field: "cursor", Reason: "is none that a list has returned"}
+		return place{}, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
 	case !slices.Equal(doc.Filter, q.hash()):
-		return place{}, &mesh.FieldError{Field: "cursor", Reason: "belongs to a list with another filter: ask for that one's first page without it"}
+		return place{}, &mesh.FieldError{Field: "cursor", Reason: "belongs to a list with another filter: request the first page without a cursor"}
 	}
 	after.seq = doc.Before
 	if doc.At != 0 {

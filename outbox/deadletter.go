@@ -49,11 +49,11 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	}
 	switch {
 	case errors.Is(err, mesh.ErrNoSubscription) || err == nil && !s.Exists():
-		return refuse("", fmt.Sprintf("subscription %s, which gave it up, is no more: start it, or discard the dead letter", letter.Subscription))
+		return refuse("", fmt.Sprintf("subscription %s, which dead-lettered the event, no longer exists: start it, or discard the dead letter", letter.Subscription))
 	case err != nil:
 		return DeadReplay{}, err
 	case letter.ErrorCode == mesh.CodeMalformed || letter.Consumer == "":
-		return refuse("", "the message is no event of the mesh: discard the dead letter")
+		return refuse("", "the message is not a jetmesh event: discard the dead letter")
 	}
 	rec, revision, err := o.Mesh.Record(ctx, s.Name, letter.ID)
 	if err != nil {
@@ -84,7 +84,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	case rec.Status != mesh.RecordFailed && rec.Status != mesh.RecordSkipped:
 		return refuse(rec.Status, "")
 	case rec.Generation > letter.Generation && rec.Status == mesh.RecordFailed:
-		return refuse(rec.Status, "it was replayed since, and failed again: a later dead letter, or its next attempt, stands for it")
+		return refuse(rec.Status, "the event was replayed since, and failed again: use its later dead letter, or wait for its next attempt")
 	}
 	if ours && row.Status == StatusDispatched {
 		return refuse(row.Status, "")

@@ -18,7 +18,7 @@ import (
 func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, decisionSweep) {
 		if err := s.run(ctx); err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("operators' decisions cannot be looked at")
+			s.fault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func (d Database) require(ctx context.Context, table string, rights ...string) e
 		err := d.db().QueryRow(ctx, `select has_table_privilege(to_regclass($1)::oid, $2), current_user::text`, d.Schema.sql("{{schema}}."+table), right).Scan(&has, &user)
 		switch {
 		case err != nil:
-			return fmt.Errorf("outbox: look at %s: %w", d.name(), err)
+			return fmt.Errorf("outbox: inspect %s: %w", d.name(), err)
 		case has == nil:
 			return fmt.Errorf("outbox: %s has no table %s: check the URL, or run `jetmesh migrate up` there", d.name(), table)
 		case !*has:

@@ -279,7 +279,7 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 	}
 	// Ids are new, so without a key it was the number that existed.
 	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
-		return fmt.Errorf("outbox: the numbers of %s.outbox began anew and meet rows that exist: write again in 30 s, when the relay has set its sequence right", string(s))
+		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: write again in 30 s, when the relay has repaired the sequence", string(s))
 	}
 	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: write it again", e.IdempotencyKey)
 }

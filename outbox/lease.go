@@ -96,7 +96,7 @@ func (l *lease) keep(ctx context.Context) error {
 		case errors.Is(err, errLeaseLost) || !l.valid():
 			return errLeaseLost
 		default:
-			l.relay.log.Warn().Err(err).Msg("the relay's lease is not renewed, trying again")
+			l.relay.log.Warn().Err(err).Msg("cannot renew the relay's lease, retrying")
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func (l *lease) release() {
 		update {{schema}}.meta set lease_holder = case when $2 then lease_holder end, lease_until = $3, relay_asleep = false where lease_epoch = $1`),
 		l.epoch, l.inherited && !l.noted.Load(), before)
 	if err != nil {
-		l.relay.log.Debug().Err(err).Msg("the lease is left to run out")
+		l.relay.log.Debug().Err(err).Msg("cannot release the relay's lease; it will expire")
 	}
 }
 

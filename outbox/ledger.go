@@ -28,7 +28,7 @@ type closedRecord struct {
 func (p *purger) recordsKept(ctx context.Context) (time.Duration, error) {
 	stream, err := p.m.JetStream().Stream(ctx, "KV_"+p.m.Names.FailuresBucket())
 	if err != nil {
-		return 0, fmt.Errorf("look how full the failure records are: %w", err)
+		return 0, fmt.Errorf("read the size of the failure bucket: %w", err)
 	}
 	if aboveHighWater(stream.CachedInfo()) {
 		return min(p.cfg.Retention, scarce), nil
@@ -64,7 +64,7 @@ func (p *purger) ledger(ctx context.Context) error {
 		return err
 	}
 	if len(open) > openMost {
-		p.log.Warn().Msg("too many events are failed, dead letters and the inbox are not purged: replay or skip them")
+		p.log.Warn().Msg("too many failed events to purge dead letters and the inbox: replay or skip the events")
 	} else {
 		if err := p.deadLetters(ctx, now.Add(-p.cfg.Retention), open); err != nil {
 			return err

@@ -37,11 +37,11 @@ func (r *Relay) meshCollector() *meshCollector {
 	return &meshCollector{
 		relay: r,
 		pending: desc("jetmesh_durable_pending_messages",
-			"Messages in the stream that no process of the subscription has been given yet, of every subscription of the mesh.", "subscription", "kind"),
+			"Messages in the stream not yet delivered to any process of the subscription. Covers every subscription of the mesh.", "subscription", "kind"),
 		ackPending: desc("jetmesh_durable_ack_pending_messages",
-			"Messages given to a process of the subscription and not answered for good: they are being handled, or wait for a retry.", "subscription", "kind"),
+			"Delivered but unacked messages of the subscription: being handled, or waiting for a retry.", "subscription", "kind"),
 		idle: desc("jetmesh_durable_idle_seconds",
-			"Time since a process of the subscription last asked for messages or answered one, in seconds.", "subscription", "kind"),
+			"Time since a process of the subscription last pulled or acked a message, in seconds.", "subscription", "kind"),
 		dead: desc("jetmesh_durable_dead_letters",
 			"Stored dead letters of the subscription. Each waits for an operator.", "subscription", "kind"),
 		streamMessages: desc("jetmesh_stream_messages", "Messages that a stream of the mesh holds.", "stream"),
@@ -114,7 +114,7 @@ func (c *meshCollector) look() ([]*jetstream.StreamInfo, map[string]uint64) {
 			durablesErr = s.lookout.lookAnew(ctx)
 		}
 		if err := errors.Join(streamsErr, lettersErr, durablesErr); err != nil {
-			c.relay.log.Debug().Err(err).Msg("not all streams can be looked at for metrics")
+			c.relay.log.Debug().Err(err).Msg("cannot read all streams for metrics")
 		}
 		c.at = time.Now()
 	}

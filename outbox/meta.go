@@ -13,7 +13,7 @@ import (
 )
 
 // ErrMetaEmpty comes with a [*SchemaError] when the one row of table meta was deleted. See [Schema.RestoreMeta].
-var ErrMetaEmpty = errors.New("no event can be written or relayed until then")
+var ErrMetaEmpty = errors.New("no event can be written or relayed until table meta is restored")
 
 func (s Schema) metaEmpty(remedy string) error {
 	return fmt.Errorf("%w; %w", &SchemaError{fmt.Sprintf("table %s.meta is empty: %s", string(s), remedy)}, ErrMetaEmpty)

@@ -51,10 +51,10 @@ func (r *Relay) meters() (list []meter) {
 	}
 	desc := r.cfg.Schema.describe
 
-	gauge(desc("jetmesh_outbox_lease_held", "1 if this relay works, 0 if it stands by or cannot."), func() float64 {
+	gauge(desc("jetmesh_outbox_lease_held", "1 if this relay is active, 0 if it is a standby or cannot run."), func() float64 {
 		return oneIf(st.active.Load())
 	})
-	gauge(desc("jetmesh_outbox_lease_epoch", "Epoch of the lease under which this relay works, or worked last; 0 before it did."), func() float64 {
+	gauge(desc("jetmesh_outbox_lease_epoch", "Epoch of this relay's current or last lease; 0 if it never held the lease."), func() float64 {
 		return float64(st.epoch.Load())
 	})
 	count(desc("jetmesh_outbox_published_total", "Messages stored in the events stream for the first time."), &st.published)
@@ -66,14 +66,14 @@ func (r *Relay) meters() (list []meter) {
 	count(duplicates, &st.duplicateOther, "other")
 	count(duplicates, &st.duplicateGone, "gone")
 	count(desc("jetmesh_outbox_parked_total", "Events that can never be published and were parked as failed."), &st.parked)
-	outcomes := desc("jetmesh_outbox_outcomes_total", "Outcomes of handlers that came back, by what they say: dispatched, failed (another attempt follows), exhausted.", "outcome")
+	outcomes := desc("jetmesh_outbox_outcomes_total", "Handler outcomes received, by result: dispatched, failed (will be retried), exhausted.", "outcome")
 	count(outcomes, &st.succeeded, "dispatched")
 	count(outcomes, &st.failed, "failed")
 	count(outcomes, &st.exhausted, "exhausted")
 	count(desc("jetmesh_outbox_settled_rows_total", "Rows that an outcome changed."), &st.settled)
-	count(desc("jetmesh_outbox_ignored_outcomes_total", "Outcomes that changed no row: doubled, overtaken, or of a purged row."), &st.ignored)
+	count(desc("jetmesh_outbox_ignored_outcomes_total", "Outcomes that changed no row: duplicate, superseded, or for a purged row."), &st.ignored)
 	count(desc("jetmesh_outbox_republished_total", "Events published again because their message or its outcome was lost."), &st.republished)
-	count(desc("jetmesh_outbox_stranded_total", "Events found where no relay would have read them, since the outbox's numbers had begun anew; they are published."), &st.stranded)
+	count(desc("jetmesh_outbox_stranded_total", "Events stranded by a reset of the outbox's sequence, which the relay found and publishes."), &st.stranded)
 	count(desc("jetmesh_outbox_purged_rows_total", "Rows deleted past their retention."), &st.purged)
 	return list
 }

@@ -54,7 +54,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 				return fmt.Errorf("outbox: look for unsettled events: %w", err)
 			}
 			if unsettled {
-				return errors.New("outbox: the outbox holds unsettled events, which this would delete; settle them, or force it")
+				return errors.New("outbox: the outbox holds unsettled events, which migrating down would delete; settle them, or force it")
 			}
 		}
 		if !force && version < sagaMigration && len(all) >= sagaMigration && !all[sagaMigration-1].AppliedAt.IsZero() {
@@ -63,7 +63,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 				return fmt.Errorf("outbox: look for open sagas: %w", err)
 			}
 			if open {
-				return errors.New("outbox: there are sagas that are not done, which this would delete; let them end, or force it")
+				return errors.New("outbox: there are unfinished sagas, which migrating down would delete; let them finish, or force it")
 			}
 		}
 		for _, m := range slices.Backward(all) {
@@ -71,7 +71,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 				continue
 			}
 			if m.Newer {
-				return &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: take it back with a program that knows it", m.Version, m.Name, string(s))}
+				return &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: revert it with a program that knows it", m.Version, m.Name, string(s))}
 			}
 			if err := s.takeBack(ctx, conn, m); err != nil {
 				return err

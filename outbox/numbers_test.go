@@ -129,7 +129,7 @@ func TestWritersThatMeetTheNumbersOfOthersAreToldAndHelped(t *testing.T) {
 	set := func() { exec(t, env, `select setval('mesh.outbox_seq_seq', 10)`) }
 	set()
 	for _, event := range []mesh.Event{meshtest.Event("orders"), keyed("new")} {
-		if err := write(t.Context(), env.Pool, event); err == nil || !strings.Contains(err.Error(), "numbers of mesh.outbox began anew") {
+		if err := write(t.Context(), env.Pool, event); err == nil || !strings.Contains(err.Error(), "sequence of mesh.outbox was reset") {
 			t.Errorf("the writer was told %v", err)
 		}
 	}

@@ -139,7 +139,7 @@ func (s Schema) once(ctx context.Context, db beginner, subscription string, e *m
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)
 		case done:
-			return fmt.Errorf("outbox: commit what the handler of event %s did: %w", e.ID, err)
+			return fmt.Errorf("outbox: commit the handler's transaction for event %s: %w", e.ID, err)
 		default:
 			return err
 		}

@@ -211,10 +211,10 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 		"deferred constraint": {func(ctx context.Context, tx pgx.Tx) error {
 			_, err := tx.Exec(ctx, `create temp table unique_later (n int unique deferrable initially deferred) on commit drop; insert into unique_later values (1), (1)`)
 			return err
-		}, mesh.CodeError, "commit what the handler", false},
+		}, mesh.CodeError, "commit the handler's transaction", false},
 		"transaction that the handler has ended": {func(ctx context.Context, tx pgx.Tx) error {
 			return tx.Rollback(ctx)
-		}, mesh.CodeError, "commit what the handler", false},
+		}, mesh.CodeError, "commit the handler's transaction", false},
 	} {
 		cases++
 		consumer := fmt.Sprint("orders-", cases)

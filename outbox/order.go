@@ -150,7 +150,7 @@ func (p *publisher) sendReady() {
 			p.byMsg[msg] = it
 			p.mu.Unlock()
 			if err := p.start(it, msg); err != nil {
-				p.s.log.Debug().Err(err).Msg("publish")
+				p.s.log.Debug().Err(err).Msg("publish failed")
 			}
 		}
 	}

@@ -36,7 +36,7 @@ func (o Operator) originalRests(ctx context.Context, ids []string) error {
 		}
 		for _, r := range readers {
 			if r.Waiting > 0 && slices.Contains(ids, r.Source) {
-				return &AdoptionError{r.Source, "a relay works for it, so the original is in use: stop that relay for good, then try again in 5 s. " +
+				return &AdoptionError{r.Source, "its relay is active, so the original is in use: stop that relay permanently, then try again in 5 s. " +
 					"If both databases stay in use there is nothing to adopt: run `jetmesh outbox detach` on a clone, or start it with `jetmesh serve --adopt-copy`"}
 			}
 		}
@@ -53,7 +53,7 @@ func (o Operator) shares(ctx context.Context, id string) error {
 	}
 	_, err = stream.Consumer(ctx, names.OutcomesDurable(id))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return &AdoptionError{id, "no outbox of that id has had a relay on this mesh; `jetmesh doctor` names those whose outcomes nobody reads"}
+		return &AdoptionError{id, "no outbox of that id has had a relay on this mesh; `jetmesh doctor` lists the outboxes with unread outcomes"}
 	}
 	if err != nil {
 		return fmt.Errorf("outbox: look up durable %s: %w", names.OutcomesDurable(id), err)
@@ -80,7 +80,7 @@ func (o Operator) shares(ctx context.Context, id string) error {
 		return fmt.Errorf("outbox: look for the events of %s: %w", id, err)
 	}
 	if !known {
-		return &AdoptionError{id, "it is another outbox's: this one has none of the events whose outcomes wait there"}
+		return &AdoptionError{id, "the id belongs to another outbox: its waiting outcomes match no event of this outbox"}
 	}
 	return nil
 }

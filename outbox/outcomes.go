@@ -61,7 +61,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 			}
 		},
 		jetstream.PullMaxMessages(read.Batch(durable, 128)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
-		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("pull outcomes") }),
+		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("cannot pull outcomes") }),
 	)
 	if err != nil {
 		return fmt.Errorf("consume outcomes: %w", err)

@@ -332,7 +332,7 @@ func TestSessionThatCannotBeOpenedLeavesNothingBehind(t *testing.T) {
 		no_auth_user: a`, mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 5 << 20})
 	var again atomic.Int32
 	env.Log = zerolog.New(nil).Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, msg string) {
-		if msg == "relay starts again" {
+		if msg == "relay restarting" {
 			again.Add(1)
 		}
 	}))

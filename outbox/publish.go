@@ -346,7 +346,7 @@ func (p *publisher) drain() {
 		close(p.verify)
 	}
 	if err := p.acks.close(); err != nil {
-		p.s.log.Debug().Err(err).Msg("close the publisher")
+		p.s.log.Debug().Err(err).Msg("cannot close the publisher")
 	}
 	p.done.Wait()
 	p.spans.end()

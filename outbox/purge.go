@@ -54,7 +54,7 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 			err = p.ledger(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			p.fault(zerolog.WarnLevel, err).Msg("what is past its retention cannot be purged, trying again")
+			p.fault(zerolog.WarnLevel, err).Msg("cannot purge data past its retention, retrying")
 		}
 	}
 	return nil
@@ -171,7 +171,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 		began := time.Now()
 		rows, err := p.db.Query(ctx, p.cfg.Schema.sql(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeMost)
 		if err != nil {
-			return fmt.Errorf("read old notes: %w", err)
+			return fmt.Errorf("read old inbox notes: %w", err)
 		}
 		type old struct {
 			Subscription, Consumer, EventType, Key, EventID string
@@ -179,7 +179,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 		}
 		list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[old])
 		if err != nil {
-			return fmt.Errorf("read old notes: %w", err)
+			return fmt.Errorf("read old inbox notes: %w", err)
 		}
 		ids := make([]string, len(list))
 		for i, n := range list {

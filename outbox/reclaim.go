@@ -40,7 +40,7 @@ const (
 )
 
 // errStreamChanged ends a session: what it knows about the stream is void.
-var errStreamChanged = errors.New("the events stream was made anew, or has lost its end")
+var errStreamChanged = errors.New("the events stream was recreated or lost its latest messages")
 
 // A reclaimer finds rows whose message or outcome was lost.
 type reclaimer struct {
@@ -116,7 +116,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	}
 	gone = append(gone, trimmed...)
 	if renewed {
-		r.log.Warn().Time("created", info.Created).Msg("the events stream was made anew: unsettled events are published again")
+		r.log.Warn().Time("created", info.Created).Msg("the events stream was recreated: republishing unsettled events")
 		rest, err := r.unsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
 		if err != nil {
 			return err
@@ -144,7 +144,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	batch := r.lease.fenced(3 * time.Second)
 	batch.Queue(r.cfg.Schema.sql(`update {{schema}}.meta set stream_created = $1 where stream_created is distinct from $1`), created)
 	if err := r.lease.commit(ctx, batch); err != nil {
-		return fmt.Errorf("note the events stream: %w", err)
+		return fmt.Errorf("record the state of the events stream: %w", err)
 	}
 	return nil
 }
@@ -324,7 +324,7 @@ func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
 				and o.tracked_status is distinct from 'retry'
 				and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1::bigint[]) for update skip locked)`), seqs, streamSeqs, tracked)
 		if err := r.lease.commit(ctx, batch); err != nil {
-			return fmt.Errorf("note lost messages: %w", err)
+			return fmt.Errorf("record lost messages: %w", err)
 		}
 	}
 	if len(list) > 0 {
@@ -342,7 +342,7 @@ func (r *reclaimer) reclaimLoop(ctx context.Context) error {
 		lost, err := r.reclaim(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
-				r.fault(zerolog.WarnLevel, err).Msg("lost messages cannot be looked for")
+				r.fault(zerolog.WarnLevel, err).Msg("cannot check for lost messages")
 			}
 			continue
 		}

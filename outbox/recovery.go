@@ -68,7 +68,7 @@ const (
 func (m memory) metadata() (map[string]string, error) {
 	data, err := json.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("encode the database's place: %w", err)
+		return nil, fmt.Errorf("encode the database's WAL position: %w", err)
 	}
 	return map[string]string{metaMemory: string(data)}, nil
 }
@@ -101,7 +101,7 @@ func (r *recovery) recall(ctx context.Context, seen *lookout) error {
 		return nil
 	}
 	if seen.silent {
-		return errors.New("the database lacks its latest transactions, and not all durables tell how far they are")
+		return errors.New("the database lacks its latest transactions, and some durables do not report their position")
 	}
 	owners, _ := r.routes.list()
 	r.memory.Unsure = map[string]uint64{}
@@ -156,7 +156,7 @@ func (r *recovery) remembered(ctx context.Context) (m memory, known bool, err er
 func (r *recovery) memoryLoop(ctx context.Context) error {
 	for range retry.Every(ctx, memoryEvery) {
 		if _, err := r.bindOutcomes(ctx, r.sourceID); err != nil && ctx.Err() == nil {
-			r.log.Debug().Err(err).Msg("the database's place is not noted")
+			r.log.Debug().Err(err).Msg("cannot record the database's WAL position")
 		}
 	}
 	return nil
@@ -341,7 +341,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 		return d.generation + 1, false, nil
 	case succeeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
-		next := nextRecord(opReplay, *rec, d.generation, Action{By: "relay", Reason: "the database has lost its success", ResetRetries: true}, r.m.Now())
+		next := nextRecord(opReplay, *rec, d.generation, Action{By: "relay", Reason: "the database lost the handler's committed transaction", ResetRetries: true}, r.m.Now())
 		err := r.m.Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
 			return -1, false, nil // somebody else decides

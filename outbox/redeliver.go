@@ -33,7 +33,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	case err != nil:
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 	case s.Kind != mesh.KindTap || !s.Exists() || !slices.Contains(s.Consumers, row.Consumer):
-		return refuse("", fmt.Sprintf("%s is no tap on the events of %s", tap, row.Consumer))
+		return refuse("", fmt.Sprintf("%s is not a tap on the events of %s", tap, row.Consumer))
 	case purged(row):
 		return refuse("", "its payload was purged")
 	}

@@ -176,9 +176,9 @@ func (r *Relay) Run(ctx context.Context) error {
 		b.ResetAfter(10 * time.Second)
 		if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 			b.Pause = 2 * time.Second
-			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay starts again once more: its NATS user lacks a permission")
+			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
 		} else {
-			logging.Retry(r.log, err).Dur("pause", b.Pause).Msg("relay starts again")
+			logging.Retry(r.log, err).Dur("pause", b.Pause).Msg("relay restarting")
 		}
 	}
 	return nil

@@ -254,7 +254,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 		return err
 	}
 	if r.at != AnyGeneration && generation != r.at {
-		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "somebody has decided about it since it was chosen"}
+		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "another decision changed the event after it was selected"}
 	}
 	if r.op != opReplay || r.owner != "" || r.row.PublishedAt == nil {
 		return nil
@@ -275,7 +275,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	return err
 }
 
-var errUnowned = errors.New("nobody owns the consumer")
+var errUnowned = errors.New("no subscription owns the consumer")
 
 // decideOwned stores the records. What it returns first is decided, or as good as.
 func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, again []*deciding, opened []mesh.Decision) {

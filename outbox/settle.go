@@ -65,7 +65,7 @@ func (s *settler) settle(ctx context.Context, got []arrived) error {
 	err := s.applyOutcomes(ctx, got, settleRows)
 	locked := lockTimeout(err)
 	if locked {
-		s.log.Warn().Err(err).Msg("rows are locked, their outcomes wait")
+		s.log.Warn().Err(err).Msg("outbox rows are locked; their outcomes are stored later")
 		err = s.applyOutcomes(ctx, got, settleRows+skipLocked)
 	}
 	switch {
@@ -77,7 +77,7 @@ func (s *settler) settle(ctx context.Context, got []arrived) error {
 	case err == nil:
 		for _, a := range got {
 			if err := a.msg.Ack(); err != nil {
-				s.log.Debug().Err(err).Msg("ack of outcomes; they come again")
+				s.log.Debug().Err(err).Msg("cannot ack outcomes; they will be redelivered")
 			}
 		}
 		return nil

@@ -28,7 +28,7 @@ type strandedSearch struct {
 }
 
 // errNumbers ends a session: rows may lie where it has been.
-var errNumbers = errors.New("the numbers of the outbox began anew (truncated, restored, or set back)")
+var errNumbers = errors.New("the outbox's sequence was reset (truncated, restored, or set back)")
 
 // numbersAhead is how far the sequence is set beyond what is known: writers draw numbers meanwhile.
 const numbersAhead = 10_000
@@ -71,7 +71,7 @@ func (s *strandedSearch) setNumbers(ctx context.Context) (drawn int64, err error
 	if err != nil {
 		return 0, fmt.Errorf("set the sequence of the outbox: %w", err)
 	}
-	s.log.Warn().Msg("the numbers of the outbox began anew: its sequence was set beyond all rows")
+	s.log.Warn().Msg("the outbox's sequence was reset: the relay advanced it past all rows")
 	return drawn + numbersAhead/10, nil // some may have been drawn in between
 }
 
@@ -85,7 +85,7 @@ func (s *strandedSearch) checkNumbers(ctx context.Context) error {
 		select s.last_value, o.highest, pg_relation_filenode('{{schema}}.outbox_seq_seq')
 		from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s`)).Scan(&last, &highest, &numbers)
 	if err != nil {
-		return fmt.Errorf("look at the numbers of the outbox: %w", err)
+		return fmt.Errorf("read the outbox's sequence: %w", err)
 	}
 	if last < max(progress, highest) || numbers != s.numbers {
 		return errNumbers
@@ -125,7 +125,7 @@ select case when count(*) = $2::int then max(seq) + 1 else 0 end, (select count(
 func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, found int64, err error) {
 	defer func() {
 		if found > 0 {
-			s.log.Warn().Int64("events", found).Int64("from_seq", from).Msg("events were found that no relay would have read: they are published now")
+			s.log.Warn().Int64("events", found).Int64("from_seq", from).Msg("found stranded events behind the relay's position: publishing them")
 		}
 	}()
 	for next = from; ; {
@@ -165,7 +165,7 @@ func (s *strandedSearch) strandedLoop(ctx context.Context) error {
 			s.searched, _, err = s.findStranded(ctx, s.searched)
 		}
 		if err != nil && ctx.Err() == nil {
-			s.fault(zerolog.WarnLevel, err).Msg("stranded events cannot be looked for, trying again")
+			s.fault(zerolog.WarnLevel, err).Msg("cannot check for stranded events, retrying")
 		}
 	}
 	return nil

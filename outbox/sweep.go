@@ -54,7 +54,7 @@ func (w *sweep) step(ctx context.Context) error {
 		batch := w.quickly()
 		batch.Queue(w.cfg.Schema.sql(trackRows), low, min(low+trackReads, w.upTo), trackMost).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
 		if err := w.lease.commit(ctx, batch); lockTimeout(err) {
-			w.log.Warn().Err(err).Msg("rows are locked; a new relay would read from before them")
+			w.log.Warn().Err(err).Msg("outbox rows are locked; a relay takeover would take longer")
 			w.upTo = low
 			return nil
 		} else if err != nil {

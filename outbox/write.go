@@ -124,7 +124,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 			err = e.CheckSize(maxMessage)
 		}
 		if seen[e.ID] {
-			err = &mesh.FieldError{Field: "id", Reason: "stands twice in one call: " + e.ID}
+			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
 		}
 		seen[e.ID] = true
 		if err != nil {

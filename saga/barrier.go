@@ -48,7 +48,7 @@ func BarrierIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key string,
 	case Compensate:
 		return barrierCompensate(ctx, tx, schema, key)
 	}
-	return false, fmt.Errorf("saga: barrier: no operation is called %.40q", string(op))
+	return false, fmt.Errorf("saga: barrier: unknown operation %.40q", string(op))
 }
 
 func barrierForward(ctx context.Context, tx pgx.Tx, schema outbox.Schema, key string) (bool, error) {

@@ -19,7 +19,7 @@ type passMetrics struct{ passes *prometheus.CounterVec }
 func newPassMetrics() passMetrics {
 	p := passMetrics{prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "jetmesh_saga_passes_total",
-		Help: "Passes of the relay over a saga by how they ended: compensated, failed (another follows), dead (given up), lost (another process took it over, or Postgres went away).",
+		Help: "Compensation passes of the relay by result: compensated, failed (will be retried), dead (given up), lost (another process took the saga over, or Postgres was unreachable).",
 	}, []string{"result"})}
 	for _, result := range []string{"compensated", "failed", "dead", "lost"} {
 		p.passes.WithLabelValues(result)
@@ -45,9 +45,9 @@ func (p passMetrics) count(s Stats) {
 func (r *Relay) Collector() prometheus.Collector {
 	return append(collectors{r.passes.passes, actionMetrics{r.metrics, r.actions}}, &tableCollector{
 		relay:   r,
-		up:      prometheus.NewDesc("jetmesh_saga_up", "1 if Postgres answered the last look at the tables of sagas, at most 5 seconds ago; 0 if not, then what only the tables know is missing.", nil, nil),
+		up:      prometheus.NewDesc("jetmesh_saga_up", "1 if the latest query of the saga tables succeeded (at most 5 seconds ago). If 0, the metrics read from the tables are missing.", nil, nil),
 		open:    prometheus.NewDesc("jetmesh_saga_open", "Sagas that are not done, by outcome: running, aborting, dead; at most 100,000 of each.", []string{"outcome"}, nil),
-		overdue: prometheus.NewDesc("jetmesh_saga_overdue_seconds", "For how long the saga that has waited longest has been due for a relay, in seconds; 0 if none is.", nil, nil),
+		overdue: prometheus.NewDesc("jetmesh_saga_overdue_seconds", "Longest time that a due saga has been waiting for a relay, in seconds; 0 if no saga is due.", nil, nil),
 		orphans: prometheus.NewDesc("jetmesh_saga_orphans", "Sagas that are due and have an action that this relay does not know; at most 100,000.", nil, nil),
 	})
 }

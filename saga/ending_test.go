@@ -223,7 +223,7 @@ func TestStepsLeftAtRollbackTimeoutAreStillUndone(t *testing.T) {
 	s.expectCalls("in memory", 2, 1)
 
 	o := s.order("rule", ok, undoFails)
-	expectError(t, "durable", saga.Execute(t.Context(), s.executor(hurry), o.command()), "the relay goes on")
+	expectError(t, "durable", saga.Execute(t.Context(), s.executor(hurry), o.command()), "the relay continues")
 	if d := s.detail(o); d.Owner != "" {
 		t.Errorf("the relay has to wait for the lease: %+v", d)
 	}

@@ -21,7 +21,7 @@ var (
 	// ErrNotFound: no saga, or no step, of that name.
 	ErrNotFound = errors.New("saga: not found")
 	// ErrStaleDecision: the saga is not at the version any more that a [Decision] names.
-	ErrStaleDecision = errors.New("saga: it has changed since that version of it")
+	ErrStaleDecision = errors.New("saga: the saga has changed since the given version")
 	// ErrInProgress: the first execution of this Work.ID has not ended. Repeat the request later.
 	ErrInProgress = errors.New("saga: a request with this ID is still running; ask again later")
 	// ErrGivenUp: a function of an action did not return within a second after its timeout. Its outcome is unknown.
@@ -91,7 +91,7 @@ func (e *CompensationError) Error() string {
 	}
 	then := "undo it by hand"
 	if e.Relay {
-		then = "the relay goes on"
+		then = "the relay continues the compensation"
 	}
 	if e.Relay && e.noRelay {
 		then += " once it is started: no relay is running, call Executor.Run"

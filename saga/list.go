@@ -162,7 +162,7 @@ func parseCursor(cursor string) (string, error) {
 		_, err = uuid.Parse(string(id))
 	}
 	if err != nil {
-		return "", &mesh.FieldError{Field: "cursor", Reason: "is not one of a list of sagas"}
+		return "", &mesh.FieldError{Field: "cursor", Reason: "is not from a page of sagas"}
 	}
 	return string(id), nil
 }
@@ -223,11 +223,11 @@ func (o Operator) Died(ctx context.Context, from time.Time, limit int) ([]Saga, 
 	rows, err := o.db().Query(ctx, o.Schema.SQL("select "+columns+` from {{schema}}.saga h
 		where h.outcome <> 'committed' and h.outcome = 'dead' and h.settled_at >= $1 order by h.settled_at, h.id limit $2`), from, limit)
 	if err != nil {
-		return nil, fmt.Errorf("saga: list the dead: %w", err)
+		return nil, fmt.Errorf("saga: list dead sagas: %w", err)
 	}
 	died, err := pgx.CollectRows(rows, scan)
 	if err != nil {
-		return nil, fmt.Errorf("saga: list the dead: %w", err)
+		return nil, fmt.Errorf("saga: list dead sagas: %w", err)
 	}
 	return died, nil
 }

@@ -20,11 +20,11 @@ func newMetrics(by string) metrics {
 	m := metrics{
 		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_saga_executions_total",
-			Help: "Executions by how they ended: committed, failed (nothing is left of them), left (not all could be undone), unknown (Postgres did not say whether it committed), repeated (the ID was known).",
+			Help: "Executions by result: committed, failed (fully undone), left (some steps could not be undone), unknown (Postgres did not confirm the commit), repeated (the ID was known).",
 		}, []string{"outcome"}),
 		compensations: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_saga_compensations_total", ConstLabels: label,
-			Help: "Compensations of steps by action and by who made them (executor: the live rollback; relay) and how they ended: ok, failed.",
+			Help: "Step compensations by action, by origin (executor: the live rollback; relay) and by result: ok, failed.",
 		}, []string{"code", "result"}),
 		givenUp: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_saga_calls_given_up_total", ConstLabels: label,

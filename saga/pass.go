@@ -77,7 +77,7 @@ func (r *Relay) drain(ctx context.Context) (context.Context, func()) {
 func (r *Relay) giveBack(c *claim) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	_ = r.log.change(ctx, "give a saga back", `
+	_ = r.log.change(ctx, "release a saga", `
 		update {{schema}}.saga set owner = '', attempts = greatest(attempts - 1, 0), due_at = now(), updated_at = now()
 		where id = $1::uuid and outcome = 'aborting' and epoch = $2`, c.ID, c.Epoch)
 }

@@ -185,7 +185,7 @@ func (r *Relay) Run(ctx context.Context) error {
 				case errors.As(err, &missing) && missing.Code == "42P01": // undefined_table
 					cancel(fmt.Errorf("saga: the schema %s lacks the tables of sagas: run `jetmesh migrate up`: %w", r.cfg.Schema, err))
 				case err != nil && ctx.Err() == nil && !away.Swap(true):
-					r.cfg.Logger.Warn().Err(err).Msg("the saga relay cannot work; it tries again")
+					r.cfg.Logger.Warn().Err(err).Msg("the saga relay failed, retrying")
 				case err == nil && away.Swap(false):
 					r.cfg.Logger.Info().Msg("the saga relay works again")
 				}

@@ -128,7 +128,7 @@ func TestStoredSagasAndGrantsSurviveTheMigrationForRequests(t *testing.T) {
 	}
 	s.exec(`grant select, insert, update on mesh.saga to public`)
 	o := s.order("rule", undoFails)
-	expectError(t, "without an ID", saga.Execute(t.Context(), s.executor(), o.command()), "the relay goes on")
+	expectError(t, "without an ID", saga.Execute(t.Context(), s.executor(), o.command()), "the relay continues")
 	expectError(t, "with an ID", saga.Execute(t.Context(), s.executor(), s.request("a", "", ok)), "jetmesh migrate up")
 	before := s.detail(o)
 	if err := outbox.Migrate(t.Context(), conn); err != nil {

@@ -62,7 +62,7 @@ func TestGrantsOfThePageSuffice(t *testing.T) {
 	if err := outbox.InTx(t.Context(), pool, func(tx pgx.Tx) error {
 		_, err := outbox.Write(t.Context(), tx, event)
 		return err
-	}); err == nil || !strings.Contains(err.Error(), "numbers of mesh.outbox began anew") {
+	}); err == nil || !strings.Contains(err.Error(), "sequence of mesh.outbox was reset") {
 		t.Errorf("a write that meets the numbers of others: %v", err)
 	}
 	env.Relay(outbox.RelayConfig{})

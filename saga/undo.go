@@ -54,7 +54,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		defer cancel()
 		fault("close")
 		if err := r.log.Close(ctx, ref, len(failed) == 0); err != nil && !errors.Is(err, ErrFenced) {
-			log.Warn().Err(err).Msg("the end of a saga's rollback could not be noted; the relay does it")
+			log.Warn().Err(err).Msg("cannot record the end of a saga's rollback; the relay finishes the saga")
 		}
 		fault("closed")
 	}

@@ -100,7 +100,7 @@ func lastWrite(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 }
 
-var errSpent = errors.New("no pass is left")
+var errSpent = errors.New("no compensation pass is left")
 
 // errNoHandler: the program that knew the action is no more, or is another one.
 var errNoHandler = errors.New("no handler: no action of this code is registered in this process")

@@ -134,7 +134,7 @@ func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt
 	return a
 }
 
-var errTime = errors.New("the time is over")
+var errTime = errors.New("timed out")
 
 // exchange sends the request and reads the answer.
 func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (http.Header, error) {
@@ -183,7 +183,7 @@ func (d *delivery) fault(a *Attempt, err error) error {
 	case errors.As(err, &refusal):
 		return mesh.Permanent(failure(CodeRefused, "%s (%s) %s", d.key, a.Host, refusal))
 	case errors.Is(err, errTime), errors.As(err, &timeout) && timeout.Timeout():
-		return failure(CodeTimeout, "%s: the time is over", a)
+		return failure(CodeTimeout, "%s: timed out", a)
 	}
 	return failure(CodeNetwork, "%s: %s", a, d.clean([]byte(err.Error()))) // it may quote what the receiver sent
 }

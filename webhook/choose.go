@@ -38,11 +38,11 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 	d.hides = nil
 	var f faults
 	if name := unknownHeader(own); name != "" {
-		f.check(false, name, "is no header about delivery")
+		f.check(false, name, "is not a known webhook header")
 	}
 	if h.cfg.RefuseOverrides {
 		for _, name := range []string{headerEndpoint, headerSecret, headerSigning} {
-			f.check(own[name] == "", name, "is turned off here")
+			f.check(own[name] == "", name, "is not allowed: overrides by event headers are turned off")
 		}
 	}
 	flag := func(name string, to **bool) {
@@ -69,7 +69,7 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 		d.URL = text
 		u, err := parseURL(text)
 		if f.refuse(headerEndpoint, err); err == nil && (base.url == nil || originOf(u) != originOf(base.url)) {
-			f.check(d.TLS == nil && d.OAuth == nil, headerEndpoint, "names another host, but the endpoint has credentials for its own")
+			f.check(d.TLS == nil && d.OAuth == nil, headerEndpoint, "names another host than the one that the endpoint's credentials are for")
 			d.Headers = nil // they may hold a password, which is for the endpoint's own host
 			l = h.foreign(u, &d.Endpoint)
 		}
@@ -81,7 +81,7 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 		return nil, nil, mesh.Permanent(failure(CodeRefused, "endpoint %s: %s", key, oneLine(f.errs)))
 	}
 	if d.url == nil {
-		return nil, nil, failure(CodeNoEndpoint, "there is no endpoint for event type %s: name one like it, or set the default endpoint's URL", e.Type)
+		return nil, nil, failure(CodeNoEndpoint, "there is no endpoint for event type %s: add an endpoint of that name, or set the default endpoint's URL", e.Type)
 	}
 	return &d, l, nil
 }

@@ -116,13 +116,13 @@ func (cfg *ClientConfig) complete() (proxy *url.URL, trusted map[string]bool, er
 	for _, host := range cfg.AllowedHosts {
 		canonical, err := canonicalHost(host)
 		if err != nil {
-			wrong("allowedHosts", "hold %.80q, which is no host: give names or addresses alone, without scheme, port or wildcard", host)
+			wrong("allowedHosts", "contain %.80q, which is not a host: give names or addresses alone, without scheme, port or wildcard", host)
 		}
 		trusted[canonical] = true
 	}
 	for _, p := range cfg.DeniedNetworks {
 		if !p.IsValid() || p.Addr().Is4In6() { // addresses are judged in their short form
-			wrong("deniedNetworks", "hold one that is no network, such as 198.51.100.0/24")
+			wrong("deniedNetworks", "must each be a network, such as 198.51.100.0/24")
 		}
 	}
 	for _, p := range cfg.NAT64Prefixes {

@@ -142,7 +142,7 @@ func (e *Endpoint) check(f *faults) {
 		f.refuse("url", err)
 	}
 	f.check(slices.Contains(methods, e.Method), "method", "must be one of %s, not %.20q", strings.Join(methods, ", "), e.Method)
-	f.check(e.ContentType == "" || httpguts.ValidHeaderFieldValue(e.ContentType), "contentType", "is no value of a header")
+	f.check(e.ContentType == "" || httpguts.ValidHeaderFieldValue(e.ContentType), "contentType", "is not a valid header value")
 	f.refuse("headers", checkHeaders(e.Headers))
 	f.check(e.SuccessMin >= 200 && e.SuccessMax <= 599 && e.SuccessMin <= e.SuccessMax, "successStatusMin",
 		"and successStatusMax must be a span within 200 to 599, not %d to %d", e.SuccessMin, e.SuccessMax)
@@ -187,9 +187,9 @@ func checkSecrets(secrets []Secret, scheme string) error {
 		key, err := keyOf(s.Value)
 		switch standard := strings.HasPrefix(s.Value, secretPrefix); {
 		case errors.Is(err, errBadSecret):
-			return refused("a secret begins with whsec_, and no base64 follows")
+			return refused("a secret begins with whsec_, but the rest is not base64")
 		case standard && (len(key) < 24 || len(key) > 64):
-			return refused("a secret that begins with whsec_ must stand for 24 to 64 bytes")
+			return refused("a secret that begins with whsec_ must decode to 24 to 64 bytes")
 		case !standard && scheme != SchemeMesh:
 			return refused("Standard Webhooks needs a secret of whsec_ and base64 of 24 to 64 random bytes")
 		case len(s.Value) < leastSecret:
@@ -198,7 +198,7 @@ func checkSecrets(secrets []Secret, scheme string) error {
 		endless = endless || s.NotAfter.IsZero()
 	}
 	if !endless {
-		return refused("every secret has an end: one must have none")
+		return refused("every secret expires: one secret must have no expiry")
 	}
 	return nil
 }
@@ -218,13 +218,13 @@ func checkHeaders(headers map[string]string) error {
 		size += len(name) + len(headers[name])
 		switch {
 		case !httpguts.ValidHeaderFieldName(name):
-			return refused(fmt.Sprintf("%.60q is no name of a header", name))
+			return refused(fmt.Sprintf("%.60q is not a valid header name", name))
 		case slices.Contains(denied, lower) || strings.HasPrefix(lower, "webhook-") || strings.HasPrefix(lower, "proxy-"):
-			return refused(fmt.Sprintf("the header %.60s is not yours to set", name))
+			return refused(fmt.Sprintf("the header %.60s is reserved", name))
 		case !httpguts.ValidHeaderFieldValue(headers[name]):
 			return refused(fmt.Sprintf("the header %.60s holds a control character", name))
 		case seen[lower]:
-			return refused(fmt.Sprintf("the header %.60s stands twice, in different case", name))
+			return refused(fmt.Sprintf("the header %.60s appears twice, in different case", name))
 		}
 		seen[lower] = true
 	}

@@ -100,9 +100,9 @@ func lookupError(err error) error {
 		case dns.IsNotFound:
 			return errors.New("no such host")
 		case dns.IsTimeout:
-			return errors.New("the name service did not answer in time")
+			return errors.New("the DNS lookup timed out")
 		}
-		return errors.New("the name service failed")
+		return errors.New("the DNS lookup failed")
 	}
 	return err
 }

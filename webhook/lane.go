@@ -79,7 +79,7 @@ func newLane(subscription, key string, e *Endpoint, states *States, metrics *Met
 		IsExcluded:   func(err error) bool { return errors.Is(err, errCutOff) || coded(err, CodeRefused) },
 		OnStateChange: func(_ string, _, to gobreaker.State) {
 			if to != gobreaker.StateHalfOpen {
-				l.log.Info().Str("state", to.String()).Msg("circuit breaker of a webhook endpoint")
+				l.log.Info().Str("state", to.String()).Msg("circuit breaker of a webhook endpoint changed state")
 			}
 		},
 	})
@@ -93,7 +93,7 @@ var errCutOff = errors.New("cut off")
 func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) {
 	st, known := l.look(ctx)
 	if !known {
-		return nil, putOff(spread(lookEvery), CodeUnavailable, "whether endpoint %s is disabled cannot be read from NATS: its events wait", l.key)
+		return nil, putOff(spread(lookEvery), CodeUnavailable, "cannot read the state of endpoint %s from NATS: its events wait", l.key)
 	}
 	if st.Disabled {
 		return nil, putOff(spread(lookDisabled), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
@@ -109,7 +109,7 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 			continue
 		}
 		if !l.enter(ctx, room) {
-			return nil, putOff(l.turn(), CodeBusy, "endpoint %s is slower than its events come", l.key)
+			return nil, putOff(l.turn(), CodeBusy, "endpoint %s is at its concurrency limit", l.key)
 		}
 		defer func() { <-room }()
 	}
@@ -127,7 +127,7 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 	if err := l.limit.Wait(ctx); ctx.Err() != nil {
 		return nil, ctx.Err()
 	} else if err != nil { // the handler's time would be over before its turn comes
-		return nil, putOff(l.turn(), CodeBusy, "endpoint %s is to be sent less than its events come", l.key)
+		return nil, putOff(l.turn(), CodeBusy, "endpoint %s is at its rate limit", l.key)
 	}
 	a, err := l.breaker.Execute(func() (*Attempt, error) {
 		a := send()
@@ -171,7 +171,7 @@ func (l *lane) enter(ctx context.Context, room chan struct{}) bool {
 }
 
 func (l *lane) away() error {
-	return putOff(spread(openFor), CodeUnavailable, "endpoint %s fails all the time: its events wait, and one tries again now and then", l.key)
+	return putOff(spread(openFor), CodeUnavailable, "endpoint %s keeps failing: its events wait until a periodic trial request succeeds", l.key)
 }
 
 func putOff(d time.Duration, code, format string, args ...any) error {
@@ -287,7 +287,7 @@ func (l *lane) change(ctx context.Context, fn func(*State) bool) bool {
 	}
 	st, err := l.states.change(ctx, l.subscription, l.key, fn)
 	if err != nil {
-		l.log.Warn().Err(err).Msg("state of a webhook endpoint is not stored, the next attempt tries again")
+		l.log.Warn().Err(err).Msg("cannot store the state of a webhook endpoint; retrying at the next attempt")
 		return false
 	}
 	l.mu.Lock()
@@ -325,7 +325,7 @@ func (l *lane) look(ctx context.Context) (st State, known bool) {
 	}
 	read, err := l.states.Get(ctx, l.subscription, l.key)
 	if err != nil {
-		l.log.Debug().Err(err).Msg("look at the state of a webhook endpoint")
+		l.log.Debug().Err(err).Msg("cannot read the state of a webhook endpoint")
 		return st, known
 	}
 	l.mu.Lock()

@@ -25,14 +25,14 @@ func NewMetrics() *Metrics {
 	return &Metrics{
 		attempts: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_webhook_attempts_total",
-			Help: "Requests to endpoints by what came of them: succeeded, status (one that means failure), gone (410), timeout, network, refused, uncounted (cut off at a shutdown).",
+			Help: "Requests to endpoints by result: succeeded, status (a failure status), gone (410), timeout, network, refused, uncounted (cancelled at shutdown).",
 		}, append(labels, "outcome")),
 		postponed: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_webhook_postponed_total",
-			Help: "How often an event had to wait without a request, by what its endpoint was: disabled, unavailable, busy.",
+			Help: "Times an event was postponed without a request, by endpoint state: disabled, unavailable, busy.",
 		}, append(labels, "reason")),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "jetmesh_webhook_attempt_seconds", Help: "Time from the beginning of a request to the end of its answer, in seconds.",
+			Name: "jetmesh_webhook_attempt_seconds", Help: "Time from the start of a request to the end of its response, in seconds.",
 			Buckets: []float64{.005, .025, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300},
 		}, labels),
 		disabled: prometheus.NewGaugeVec(prometheus.GaugeOpts{

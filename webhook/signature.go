@@ -80,7 +80,7 @@ func (m *Message) signStandard(key []byte) string {
 
 var (
 	errNoSecret  = errors.New("webhook: the secret is empty")
-	errBadSecret = errors.New("webhook: the secret begins with whsec_, and no base64 follows")
+	errBadSecret = errors.New("webhook: the secret begins with whsec_, but the rest is not base64")
 )
 
 // keyOf never names the secret in its error.

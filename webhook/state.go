@@ -171,7 +171,7 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 		take(Known{subscription, endpoint, st})
 	}
 	read.Source{JS: s.m.JetStream(), Stream: d.Stream(), Subject: prefix + ">"}.Follow(ctx, read.Follower{
-		Failed: func(err error) { s.m.Logger().Debug().Err(err).Msg("follow the states of webhook endpoints") },
+		Failed: func(err error) { s.m.Logger().Debug().Err(err).Msg("cannot watch the states of webhook endpoints") },
 		Begin:  func() { stale = maps.Clone(known) },
 		Take: func(msg *read.Message) {
 			var st State

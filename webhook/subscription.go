@@ -201,7 +201,7 @@ func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 
 func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *delivery, l *lane) error {
 	if to.unwanted {
-		d.Note("not sent: the event's header webhook.enabled says so")
+		d.Note("not sent: the event's header webhook.enabled is false")
 		return nil
 	}
 	if !*to.Enabled {

@@ -166,19 +166,19 @@ func TestEventChoosesItsEndpoint(t *testing.T) {
 	unsent := write("webhook", "a", map[string]string{"webhook.enabled": "false"})
 	dead := map[string]string{}
 	for why, headers := range map[string]map[string]string{
-		"not public":           {"webhook.endpoint": "http://10.0.0.1/"},
-		"not http or https":    {"webhook.endpoint": "file:///etc/passwd"},
-		"is no header":         {"webhook.endpont": named.URL},
-		"must be true":         {"webhook.signing-enabled": "no"},
-		"shorter than 8 bytes": {"webhook.secret": "hunter2"},
-		"not yours to set":     {"webhook.header.Host": "x"},
-		"must be one of":       {"webhook.method": "TRACE"},
-		"not configured":       {"webhook.endpoint-key": "nobody"},
+		"not public":                    {"webhook.endpoint": "http://10.0.0.1/"},
+		"not http or https":             {"webhook.endpoint": "file:///etc/passwd"},
+		"is not a known webhook header": {"webhook.endpont": named.URL},
+		"must be true":                  {"webhook.signing-enabled": "no"},
+		"shorter than 8 bytes":          {"webhook.secret": "hunter2"},
+		"is reserved":                   {"webhook.header.Host": "x"},
+		"must be one of":                {"webhook.method": "TRACE"},
+		"not configured":                {"webhook.endpoint-key": "nobody"},
 	} {
 		dead[write("webhook", "a", headers)] = why
 	}
 	for _, name := range []string{"webhook.endpoint", "webhook.secret", "webhook.signing-enabled"} {
-		dead[write("strict", "a", map[string]string{name: "true"})] = name + " is turned off here"
+		dead[write("strict", "a", map[string]string{name: "true"})] = name + " is not allowed"
 	}
 	for id, s := range want {
 		env.AwaitStatus(id, outbox.StatusDispatched)

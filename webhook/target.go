@@ -26,7 +26,7 @@ func checkURL(u *url.URL) (host string, err error) {
 	case u.Opaque != "" || u.Host == "":
 		return "", refused("the URL has no host")
 	case u.User != nil:
-		return "", refused("the URL holds a user: send it in a header")
+		return "", refused("the URL contains credentials: send them in a header")
 	case u.Fragment != "" || u.RawFragment != "":
 		return "", refused("the URL has a fragment, which is never sent")
 	case strings.ContainsFunc(u.RawQuery, func(r rune) bool { return r <= ' ' || r >= 0x7f }):
@@ -46,7 +46,7 @@ func canonicalHost(host string) (string, error) {
 	if strings.ContainsFunc(host, func(r rune) bool { return r >= 0x80 }) {
 		ascii, err := idna.Lookup.ToASCII(host) // as net/http does
 		if err != nil {
-			return "", refused("the URL's host is no name that can be looked up")
+			return "", refused("the URL's host is not a valid host name")
 		}
 		host = ascii
 	}
@@ -58,19 +58,19 @@ func canonicalHost(host string) (string, error) {
 		return ip.Unmap().String(), nil
 	}
 	if host == "" || len(host) > 253 {
-		return "", refused("the URL's host is no name that can be looked up")
+		return "", refused("the URL's host is not a valid host name")
 	}
 	last := ""
 	for label := range strings.SplitSeq(host, ".") {
 		if label == "" || len(label) > 63 || strings.ContainsFunc(label, func(r rune) bool {
 			return (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' && r != '_'
 		}) {
-			return "", refused("the URL's host is no name that can be looked up")
+			return "", refused("the URL's host is not a valid host name")
 		}
 		last = label
 	}
 	if digits, hex := strings.CutPrefix(last, "0x"); strings.Trim(last, "0123456789") == "" || hex && strings.Trim(digits, "0123456789abcdef") == "" {
-		return "", refused("the URL's host is a number, and no address as it is written")
+		return "", refused("the URL's host is numeric, but not an IP address in standard notation")
 	}
 	return host, nil
 }

@@ -17,7 +17,7 @@ import (
 var (
 	ErrUnsigned  = errors.New("webhook: the request has no signature, timestamp or event id")
 	ErrTimestamp = errors.New("webhook: the timestamp is too far from this machine's time")
-	ErrSignature = errors.New("webhook: no signature is right")
+	ErrSignature = errors.New("webhook: no signature matches")
 	ErrTooLarge  = errors.New("webhook: the body is too large")
 )
 

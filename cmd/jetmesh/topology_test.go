@@ -71,7 +71,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 	if _, err := js.UpdateStream(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if lines, errors, code = apply(mesh.RoleAdmin); code != exitOK || lines[4] != "exists   KV_mesh-floors: has no size and is left so; 134217728 bytes are enough" {
+	if lines, errors, code = apply(mesh.RoleAdmin); code != exitOK || lines[4] != "exists   KV_mesh-floors: has no size limit, and none was set; 134217728 bytes are enough" {
 		t.Errorf("with checkpoints without a size: exit code %d, %q, %s", code, lines, errors)
 	}
 }

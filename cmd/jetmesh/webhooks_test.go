@@ -175,7 +175,7 @@ func TestWebhookEventTypes(t *testing.T) {
 	}
 	const schema = `{properties: {total: {$ref: "#/definitions/cents"}}, definitions: {cents: {type: integer}}}`
 	o.expect(exitUsage, "", "does not match its schema", apply(schema, "{total: much}"))
-	o.expect(exitUsage, "", "no self-contained JSON Schema", apply(`{$ref: "file://`+settingsFile(t, "{}")+`"}`, "{}"))
+	o.expect(exitUsage, "", "not a self-contained JSON Schema", apply(`{$ref: "file://`+settingsFile(t, "{}")+`"}`, "{}"))
 	o.expect(exitOK, "order.paid is stored", "", apply(schema, "{total: 490}"))
 	o.expect(exitOK, "It was paid.", "", "webhooks types ls")
 	o.expect(exitOK, `"#/channels/webhook/messages/order.paid/payload/definitions/cents"`, "", "webhooks types asyncapi")

@@ -120,7 +120,7 @@ func TestRunGetsADatabaseOfItsOwn(t *testing.T) {
 
 func TestWarningsOfTheRelayAreFound(t *testing.T) {
 	o := output{ready: "serve: ready", isReady: make(chan struct{})}
-	for _, part := range []string{"jetmesh serve: re", "ady\n", `{"level":"info","message":"relay works"}` + "\n", `{"level":"warn","message":"relay starts again"}` + "\n"} {
+	for _, part := range []string{"jetmesh serve: re", "ady\n", `{"level":"info","message":"relay works"}` + "\n", `{"level":"warn","message":"relay restarting"}` + "\n"} {
 		if _, err := o.Write([]byte(part)); err != nil {
 			t.Fatal(err)
 		}
@@ -130,7 +130,7 @@ func TestWarningsOfTheRelayAreFound(t *testing.T) {
 	default:
 		t.Error("not seen to be ready")
 	}
-	if got := o.warnings(); len(got) != 1 || !strings.Contains(got[0], "relay starts again") {
+	if got := o.warnings(); len(got) != 1 || !strings.Contains(got[0], "relay restarting") {
 		t.Errorf("warnings %q", got)
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // ErrFenced is the cause of a handler's context that ended because somebody else has decided about the command: what the
 // handler comes to is dropped.
-var ErrFenced = errors.New("command: the claim on the command does not hold any more")
+var ErrFenced = errors.New("command: the claim on the command was lost")
 
 // An execution is one claimed command in the hands of its handler.
 type execution struct {
@@ -199,17 +199,17 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 		}
 		if errors.Is(err, ErrConflict) {
 			meters.uncounted()
-			e.log.Warn().Bool("succeeded", f == nil).Msg("a handler of a command came to its end after somebody else had decided; its result is dropped")
+			e.log.Warn().Bool("succeeded", f == nil).Msg("command handler finished after losing its claim; its result is dropped")
 			e.s.answer(e.msg.NakWithDelay(time.Second)) // the command may be to be executed again
 			return
 		}
 		if handling.Err() != nil || x.m.Conn().IsClosed() {
-			e.log.Warn().Err(err).Msg("what a handler of a command came to cannot be stored; the command is executed again when the lease has ended")
+			e.log.Warn().Err(err).Msg("cannot store the command's result; the command runs again when its lease expires")
 			meters.uncounted()
 			return
 		}
 		if b.Pause >= time.Second {
-			logFault(e.log, err).Msg("what a handler of a command came to cannot be stored, trying again")
+			logFault(e.log, err).Msg("cannot store the command's result, retrying")
 		}
 		if b.Wait(handling); handling.Err() == nil {
 			e.s.answer(e.msg.InProgress())
@@ -223,7 +223,7 @@ func (e *execution) release(handling context.Context) {
 	defer cancel()
 	_, err := e.s.x.s.put(ctx, e.cmd.released(now(e.s.x.m)), e.revision)
 	if err != nil && !errors.Is(err, ErrConflict) {
-		e.log.Warn().Err(err).Msg("a command cannot be given back; it is executed again when the lease has ended")
+		e.log.Warn().Err(err).Msg("cannot release the command; it runs again when its lease expires")
 	}
 	e.s.answer(e.msg.Nak())
 }
@@ -231,7 +231,7 @@ func (e *execution) release(handling context.Context) {
 // giveUp settles a command whose handler does not return. As many of them as there are slots are tolerated beside the
 // running ones, beyond that they keep theirs.
 func (e *execution) giveUp(handling context.Context, meters *typeMeters, began time.Time, done <-chan struct{}) (slot bool) {
-	e.log.Error().Msg("handler of a command ignores the end of its context and was given up; its goroutine still runs")
+	e.log.Error().Msg("command handler ignores its context and was abandoned; its goroutine still runs")
 	s := e.s
 	s.mu.Lock()
 	free := s.abandoned < cap(s.slots)

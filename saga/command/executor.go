@@ -115,7 +115,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	}
 	<-ctx.Done()
 	drained := time.AfterFunc(x.cfg.DrainTimeout, func() {
-		x.log.Warn().Dur("drain_timeout", x.cfg.DrainTimeout).Msg("handlers of commands cut off; their commands are pending again")
+		x.log.Warn().Dur("drain_timeout", x.cfg.DrainTimeout).Msg("command handlers cancelled at shutdown; their commands are pending again")
 		cutOff()
 	})
 	working.Wait()
@@ -162,7 +162,7 @@ func (x *Executor) served() (map[string]*served, error) {
 		s.meters[h.commandType] = x.meters.of(h.consumer, h.commandType)
 	}
 	if len(by) == 0 {
-		errs = append(errs, &mesh.FieldError{Field: "handler", Reason: "is missing: give the executor some with Handle"})
+		errs = append(errs, &mesh.FieldError{Field: "handler", Reason: "is missing: register a handler with Handle"})
 	}
 	return by, errors.Join(errs...)
 }
@@ -198,7 +198,7 @@ func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 		}
 		const every = int64(10 * time.Second)
 		if at, before := time.Now().UnixNano(), last.Load(); at-before > every && last.CompareAndSwap(before, at) {
-			logFault(x.log, e).Msg("the server denies answers to hints at commands")
+			logFault(x.log, e).Msg("the NATS user may not ack command hints")
 		}
 		return true
 	}

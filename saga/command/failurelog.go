@@ -12,7 +12,7 @@ func (e *execution) logFailure(cmd *Command) {
 		entry.Int("attempt", cmd.attempt()).Str("error_code", cmd.ErrorCode).Str(zerolog.ErrorFieldName, cmd.ErrorMessage)
 	}
 	if cmd.NextRetryAt.IsZero() {
-		e.log.Error().Func(cause).Msg("handler failed for good, the command waits for an operator")
+		e.log.Error().Func(cause).Msg("handler failed permanently, the command waits for an operator")
 		return
 	}
 	level := zerolog.DebugLevel

@@ -46,11 +46,11 @@ func TestServiceLogsFailedCommandsAndEachOutageOnce(t *testing.T) {
 	e.run("executor", x.Run)
 	id := e.enqueue(refund()).ID
 	meshtest.Await(t, "both failures in the log", func() bool {
-		return log.Has(`"warn"`, id, `"attempt":1`, "next_try", "bank is closed") && log.Has("for good", id, `"attempt":2`, "no such account")
+		return log.Has(`"warn"`, id, `"attempt":1`, "next_try", "bank is closed") && log.Has("failed permanently", id, `"attempt":2`, "no such account")
 	})
 
 	server.Kill()
-	meshtest.Await(t, "several retries", func() bool { return strings.Count(log.String(), "hints at commands cannot be taken") >= 3 })
+	meshtest.Await(t, "several retries", func() bool { return strings.Count(log.String(), "cannot pull command hints") >= 3 })
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}

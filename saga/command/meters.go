@@ -27,16 +27,16 @@ func newMeters() meters {
 	return meters{
 		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "jetmesh_command_outcomes_total",
-			Help: "Attempts at compensation commands by how they ended: succeeded, failed (another follows), exhausted (none follows), uncounted (cut off at a shutdown, or somebody else had decided).",
+			Help: "Attempts at compensation commands by result: succeeded, failed (will be retried), exhausted (no retry left), uncounted (cancelled at shutdown, or the claim was lost).",
 		}, append(labels, "outcome")),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "jetmesh_command_duration_seconds",
-			Help: "Time that a handler of commands took from its call to its return, in seconds, whatever it returned.",
+			Help: "Command handler duration in seconds, for successes and failures.",
 			// Those of event handlers.
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
 		}, labels),
 		running: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "jetmesh_commands_running", Help: "Handlers of commands at work now, among them those that were given up at their timeout and have not returned.",
+			Name: "jetmesh_commands_running", Help: "Running command handlers, including those that were abandoned at their timeout and have not returned.",
 		}, labels),
 	}
 }

@@ -65,7 +65,7 @@ func (s store) tell(ctx context.Context, outbox string, outcomes []mesh.Outcome)
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	if _, err := s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.m.Names.OutcomeSubject(outbox), Data: data}); err != nil {
-		return fmt.Errorf("command: tell outbox %s how %d commands stand: %w", outbox, len(outcomes), err)
+		return fmt.Errorf("command: report to outbox %s the status of %d commands: %w", outbox, len(outcomes), err)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (t *teller) run(ctx context.Context) {
 					break
 				}
 				if b.Pause > time.Second {
-					logFault(t.log, err).Msg("outboxes cannot be told which commands have ended, trying again")
+					logFault(t.log, err).Msg("cannot report finished commands to their outboxes, retrying")
 				}
 			}
 			retry.Sleep(ctx, newsPause)
@@ -184,7 +184,7 @@ func (t *teller) tell(ctx context.Context, all []news) error {
 				return err
 			}
 			if err != nil && !errors.Is(err, ErrNotFound) {
-				t.log.Debug().Err(err).Str("command_id", n.id).Msg("no outbox is told of a command that cannot be read")
+				t.log.Debug().Err(err).Str("command_id", n.id).Msg("cannot read the command; its status is not reported to its outbox")
 			}
 			n.outboxes, n.unknown = c.Outboxes, false
 		}

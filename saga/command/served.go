@@ -94,7 +94,7 @@ func (s *served) run(ctx, handling context.Context) {
 			continue
 		}
 		s.durable = nil
-		logFault(s.log, err).Msg("hints at commands cannot be taken, trying again")
+		logFault(s.log, err).Msg("cannot pull command hints, retrying")
 		retry.Sleep(ctx, time.Second)
 	}
 }
@@ -216,7 +216,7 @@ func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) 
 			return Command{}, 0, err
 		}
 		if cmd.Status == StatusRunning {
-			s.log.Warn().Str("command_id", id).Str("type", cmd.Type).Str("locked_by", cmd.LockedBy).Int("lost", next.Lost).Msg("a claim on a command ended with its lease")
+			s.log.Warn().Str("command_id", id).Str("type", cmd.Type).Str("locked_by", cmd.LockedBy).Int("lost", next.Lost).Msg("the command's lease expired before its executor finished")
 		}
 		if cmd.Status == StatusRunning || !ok {
 			meters.count(&next)
@@ -240,7 +240,7 @@ func (s *served) take(ctx context.Context, next Command, revision uint64) (uint6
 		if err == nil || errors.Is(err, ErrConflict) || !mesh.Unreachable(err) || ctx.Err() != nil || now(s.x.m).After(until) {
 			return stored, err
 		}
-		logFault(s.log, err).Str("command_id", next.ID).Msg("a claim on a command was not answered, trying again")
+		logFault(s.log, err).Str("command_id", next.ID).Msg("NATS did not confirm the claim on a command, retrying")
 	}
 }
 
@@ -257,6 +257,6 @@ func (s *served) later(msg jetstream.Msg, cmd *Command) {
 // answer notes an answer that was not sent: the hint comes again, and finds what there is.
 func (s *served) answer(err error) {
 	if err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
-		s.log.Debug().Err(err).Msg("answer a hint")
+		s.log.Debug().Err(err).Msg("cannot ack or nak a command hint")
 	}
 }

@@ -59,7 +59,7 @@ func (e *StateError) Error() string {
 var ErrNotFound = errors.New("command: no such command")
 
 // ErrConflict: the command is not the one that the decision was made about, somebody else changed it meanwhile.
-var ErrConflict = errors.New("command: the command was changed by somebody else meanwhile")
+var ErrConflict = errors.New("command: the command was changed concurrently")
 
 // CodeClaimExpired is the error code of an attempt whose process gave no sign of life until its lease ended. After five such
 // attempts in a row the code is [mesh.CodeCrashLoop], and the command is exhausted.
@@ -119,7 +119,7 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 	c.UpdatedAt = now
 	if c.Status == StatusRunning {
 		c.Lost++
-		f := mesh.Failed(CodeClaimExpired, "%s had claimed the command and gave no sign of life until the lease ended at %s", c.LockedBy, c.LeaseUntil.Format(time.RFC3339))
+		f := mesh.Failed(CodeClaimExpired, "%s claimed the command and did not renew the lease, which expired at %s", c.LockedBy, c.LeaseUntil.Format(time.RFC3339))
 		if c.Lost >= lostMost {
 			f.Code, f.Permanent = mesh.CodeCrashLoop, true
 		}

@@ -161,7 +161,7 @@ func (s store) hint(ctx context.Context, consumer, commandType, id string) error
 	defer cancel()
 	_, err := s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.m.Names.CommandSubject(consumer, commandType), Data: []byte(id)})
 	if err != nil {
-		return fmt.Errorf("command: hint at command %s: %w", id, err)
+		return fmt.Errorf("command: publish the hint for command %s: %w", id, err)
 	}
 	return nil
 }

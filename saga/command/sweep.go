@@ -91,13 +91,13 @@ func (w *sweep) run(ctx context.Context) {
 				defer w.mu.Unlock()
 				w.current = true
 			},
-			Failed: func(err error) { logFault(w.log, err).Msg("commands cannot be followed, trying again") },
+			Failed: func(err error) { logFault(w.log, err).Msg("cannot watch commands, retrying") },
 		})
 	})
 	defer watching.Wait()
 	for range retry.Every(ctx, w.interval) {
 		if err := w.hint(ctx); err != nil && ctx.Err() == nil {
-			logFault(w.log, err).Msg("commands that wait cannot be hinted at")
+			logFault(w.log, err).Msg("cannot publish hints for waiting commands")
 		}
 	}
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // ErrFull: the bucket of commands has no room for new ones. Those that exist go on.
-var ErrFull = errors.New("command: the bucket of compensation commands is nine tenths full and takes no new ones: execute or skip those that wait, or enlarge it")
+var ErrFull = errors.New("command: the bucket of compensation commands is 90% full and takes no new commands: execute or skip waiting commands, or enlarge the bucket")
 
 // fuller reports whether a bucket holds more than a share of what it may.
 func fuller(info *jetstream.StreamInfo, share float64) bool {
@@ -47,7 +47,7 @@ const (
 func (t *trimmer) run(ctx context.Context) {
 	for range retry.Every(ctx, t.w.interval) {
 		if err := t.trim(ctx); err != nil && ctx.Err() == nil {
-			logFault(t.w.log, err).Msg("commands that succeeded cannot be made smaller, trying again")
+			logFault(t.w.log, err).Msg("cannot trim succeeded commands, retrying")
 		}
 	}
 }

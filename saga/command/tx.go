@@ -56,7 +56,7 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	if written.Existed {
 		var before Command
 		if err := json.Unmarshal(written.Row.Payload, &before); err != nil {
-			return Enqueued{}, fmt.Errorf("command: command %s was written as something else before: %w", cmd.ID, err)
+			return Enqueued{}, fmt.Errorf("command: the existing outbox row for command %s is not a command: %w", cmd.ID, err)
 		}
 		e.Command, e.Differs = before, cmd.differs(&before)
 	}
@@ -79,7 +79,7 @@ func Bridge(c Commands) mesh.Subscription {
 		e, err := c.enqueue(ctx, cmd, outbox)
 		if e.Existed && e.Differs {
 			c.Mesh.Logger().Warn().Str("command_id", cmd.ID).Str("consumer", e.Command.Consumer).Str("type", e.Command.Type).Str("trace_id", cmd.TraceID).
-				Msg("a command written in a transaction has the key of another one, which stays as it is")
+				Msg("a command written in a transaction reuses another command's key; the existing command is kept")
 		}
 		if refused(err) {
 			return mesh.Permanent(err)

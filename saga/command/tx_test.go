@@ -156,7 +156,7 @@ func TestBridgeIsIdempotent(t *testing.T) {
 	other.Payload = []byte(`{"cents": 1}`)
 	e.enqueueTx(db, other)
 	db.AwaitStatus(earlier.ID, outbox.StatusDispatched)
-	if !strings.Contains(p.logged(), "a command written in a transaction has the key of another one") {
+	if !strings.Contains(p.logged(), "a command written in a transaction reuses another command's key") {
 		t.Errorf("nothing is said of a key with another payload: %s", p.logged())
 	}
 	if _, now, err := e.Get(t.Context(), earlier.ID); err != nil || now != revision {
@@ -189,7 +189,7 @@ func TestCommandsOfTransactionsWaitForRoom(t *testing.T) {
 	db.Handle(command.Bridge(e.Commands))
 	id := e.enqueueTx(db, refund()).Command.ID
 	row := db.AwaitStatus(id, outbox.StatusFailed)
-	if row.RetryCount != 0 || row.NextRetryAt.IsZero() || !strings.Contains(row.ErrorMessage, "takes no new ones") {
+	if row.RetryCount != 0 || row.NextRetryAt.IsZero() || !strings.Contains(row.ErrorMessage, "takes no new commands") {
 		t.Errorf("%+v", row)
 	}
 	e.resize(0.1)

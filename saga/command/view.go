@@ -345,7 +345,7 @@ func parseCursor(f Filter, cursor string) (*viewed, error) {
 	at := &viewed{}
 	data, err := base64.RawURLEncoding.DecodeString(cursor)
 	if _, scanErr := fmt.Sscanf(string(data), "c2.%16x.%d.%s", &hash, &nanos, &at.ID); err != nil || scanErr != nil {
-		return nil, &mesh.FieldError{Field: "cursor", Reason: "is none that a list has returned"}
+		return nil, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
 	}
 	if hash != f.hash() {
 		return nil, &mesh.FieldError{Field: "cursor", Reason: "belongs to a list with another filter"}

@@ -61,7 +61,7 @@ func (t Type) Validate() error {
 		schema, err = compiler.Compile(id)
 	}
 	if err != nil {
-		return wrong("schema", "of %s is no self-contained JSON Schema: %.400s", t.Name, err)
+		return wrong("schema", "of %s is not a self-contained JSON Schema: %.400s", t.Name, err)
 	}
 	if len(t.Example) > 0 {
 		if err := schema.Validate(decoded(t.Example)); err != nil {

@@ -77,7 +77,7 @@ func (l Attempts) note(endpoint string, a Attempt, logsFailures bool) {
 		err = l.Mesh.Conn().Publish(l.Mesh.Names.FailedAttemptSubject(endpoint), data)
 	}
 	if err != nil {
-		l.Mesh.Logger().Debug().Err(err).Str("endpoint", endpoint).Msg("an attempt at a webhook endpoint is not kept")
+		l.Mesh.Logger().Debug().Err(err).Str("endpoint", endpoint).Msg("cannot store a webhook attempt in the delivery log")
 	}
 }
 

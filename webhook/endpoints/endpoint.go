@@ -143,13 +143,13 @@ func (e *Endpoint) complete() error {
 		wrong("consumers", "must each be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", e.Consumers[i])
 	}
 	if i := slices.IndexFunc(e.Types, func(t string) bool { return len(t) > 128 || !typePattern.MatchString(t) }); i >= 0 {
-		wrong("types", "must each be a type like order.created, or the beginning of some like order.*, not %.80q", e.Types[i])
+		wrong("types", "must each be a type like order.created, or a prefix like order.*, not %.80q", e.Types[i])
 	}
 	if len(e.Consumers) > mostConsumers || len(e.Types) > mostTypes {
-		wrong("consumers", "may be %d, and types %d", mostConsumers, mostTypes)
+		wrong("consumers", "are limited to %d, and types to %d", mostConsumers, mostTypes)
 	}
 	if e.Owner && (len(e.Consumers) > 1 || len(e.Types) > 0 || len(e.Headers()) > 0 || e.Batch > 1) {
-		wrong("owner", "gets every event of one consumer, one in a request: leave out other consumers, filters and batches")
+		wrong("owner", "gets every event of one consumer, one per request: leave out other consumers, filters and batches")
 	}
 	if e.Tenant != "" {
 		errs = append(errs, CheckTenant(e.Tenant))
@@ -164,10 +164,10 @@ func (e *Endpoint) complete() error {
 		wrong("batchSize", "must be 1 to 100, not %d", e.Batch)
 	}
 	if _, err := compile(e.Transform); err != nil {
-		wrong("transform", "is no valid CEL expression over event and data: %.300s", err)
+		wrong("transform", "is not a valid CEL expression over event and data: %.300s", err)
 	}
 	if o := e.Settings.OAuth; o != nil && strings.HasSuffix(o.TokenURL, Hidden) {
-		wrong("oauth.tokenUrl", "is only what is shown of one: give all of it")
+		wrong("oauth.tokenUrl", "is a masked value: give the full URL")
 	}
 	if e.DefaultScheme {
 		e.Settings.Scheme = schemeFor(e.Settings.Secrets)
@@ -178,11 +178,11 @@ func (e *Endpoint) complete() error {
 	if e.Settings.URL == "" {
 		wrong("url", "is missing")
 	} else if strings.HasSuffix(e.Settings.URL, Hidden) {
-		wrong("url", "is only what is shown of one: give all of it")
+		wrong("url", "is a masked value: give the full URL")
 	}
 	for name, value := range e.Settings.Headers {
 		if value == Hidden {
-			wrong("headers", "hold no value for %.60q, only what is shown of one: give it again, also when the URL leads to another host", name)
+			wrong("headers", "have only a masked value for %.60q: give the value again, also when the URL leads to another host", name)
 		}
 	}
 	return errors.Join(append(errs, e.Settings.Validate())...)

@@ -296,7 +296,7 @@ func TestRegistryRefusesWhatCannotWork(t *testing.T) {
 	}
 	elsewhere := changed.Shown()
 	elsewhere.Settings.URL = "https://thief.example.com/"
-	if _, err := f.registry.Update(t.Context(), elsewhere, "bob"); err == nil || !strings.Contains(err.Error(), "headers hold no value") {
+	if _, err := f.registry.Update(t.Context(), elsewhere, "bob"); err == nil || !strings.Contains(err.Error(), "headers have only a masked value") {
 		t.Errorf("another host with the headers of before: %v", err)
 	}
 	changed.Consumers = []string{"orders"}

@@ -63,7 +63,7 @@ func (r Registry) admit(ctx context.Context, e *Endpoint) (queued bool, err erro
 		queued, err = m.HasStream(ctx, m.Names.QueuesStream())
 	}
 	if err == nil && full && !queued {
-		err = &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would be that of one more than %d endpoints with a durable of their own: "+
+		err = &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would exceed the limit of %d endpoints with a durable of their own: "+
 			"remove one, or run `jetmesh topology apply --webhook-queues`, after which only owners need a durable", mostDurables)}
 	}
 	return queued, err

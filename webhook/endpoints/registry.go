@@ -45,7 +45,7 @@ func (r Registry) List(ctx context.Context) ([]Endpoint, error) {
 func decode(key string, data []byte, revision uint64) (Endpoint, error) {
 	e := Endpoint{Revision: revision}
 	if json.Unmarshal(data, &e) != nil || keyPrefix+e.ID != key { // the error may hold a secret
-		return e, fmt.Errorf("webhook: what stands under %s in the bucket of endpoints is none: delete the key", key)
+		return e, fmt.Errorf("webhook: key %s in the endpoint bucket does not hold an endpoint: delete the key", key)
 	}
 	return e, nil
 }
@@ -106,7 +106,7 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 			return err
 		}
 		if !slices.Equal(e.Consumers, old.Consumers) {
-			return &mesh.FieldError{Field: "consumers", Reason: "cannot be changed, since the endpoint has one place in the stream for all of them: make another endpoint"}
+			return &mesh.FieldError{Field: "consumers", Reason: "cannot be changed, since the endpoint has one stream position for all its consumers: make another endpoint"}
 		}
 		e.CreatedAt = old.CreatedAt
 		*old = e
@@ -131,7 +131,7 @@ func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Durat
 			}
 		}
 		if len(secrets) > mostSecrets {
-			return &mesh.FieldError{Field: "secret", Reason: fmt.Sprintf("would be the %dth that signs: wait until one of the others has ended", len(secrets))}
+			return &mesh.FieldError{Field: "secret", Reason: fmt.Sprintf("would be the %dth active secret: wait until an older secret has expired", len(secrets))}
 		}
 		e.Settings.Secrets = secrets
 		return e.complete()

@@ -136,7 +136,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		next := lookAgain
 		if err := r.look(ctx); err != nil && ctx.Err() == nil {
-			logging.Retry(r.log, err).Msg("webhook endpoints cannot be read, those that are known go on")
+			logging.Retry(r.log, err).Msg("cannot read webhook endpoints; known endpoints keep running")
 			next = restartAfter
 		} else if statesRead.Load() {
 			if r.hasQueues.Load() {
@@ -207,7 +207,7 @@ func (r *Runner) showState(shown map[string]bool, id string) {
 func (r *Runner) plans() map[string]plan {
 	list, broken := r.registry.directory.all()
 	if broken != nil {
-		r.rarely.Do(func() { r.log.Warn().Err(broken).Msg("webhook endpoints cannot be read, those that are known go on") })
+		r.rarely.Do(func() { r.log.Warn().Err(broken).Msg("cannot read webhook endpoints; known endpoints keep running") })
 	}
 	plans, routed := map[string]plan{}, map[string]time.Time{}
 	for _, e := range list {
@@ -279,7 +279,7 @@ func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[stri
 			defer close(w.ended)
 			defer cancel()
 			if err := r.run(running, name, p); err != nil && running.Err() == nil {
-				r.log.Error().Err(err).Str("endpoint", strings.TrimPrefix(name, subscriptionPrefix)).Msg("a webhook endpoint does not work, it is started again")
+				r.log.Error().Err(err).Str("endpoint", strings.TrimPrefix(name, subscriptionPrefix)).Msg("webhook endpoint failed to run, restarting it")
 				retry.Sleep(running, restartAfter)
 			}
 		})

@@ -171,7 +171,7 @@ func fromCEL(v ref.Val, room *int) (_ any, err error) {
 			key := it.Next()
 			name, ok := key.(types.String)
 			if !ok {
-				return nil, errors.New("the result has a key that is no string")
+				return nil, errors.New("the result has a key that is not a string")
 			}
 			*room -= len(name)
 			object[string(name)], err = fromCEL(v.Get(key), room)

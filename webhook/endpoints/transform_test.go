@@ -18,7 +18,7 @@ func TestTransformations(t *testing.T) {
 		`[data.many.map(x, x + 1).size()]`:                          `[1000]`,
 		`data.?coupon.orValue("none")`:                              `"none"`,
 		`data.coupon`:                                               "no such key",
-		`{1: 2}`:                                                    "no string",
+		`{1: 2}`:                                                    "not a string",
 		`payload.id`:                                                "line 1, column 1: undeclared reference",
 		`[data, data, data, data, data, data]`:                      "larger than 1 MiB",
 		`[data.long]` + strings.Repeat(`.map(s, s + s + s + s)`, 3): "cost limit",
