@@ -7,10 +7,9 @@ import (
 	"time"
 )
 
-// What the active process of an ordered subscription does with its messages.
+// Message handling in the active process of an ordered subscription.
 
-// liveLocked reports whether this process may start a handler now. One that may not any more ends
-// its term.
+// liveLocked reports whether this process may start a handler now. If it no longer may, its term ends.
 func (o *order) liveLocked() bool {
 	if o.term == nil || o.term.Err() != nil {
 		return false
@@ -166,7 +165,7 @@ func (o *order) tellPace() {
 	}
 }
 
-// pace starts what waits for its time.
+// pace starts waiting events when they are due.
 func (o *order) pace(ctx context.Context) {
 	for ctx.Err() == nil {
 		o.r.mu.Lock()
@@ -212,7 +211,7 @@ func (o *order) decided() {
 	o.tellPace()
 }
 
-// beat tells the server that what is held lives, while this process is the active one.
+// beat sends heartbeats for the held messages, while this process is the active one.
 func (o *order) beat() {
 	o.r.mu.Lock()
 	var list []*held

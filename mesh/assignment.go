@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// An assignment is what an operator's commands have changed about a subscription. Processes follow it, whatever their code says.
+// An assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their code says.
 // It has its own key in the bucket of checkpoints, because older programs drop the fields of a checkpoint that they do not know.
 type assignment struct {
 	ID      string             `json:"id"`                // new with each write

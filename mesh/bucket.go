@@ -23,7 +23,7 @@ type handle struct {
 	opened *atomic.Pointer[jetstream.Stream]
 }
 
-// use calls fn with the stream. After a fault it is opened anew: it may have been made anew, and otherwise.
+// use calls fn with the stream. After a fault the stream is reopened: it may have been recreated with other settings.
 func (h handle) use(ctx context.Context, fn func(jetstream.Stream) error) error {
 	known := h.opened.Load()
 	if known == nil {
@@ -60,7 +60,7 @@ type checkpoints struct {
 
 func (f checkpoints) subject(key string) string { return "$KV." + f.names.FloorsBucket() + "." + key }
 
-// get decodes what stands under a key into value; the revision is 0 where there never was anything.
+// get decodes the document under a key into value; the revision is 0 if the key never existed.
 func (f checkpoints) get(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
 	msg, err := handle{f.js, "KV_" + f.names.FloorsBucket(), f.opened}.last(ctx, f.subject(key))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -101,8 +101,7 @@ func (f checkpoints) put(ctx context.Context, key string, value any, revision ui
 	return nil
 }
 
-// change reads a key, lets fn change its value, and stores it unless fn reports false; again when
-// somebody else was faster.
+// change reads a key, lets fn change its value, and stores it unless fn reports false; it retries after a conflict.
 func change[T any](ctx context.Context, f checkpoints, key string, fn func(value *T, found bool) (store bool)) (T, error) {
 	for range 10 {
 		var value T
@@ -117,7 +116,7 @@ func change[T any](ctx context.Context, f checkpoints, key string, fn func(value
 	return *new(T), fmt.Errorf("mesh: write checkpoint %s: %w", key, ErrConflict)
 }
 
-// remove deletes a key unless keep says that it is somebody else's.
+// remove deletes a key unless keep says that it has another holder.
 func remove[T any](ctx context.Context, f checkpoints, key string, keep func(T) bool) error {
 	for range 10 {
 		var value T
@@ -132,10 +131,10 @@ func remove[T any](ctx context.Context, f checkpoints, key string, keep func(T) 
 	return fmt.Errorf("mesh: delete checkpoint %s: %w", key, ErrConflict)
 }
 
-// markersAtOnce bounds what one call of [Mesh.ForgetDeleted] purges.
+// markersAtOnce bounds the markers that one call of [Mesh.ForgetDeleted] purges.
 const markersAtOnce = 10_000
 
-// ForgetDeleted purges what the bucket of checkpoints keeps of keys that were deleted before a time: a marker for each. Without it every process
+// ForgetDeleted purges the checkpoint bucket's delete markers that are older than a given time. Without it every process
 // that ever ran leaves one. It needs the rights of the admin.
 func (m *Mesh) ForgetDeleted(ctx context.Context, before time.Time) error {
 	markers := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.subject(">"), HeadersOnly: true}
@@ -158,7 +157,7 @@ type storedKey struct {
 	revision uint64
 }
 
-// purgeKeys deletes keys up to the revisions that were read: what somebody wrote since stays.
+// purgeKeys deletes keys up to the revisions that were read: later writes stay.
 func (m *Mesh) purgeKeys(ctx context.Context, stream string, keys []storedKey) error {
 	if len(keys) == 0 {
 		return nil

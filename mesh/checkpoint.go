@@ -12,8 +12,7 @@ import (
 
 // A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. A
 // durable that was deleted, or that its server set back, goes on behind it instead of running
-// everything again, as long as the stream is the same one. What happened since the checkpoint runs
-// once more.
+// everything again, as long as the stream is the same one. Events handled since the checkpoint run again.
 type Checkpoint struct {
 	Subscription  string    `json:"subscription"`
 	Kind          string    `json:"kind"`
@@ -25,7 +24,7 @@ type Checkpoint struct {
 	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // by an operator, see [Mesh.PauseSubscription]
 	Ahead         *Ahead    `json:"ahead,omitempty"`      // of a tap that lags
 	Gaps          []Gap     `json:"gaps,omitempty"`       // of a tap, the latest 100
-	// Counted is the sequence up to which gaps hold what a tap was to miss when the stream was trimmed, by consumer.
+	// Counted is the sequence up to which gaps count the events that a tap missed when the stream was trimmed, by consumer.
 	Counted   map[string]uint64 `json:"counted,omitempty"`
 	Renames   []Rename          `json:"renames,omitempty"`   // of the subscription, the oldest first
 	RenamedTo string            `json:"renamedTo,omitempty"` // the subscription that took this one's place
@@ -37,10 +36,10 @@ type Rename struct {
 	At   time.Time `json:"at"`
 }
 
-// clockSkew is what the clocks of the servers of a cluster may differ by.
+// clockSkew is the allowed clock difference between the servers of a cluster.
 const clockSkew = 5 * time.Second
 
-// set takes over where a durable stands; what it counts as answered is true of every later time.
+// set copies a durable's position; messages that it counts as acked stay acked.
 func (f *Checkpoint) set(d Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
 	if !f.of(stream) {
@@ -89,7 +88,7 @@ func (f *Checkpoint) resume(ctx context.Context, stream jetstream.Stream, cfg *j
 		return err
 	}
 	if cut {
-		// All that is left of what was answered is older than the checkpoint.
+		// All remaining acked messages are older than the checkpoint.
 		since := f.At.Add(-clockSkew).UTC()
 		cfg.DeliverPolicy, cfg.OptStartTime = jetstream.DeliverByStartTimePolicy, &since
 		return nil

@@ -21,7 +21,7 @@ type claim struct {
 func nameKey(subscription string) string { return "name." + subscription }
 func ownerKey(consumer string) string    { return "owner." + consumer }
 
-// take makes a key the claim's unless it is somebody else's, whom it returns then.
+// take claims a key. If the key has another holder, take returns that holder.
 func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
 	holder, err = change(ctx, f, key, func(c *claim, found bool) bool {
 		taken = !found
@@ -33,7 +33,7 @@ func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bo
 	return taken, holder, err
 }
 
-// release ends a claim, unless it is somebody else's.
+// release ends a claim, unless it has another holder.
 func (f checkpoints) release(ctx context.Context, key, subscription string) error {
 	return remove(ctx, f, key, func(c claim) bool { return c.Subscription != subscription })
 }
@@ -66,7 +66,7 @@ func (f checkpoints) claim(ctx context.Context, kind, subscription string, consu
 	return nil
 }
 
-// A claimedError says who has what a subscription wants.
+// A claimedError names the holder of a name or consumer that a subscription wants.
 type claimedError struct{ text string }
 
 func (e *claimedError) Error() string { return e.text }
@@ -89,7 +89,8 @@ func secondOwner(consumer, owner, second string) error {
 // claimsKey stands in the bucket while every durable has its claim there.
 const claimsKey = "claims.whole"
 
-// restoreClaims claims, once, for durables that have lost their claims with the bucket, or a new subscription might take what is theirs.
+// restoreClaims claims, once, for durables that have lost their claims with the
+// bucket, or a new subscription might take their names and consumers.
 func (m *Mesh) restoreClaims(ctx context.Context) error {
 	m.restoring.Lock()
 	defer m.restoring.Unlock()

@@ -11,9 +11,9 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A clock tells the server's time: what the server said last, and what has passed since by this process's
-// monotonic clock. Times that processes compare with one another, as when a retry is due, are told by it; the wall clocks of
-// machines disagree, and jump.
+// A clock tells the server's time: its last reported time, plus the time elapsed since by this
+// process's monotonic clock. Times that processes compare with one another, as when a retry is
+// due, are told by it; the wall clocks of machines disagree, and jump.
 type clock struct {
 	mu   sync.Mutex
 	said time.Time // by the server; zero: nothing yet

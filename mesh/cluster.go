@@ -19,11 +19,10 @@ import (
 // lost, requests go unanswered or are refused until the others have elected the next one: 5 to 8
 // seconds after a crash (measured), at most one after an orderly end.
 
-// formWithin is what a cluster gets to form, to elect leaders and to take a lost server back, before
-// what cannot be created is reported.
+// formWithin is the time that a cluster gets to form, to elect leaders and to take a lost server back, before a failed creation is reported.
 const formWithin = 30 * time.Second
 
-// errNoLeader: nobody in the cluster answers for JetStream.
+// errNoLeader: no server in the cluster answers for JetStream.
 var errNoLeader = errors.New("the cluster has no leader: its servers have not found each other yet, or most of them are down")
 
 // Codes of the server by which it says that it cannot tell now.
@@ -42,7 +41,7 @@ const (
 	codeNotReady        = 10163 // "expected last sequence per subject temporarily unavailable"
 )
 
-// Unreachable tells a server that is away, or busy electing a leader, from one that says no.
+// Unreachable reports whether the server is down or electing a leader, as opposed to refusing the request.
 func Unreachable(err error) bool {
 	if errors.Is(err, errNoLeader) {
 		return true
@@ -67,7 +66,7 @@ func noRoom(api *jetstream.APIError) bool {
 	return api.ErrorCode == codeNoPeers && strings.Contains(api.Description, "insufficient storage")
 }
 
-// placed says what to do about a stream that finds no place on its server, or on those for its replicas.
+// placed adds a remedy to the error of a stream that cannot be placed on its servers.
 func placed(err error) error {
 	api := (*jetstream.APIError)(nil)
 	switch {

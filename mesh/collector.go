@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/version"
 )
 
-// What only the server knows is asked for when a scrape wants it: at most so often, for at most so long. A scrape that meets
+// A scrape queries the server on demand, with this minimum interval and this timeout. A scrape that meets
 // a server which does not answer goes without.
 const (
 	sampleEvery = 5 * time.Second
@@ -68,7 +68,7 @@ type collector struct {
 	dead   deadSample
 }
 
-// A sample is what the server said of the durables; it is valid if err is nil.
+// A sample is the server's report on the durables; it is valid if err is nil.
 type sample struct {
 	at       time.Time
 	durables []Durable

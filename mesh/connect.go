@@ -14,10 +14,9 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Connect opens a connection as a mesh needs it and applies opts after its own: it
-// reconnects for ever, waits for a server that is not there yet, and keeps no buffer
-// while it is disconnected. (With the client's default buffer a publish that its caller
-// was told had failed is sent later all the same.) Whoever connects closes.
+// Connect opens a connection as a mesh needs it and applies opts after its own: it reconnects for ever, waits for a server
+// that is not there yet, and keeps no buffer while it is disconnected. (With the client's default buffer a publish that its
+// caller was told had failed is sent later all the same.) The caller closes the connection.
 //
 // A user in the URL that is named as those of nats.conf, <role> or <anything>-<role>, receives answers on
 // _INBOX_<user>, as its permissions there say. Users of other names, and those that the URL does not name, receive them on
@@ -82,9 +81,9 @@ func isRoleUser(user string) bool {
 }
 
 // KeepConnected makes a connection with connect, usually by [Connect], and runs run on it. When the
-// connection was closed for good, which no setting prevents altogether (a server closes one for a
+// connection was closed permanently, which no setting prevents altogether (a server closes one for a
 // protocol error), it makes another one and runs again. It closes the connections it made. It returns nil when ctx ends, and
-// else what run returned on a connection that was not closed, or what connect returned the first time.
+// otherwise the result of run on a connection that is still open, or the error of the first connect.
 func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run func(context.Context, *nats.Conn) error) error {
 	const least, most = 100 * time.Millisecond, 10 * time.Second
 	first := true
@@ -107,7 +106,7 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 	return nil
 }
 
-// UntilClosed is a context that ends with ctx, or when the connection is closed for good. The
+// UntilClosed is a context that ends with ctx, or when the connection is closed permanently. The
 // function must be called; it returns when nothing runs any more.
 func (m *Mesh) UntilClosed(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)

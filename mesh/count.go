@@ -14,8 +14,7 @@ import (
 const trimCounter = "trim_counter"
 
 // countBetween counts the stored messages of some subjects from one sequence to another, both
-// included, by a consumer of the given name, or of a random one. What is published meanwhile may make the count too
-// large, by as much.
+// included, by a consumer of the given name, or of a random one. Messages published meanwhile may inflate the count by their number.
 func countBetween(ctx context.Context, stream jetstream.Stream, name string, filters []string, from, to uint64) (uint64, error) {
 	if from > to {
 		return 0, nil

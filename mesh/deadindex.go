@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/read"
 )
 
-// A deadIndex knows which dead letters an event has, which their subjects do not tell. It learns of each that is stored;
-// one that is no more it finds out when it is asked for.
+// A deadIndex knows which dead letters an event has, which their subjects do not tell. It
+// sees each new dead letter, and notices a deleted one on lookup.
 type deadIndex struct {
 	mu   sync.Mutex
 	seqs map[string][]uint64 // by event id, the oldest first

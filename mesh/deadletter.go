@@ -60,11 +60,10 @@ func (m *Mesh) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) 
 	}
 }
 
-// publishTimeout is short, since a server that dies takes its answer with it, and harmless,
-// since what is published here may be stored twice.
+// publishTimeout is short, since a server that dies takes its answer with it, and harmless, since these messages may be stored twice.
 const publishTimeout = 2 * time.Second
 
-// publishTries bounds how often a message is sent while nobody answers.
+// publishTries bounds how often a message is sent without a reply.
 const publishTries = 3
 
 // publish stores a message or says why not.

@@ -201,7 +201,7 @@ func (n Names) deadOf(subject string) string {
 	return subscription
 }
 
-// DiscardDeadLetter deletes a dead letter for good. The event's row and record stay.
+// DiscardDeadLetter deletes a dead letter permanently. The event's row and record stay.
 func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
 	if err != nil {
@@ -216,8 +216,8 @@ func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	return nil
 }
 
-// parseDeadLetter reads what bury wrote. What is missing or unreadable stays empty: an operator
-// must see a dead letter however it came about.
+// parseDeadLetter reads a message that bury wrote. Missing or unreadable fields stay
+// empty: an operator must see a dead letter however it came about.
 func parseDeadLetter(header nats.Header, data []byte, seq uint64) DeadLetter {
 	event, _ := ParseMessage(header, data)
 	d := DeadLetter{Event: event, Seq: seq}

@@ -8,8 +8,8 @@ import (
 	"jetmesh/internal/read"
 )
 
-// decided are the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; what stands open is read
-// before the first delivery, and by a runner whose durable is bound again, its own.
+// decided are the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
+// decisions are read before the first delivery, and by a runner whose durable is bound again, its own.
 type decided struct {
 	l ledger
 
@@ -109,7 +109,7 @@ func (d *decided) follow(ctx context.Context, m *Mesh) {
 	})
 }
 
-// drop forgets decisions that were closed, of which nobody is told, and tells runners again of the others.
+// drop forgets closed decisions, which the server does not announce, and reminds runners of the open ones.
 func (d *decided) drop(ctx context.Context) error {
 	known := map[Decision]bool{}
 	d.mu.Lock()

@@ -18,8 +18,8 @@ const decisionsMost = 500
 // readMost bounds the requests for records that are under way for one batch.
 const readMost = 500
 
-// decideTimeout bounds the time from opening decisions to the last of their records, by half of what others wait before
-// they take a decision without its record for one that was given up.
+// decideTimeout bounds the time from opening decisions to the last of their records, by half of the time
+// that other processes wait before they take a decision without its record as abandoned.
 const decideTimeout = 30 * time.Second
 
 // A Recorded is a failure record and the revision at which it was read; nil and 0 where there is none.
@@ -113,7 +113,7 @@ func (m *Mesh) openDecision(ctx context.Context, w decisionsWire) error {
 	return m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
-// decisionsWire is what is stored: one decision, or a batch of them.
+// decisionsWire is the stored form: one decision, or a batch of them.
 type decisionsWire struct {
 	Decision
 	Batch       string   `json:"batch,omitempty"`
@@ -122,7 +122,7 @@ type decisionsWire struct {
 	Generations []int    `json:"generations,omitempty"`
 }
 
-// parseDecisions is empty for what is none.
+// parseDecisions returns nothing for invalid data.
 func parseDecisions(data []byte) (list []Decision) {
 	var w decisionsWire
 	switch {

@@ -57,7 +57,7 @@ func (d *delivery) handBack() {
 	d.r.forget(d)
 }
 
-// end settles what the handler came to, unless that was done without it, and makes room.
+// end settles the handler's result, unless the delivery is already settled, and frees its slot.
 func (d *delivery) end(handlers context.Context, called bool, left worker) {
 	d.mu.Lock()
 	late, moved := d.over, d.moved
@@ -243,7 +243,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 	}
 }
 
-// takeBack takes a start back that was recorded, of what was no attempt.
+// takeBack removes a recorded start that does not count as an attempt.
 func (d *delivery) takeBack(handlers context.Context) {
 	if d.record == nil || d.record.Starts == 0 {
 		return

@@ -42,11 +42,10 @@ func (e *PermissionError) Error() string {
 
 func (e *PermissionError) Unwrap() error { return nats.ErrPermissionViolation }
 
-// The server tells what it denied beside the answer that never comes, and names the subject.
+// The server never replies to a denied request. It sends a separate error that names the subject.
 var deniedText = regexp.MustCompile(`(?i)permissions violation for (publish|subscription) to "(\S+)"`)
 
-// denials hears what the server denies to one connection. Who waits for an answer is told at once,
-// and does not wait for its timeout.
+// denials receives the permission errors of one connection. A caller waiting for a reply fails at once instead of timing out.
 type denials struct {
 	mu       sync.Mutex
 	watching map[*denialWatch]struct{}
@@ -68,7 +67,7 @@ var connDenials struct {
 	of map[weak.Pointer[nats.Conn]]*denials
 }
 
-// denialsOf hears what the server denies to a connection from the first call on. The connection's own
+// denialsOf receives the permission errors of a connection from the first call on. The connection's own
 // error handler goes on being called; one that is set later takes this one's place, and then a
 // denial is noticed only by the timeout it ends in.
 func denialsOf(nc *nats.Conn) *denials {
@@ -144,7 +143,7 @@ func (d *denials) tell(nc *nats.Conn, e *PermissionError) {
 	}
 }
 
-// watch calls heed with what is denied until stop is called.
+// watch calls heed with each permission error until stop is called.
 func (d *denials) watch(w *denialWatch) (stop func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -172,17 +171,17 @@ func (e *PermissionError) about(subject string) bool {
 	return !e.Subscribe && (e.Subject == subject || many && strings.HasPrefix(e.Subject, below)) || e.Inbox
 }
 
-// OnDenied calls fn, until stop is called, with everything that the server denies to the mesh's
-// connection, whoever asked for it. fn reports whether it deals with it, and must return soon.
-// It may be called for what others of the same connection do.
+// OnDenied calls fn, until stop is called, with every permission error on the mesh's
+// connection. fn reports whether it handles the error, and must return soon.
+// The errors may come from other users of the same connection.
 func (m *Mesh) OnDenied(fn func(*PermissionError) bool) (stop func()) {
 	return m.denials.watch(&denialWatch{heed: fn})
 }
 
-// deniedEvery is the least time between two log entries about what nobody waits for.
+// deniedEvery is the least time between two log entries about denials that no caller waits for.
 const deniedEvery = 10 * time.Second
 
-// logDenials logs what is denied to the mesh and nobody waits for, as an ack, until stop is called.
+// logDenials logs denials that no caller waits for, such as of acks, until stop is called.
 func (m *Mesh) logDenials() (stop func()) {
 	var mu sync.Mutex
 	var last time.Time

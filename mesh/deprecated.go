@@ -11,7 +11,8 @@ import (
 	"jetmesh/internal/read"
 )
 
-// EachLast calls fn with what a stream of this mesh holds under the subjects that match, in order: of a bucket the last message of each.
+// EachLast calls fn with the messages that a stream of this mesh holds under the
+// subjects that match, in order: of a bucket the last message of each.
 //
 // Deprecated: use [Documents.All], or a consumer of your own.
 func (m *Mesh) EachLast(ctx context.Context, stream, filter string, fn func(jetstream.Msg)) error {
@@ -32,7 +33,7 @@ func Deleted(msg jetstream.Msg) bool {
 	return (&read.Message{Header: msg.Headers()}).Deleted()
 }
 
-// Forget deletes a consumer that nobody reads any more.
+// Forget deletes an unused consumer.
 //
 // Deprecated: use the DeleteConsumer of js.
 func Forget(ctx context.Context, js jetstream.JetStream, stream string, c jetstream.Consumer) {

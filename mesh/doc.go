@@ -1,7 +1,7 @@
 // Package mesh is the JetStream side of jetmesh: events and their form on the
 // wire, idempotency keys, streams, and subscriptions that run handlers.
 //
-// It knows no Postgres. Package outbox writes events in a database transaction and
+// It does not use Postgres. Package outbox writes events in a database transaction and
 // publishes them; this package delivers them, at least once.
 //
 // # The life of a delivery
@@ -25,7 +25,7 @@
 // # Failures
 //
 // An event that failed has a record: how often, why, when it is tried again. The record decides.
-// A redelivery looks at it before it runs the handler; an operator's word raises its generation by
+// A redelivery looks at it before it runs the handler; an operator's decision raises its generation by
 // compare-and-set ([Mesh.Decide]), and a message of a lower generation is acked and not handled. From
 // the second delivery on a start is recorded before the handler runs: five starts without an
 // outcome mean that the handler kills its process, and the event is dead-lettered as crash_loop.
@@ -42,36 +42,34 @@
 //     stops, and some 8 s after it was killed or cut off. The successor has the server redeliver
 //     the unacked events at once, and starts handlers when it holds them all.
 //   - An event that failed blocks its followers until it succeeds, is exhausted, or an operator skips it.
-//     An exhausted one is a dead letter like any other: its followers go on. [Mesh.Blocked] lists what is
-//     blocked. Followers wait in the active process, up to 100,000 messages of the
+//     An exhausted one is a dead letter like any other: its followers go on. [Mesh.Blocked] lists
+//     the blocked aggregates. Followers wait in the active process, up to 100,000 messages of the
 //     subscription, without their content; beyond that the others wait too.
 //   - A handler that was given up at its timeout keeps its aggregate until it returns.
 //   - The order is that of first successes. An event may run again later, as ever: after a crash, or
-//     when it was published twice. A replay runs when the operator says, behind what was published
+//     when it was published twice. A replay runs when the operator requests it, after the events published
 //     before it, and never beside another event of its aggregate.
 //   - A handler that runs while its process is stopped, or loses the lease, may go on beside the next
 //     process's. Its context ends when the process notices. Nothing is started in such a process.
 //
 // # Taps and checkpoints
 //
-// A subscription owns its consumers: what its handler comes to is the event's status. A tap ([Tap])
+// A subscription owns its consumers: its handler's result is the event's status. A tap ([Tap])
 // listens beside the owner, with progress, records, dead letters and retries of its own, and tells
-// the outbox nothing. Nothing is held back for taps; what one missed is counted ([Gap]) and can be
+// the outbox nothing. Nothing is held back for taps; the events that a tap missed are counted ([Gap]) and can be
 // published to it again from the outbox.
 //
-// Each subscription has a durable consumer on the server, whose place is checkpointed ([Checkpoint]) every
-// ten seconds and when Run ends; one at rest is looked at every minute. While it is consumed it is looked after: deleted, set back by its
-// server, or beyond the end of a stream that lost its end, it is made again behind its checkpoint; in a
-// stream that took another's place it begins anew. What was answered since the checkpoint runs once
-// more. Names and consumers are claimed by compare-and-set, so of two owners of one consumer that
-// start in one instant one is refused. Whoever changes a name or the consumers in the code tells the
-// server first: [Mesh.MoveConsumers], [Mesh.SetSubscription],
-// [Mesh.RenameSubscription], [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or
-// jetmesh subs.
+// Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]) every
+// ten seconds and when Run ends; an idle durable is checked every minute. A running subscription recreates its durable at
+// the checkpoint if the durable was deleted, was reset by its server, or is beyond the stream's end. In a recreated stream
+// the durable starts over. Events acked since the checkpoint run again. Names and consumers are claimed by compare-and-set,
+// so of two owners of one consumer that start in one instant one is refused. Before changing a name or the consumers in the
+// code, change them on the server: [Mesh.MoveConsumers], [Mesh.SetSubscription], [Mesh.RenameSubscription],
+// [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or jetmesh subs.
 //
 // # Metrics and traces
 //
-// [Mesh.Collector] tells Prometheus what handlers do and what waits for them; no event makes a series. Each attempt of a
+// [Mesh.Collector] exports Prometheus metrics of handlers and their backlog; events create no series. Each attempt of a
 // handler is an OpenTelemetry span below the one that wrote the event, see [Config].TracerProvider.
 //
 // Nothing in this package closes the connection it was given ([KeepConnected] makes its own), and

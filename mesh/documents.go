@@ -16,7 +16,7 @@ import (
 // documentTimeout bounds one request to NATS, whatever time its caller has left.
 const documentTimeout = 3 * time.Second
 
-// Documents are what a KV bucket of the mesh holds. Reads ask the leader, writes are compare-and-set. Methods are safe for concurrent
+// Documents are the contents of one of the mesh's KV buckets. Reads ask the leader, writes are compare-and-set. Methods are safe for concurrent
 // use.
 type Documents struct {
 	Mesh   *Mesh
@@ -29,7 +29,7 @@ func (b Documents) Stream() string { return "KV_" + b.Bucket }
 // Subject is that of a key, or of a pattern of keys.
 func (b Documents) Subject(key string) string { return "$KV." + b.Bucket + "." + key }
 
-// Get returns what stands under a key; found is false where nothing does, or was deleted.
+// Get returns the document under a key; found is false if the key is missing or deleted.
 func (b Documents) Get(ctx context.Context, key string) (data []byte, revision uint64, found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
 	defer cancel()

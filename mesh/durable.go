@@ -19,7 +19,7 @@ const maxAckPending = 100_000
 // hundreds of processes may come with theirs.
 const bindMost = 4
 
-// bind looks up the subscription's durable or makes it, and reads what was decided about its events.
+// bind looks up the subscription's durable or makes it, and reads the open decisions about its events.
 func (r *runner) bind(ctx context.Context) error {
 	select {
 	case r.m.binding <- struct{}{}:
@@ -64,7 +64,7 @@ func (r *runner) bind(ctx context.Context) error {
 	return nil
 }
 
-// settle claims name and consumers and returns the durable. It refuses one that was made for something else.
+// settle claims name and consumers and returns the durable. It refuses a durable that was made for something else.
 func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
 	checkpoint := new(Checkpoint)
@@ -86,8 +86,9 @@ func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream
 	return r.place(ctx, stream, want, checkpoint)
 }
 
-// PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps the tap's place, and what is trimmed
-// before the tap runs is noted as its [Gap]. One that is there stays as it is. It needs a connection of the admin role.
+// PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
+// the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
+// durable is left unchanged. It needs a connection of the admin role.
 func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
 	var subs []Subscription
 	for _, consumer := range consumers {

@@ -25,7 +25,7 @@ const (
 	KindTap   = "tap"   // listens beside the owner
 )
 
-// A Durable is what the server keeps of one subscription: where it stands in the events stream.
+// A Durable is the server's state of one subscription: its position in the events stream.
 type Durable struct {
 	Name         string    `json:"name"`
 	Subscription string    `json:"subscription"`
@@ -44,12 +44,11 @@ type Durable struct {
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 }
 
-// Lag is the number of messages that the subscription has not answered for good.
+// Lag is the number of the subscription's pending and unacked messages.
 func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
 
-// An UnansweredError names durables that exist and whose settings nobody tells at the moment:
-// their leader was lost and the next one is not elected yet, which takes some seconds. It is never
-// a reason to take them for deleted.
+// An UnansweredError names durables that exist but whose settings cannot be read at the moment: their leader was lost and the
+// next one is not elected yet, which takes some seconds. It is never a reason to take them for deleted.
 type UnansweredError struct{ Durables []string }
 
 func (e *UnansweredError) Error() string {
@@ -109,8 +108,8 @@ func filtersOf(cfg jetstream.ConsumerConfig) []string {
 	return cfg.FilterSubjects
 }
 
-// Owners lists the consumers that have an owner, and the owner's durable. With an
-// [*UnansweredError] the list is valid and lacks what the durables named there own.
+// Owners lists the consumers that have an owner, and the owner's durable. With an [*UnansweredError]
+// the list is valid and lacks the consumers of the durables that the error names.
 func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
 	list, err := m.Durables(ctx)
 	if unanswered := (*UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
@@ -161,14 +160,14 @@ func (m *Mesh) listDurables(ctx context.Context, stream string) (infos []*jetstr
 				unanswered = append(unanswered, name)
 			}
 		}
-		// What is missing counts in the offset too.
+		// Missing durables count in the offset too.
 		if offset += page.Limit; page.Limit <= 0 || offset >= page.Total {
 			return infos, unanswered, nil
 		}
 	}
 }
 
-// An OutcomeReader is the durable through which one outbox reads what became of its events.
+// An OutcomeReader is the durable through which one outbox reads the outcomes of its events.
 type OutcomeReader struct {
 	Source     string // of the outbox
 	Pending    uint64 // outcomes not yet delivered

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// ErrConflict: somebody else changed a record or a document meanwhile; look at it and decide again.
+// ErrConflict means that a record or document was changed concurrently. Read it again before deciding.
 var ErrConflict = errors.New("mesh: the record was changed concurrently")
 
 // FieldError says which field of an event or a setting cannot be accepted, and why.
@@ -35,11 +35,10 @@ const (
 	CodeUnpublished = "unpublishable"     // the relay can never publish the row
 )
 
-// maxErrorText bounds what is kept of a handler's error: enough for a person, too
-// little to fill a table.
+// maxErrorText bounds the stored text of a handler's error: enough for a person, too little to fill a table.
 const maxErrorText = 2048
 
-// PermanentError is what [Permanent] returns.
+// PermanentError is the error that [Permanent] returns.
 type PermanentError struct{ Err error }
 
 func (e *PermanentError) Error() string { return e.Err.Error() }
@@ -54,7 +53,7 @@ func Permanent(err error) error {
 	return &PermanentError{Err: err}
 }
 
-// RetryAfterError is what [RetryAfter] returns.
+// RetryAfterError is the error that [RetryAfter] returns.
 type RetryAfterError struct {
 	Delay time.Duration
 	Err   error
@@ -63,7 +62,7 @@ type RetryAfterError struct {
 func (e *RetryAfterError) Error() string { return e.Err.Error() }
 func (e *RetryAfterError) Unwrap() error { return e.Err }
 
-// PostponedError is what [Postpone] returns.
+// PostponedError is the error that [Postpone] returns.
 type PostponedError struct {
 	Delay time.Duration
 	Err   error
@@ -72,7 +71,7 @@ type PostponedError struct {
 func (e *PostponedError) Error() string { return e.Err.Error() }
 func (e *PostponedError) Unwrap() error { return e.Err }
 
-// Postpone is for a handler that cannot try now, whatever the event: what it needs is paused, or known to be away. The event comes again
+// Postpone is for a handler that cannot try now, whatever the event: a dependency is paused, or known to be down. The event is redelivered
 // after the delay, from 0 to 24 hours; values outside are clamped. No attempt is counted, so it may wait like that for ever, and it waits
 // in its outbox, not in the stream. Meanwhile it is failed, with this error. Postpone(d, nil) is nil.
 func Postpone(d time.Duration, err error) error {

@@ -23,8 +23,7 @@ const (
 	maxHeaderKey   = 128
 	maxHeaderBytes = 60 << 10 // of the server's 64 KiB; the rest is for replays and dead letters
 
-	// wireReserve is kept free of a server's max_payload for what replays and dead
-	// letters add to the headers of an event.
+	// wireReserve is kept free of a server's max_payload for the bytes that replays and dead letters add to the headers of an event.
 	wireReserve = 4 << 10
 
 	// DefaultMaxPayload is the server's max_payload that is assumed until the relay
@@ -133,7 +132,7 @@ func (e *Event) Validate() error {
 	return errors.Join(errs...)
 }
 
-// checkTime refuses what RFC 3339 has no form for.
+// checkTime refuses times that RFC 3339 cannot express.
 func (e *Event) checkTime() error {
 	if year := e.Time.UTC().Year(); year < 0 || year > 9999 {
 		return fieldErrorf("time", "is in the year %d, outside 0 to 9999", year)
@@ -332,9 +331,8 @@ func hasControl(s string) bool {
 // accepts the event for.
 func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) + wireReserve }
 
-// CheckWire reports what keeps an event that was not written by this package's rules, but
-// put into the outbox by other hands, from ever being delivered, or dead-lettered, by a
-// server with the given max_payload.
+// CheckWire reports why a server with the given max_payload could never deliver or dead-letter the event. It
+// is for events that were inserted into the outbox without this package's validation.
 func (e *Event) CheckWire(maxPayload int) error {
 	errs := []error{
 		checkConsumer(e.Consumer), checkType("eventType", e.Type), e.checkTime(), e.checkTraceContext(),

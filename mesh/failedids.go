@@ -12,9 +12,9 @@ import (
 )
 
 // failedIDs are the events of a subscription that had a record when its durable was bound, and after
-// each reconnect. A server that crashes forgets the deliveries of its last moments (its state of
-// a durable reaches the disk up to 100 ms late: measured), and a durable that was made again
-// forgets all of them: what has failed before is delivered as if for the first time.
+// each reconnect. A server that crashes forgets the deliveries of its last moments (its state of a durable
+// reaches the disk up to 100 ms late: measured), and a durable that was made again forgets all of them: an
+// event that has failed before is delivered as if for the first time.
 type failedIDs struct {
 	mu    sync.Mutex
 	signs uint64 // of the runner, when the records were listed

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/spans"
 )
 
-// A Failure is what an attempt that did not succeed comes to.
+// A Failure describes a failed attempt.
 type Failure struct {
 	Code, Text string
 	Permanent  bool          // no retry can mend it
@@ -62,9 +62,8 @@ func errorCode(err error) string {
 	return CodeError
 }
 
-// Try runs a handler under a timeout and notes in failed what it came to, nil for success: its error, as [Permanent] and
-// [RetryAfter] have it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and
-// has failed too.
+// Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [Permanent] and [RetryAfter] classify
+// it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and has failed too.
 func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
 	limited := withDeadline(ctx, timeout)
 	defer limited.end()
@@ -85,7 +84,7 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	*failed = f
 }
 
-// Undecodable is a handler's error about a payload that does not decode into what it takes: no retry mends it.
+// Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
 func Undecodable(into any, err error) error {
 	return &undecodableError{fmt.Errorf("payload does not decode into %T: %w", into, err)}
 }

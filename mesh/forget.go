@@ -17,7 +17,7 @@ type Ended struct {
 	DeadLetters int
 }
 
-// forgetFailures deletes what a subscription leaves in streams: records, decisions, its lease and dead letters.
+// forgetFailures deletes a subscription's data in streams: records, decisions, its lease and dead letters.
 func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done Ended, err error) {
 	failures := "KV_" + m.Names.FailuresBucket()
 	if done.Records, err = m.purgeSubject(ctx, failures, m.ledger.subject(subscription, "*")); err != nil {
@@ -45,7 +45,7 @@ func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done En
 	return done, nil
 }
 
-// purgeSlice is how many numbers of a stream one purge goes through: nobody else can write to it meanwhile.
+// purgeSlice is how many sequences of a stream one purge goes through: the stream accepts no writes meanwhile.
 const purgeSlice = 20_000
 
 // purgeSubject deletes the messages of a stream whose subjects match, and counts them.
@@ -97,8 +97,8 @@ func (v *View) Subscriptions() []string {
 	return slices.Compact(names)
 }
 
-// Forget drops what the view has of a subscription whose records were deleted. By itself it notices that within a minute, or later where there are
-// very many records: the server tells nobody what it deletes.
+// Forget drops the view's entries for a subscription whose records were deleted. Otherwise the view notices the deletion
+// within a minute, or later where there are very many records: the server does not announce purges.
 func (v *View) Forget(subscription string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

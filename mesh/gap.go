@@ -12,15 +12,13 @@ import (
 )
 
 // A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had
-// handled it: nothing is held back for taps. It stands in the tap's checkpoint until it was
-// refilled from the outbox.
+// handled it: nothing is held back for taps. It stays in the tap's checkpoint until it was refilled from the outbox.
 //
-// Whoever trims says so beforehand ([Mesh.NoteTrim]), whether the tap runs or not; the count is then an
-// upper bound, since the tap may still get some of the messages. What else purges is noticed by a tap
-// that lags, when it runs and when it starts: of the messages that it last knew of, those neither
-// delivered nor stored any more are lost. There a message that was delivered twice, or was just being
-// delivered when the tap last looked, hides a lost one, and what was both published and purged while the
-// tap did not run is not seen.
+// The relay announces each trim ([Mesh.NoteTrim]), whether the tap runs or not; the count is then an upper bound,
+// since the tap may still get some of the messages. A lagging tap detects other purges when it runs and when it
+// starts: of the messages that it last knew of, those neither delivered nor stored any more are lost. There a message
+// that was delivered twice, or was just being delivered when the tap last looked, hides a lost one, and a message that
+// was both published and purged while the tap did not run is not seen.
 type Gap struct {
 	Consumers  []string  `json:"consumers"` // those of the tap that lost messages, as far as is known
 	From       uint64    `json:"from"`      // in the stream; the lost messages lie between, both included
@@ -32,7 +30,7 @@ type Gap struct {
 	RefilledAt time.Time `json:"refilledAt,omitzero"`
 }
 
-// Ahead is what a tap last knew of the messages before it.
+// Ahead is a tap's last known state of its pending messages.
 type Ahead struct {
 	Durable    time.Time `json:"durable"`    // when it was made
 	Deliveries uint64    `json:"deliveries"` // of the durable until then
@@ -46,7 +44,7 @@ type Ahead struct {
 // keptGaps bounds the gaps of a checkpoint; beyond it the oldest two become one.
 const keptGaps = 100
 
-// addGap joins a gap to one that it touches and that is not refilled.
+// addGap merges a gap with an adjacent gap that is not refilled.
 func (f *Checkpoint) addGap(g Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
@@ -79,15 +77,16 @@ func (g *Gap) join(o Gap) {
 	}
 }
 
-// Gaps lists what a tap has missed, the oldest first; see [Gap].
+// Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
 func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 	var f Checkpoint
 	_, _, err := m.checkpoints.get(ctx, m.Names.TapDurable(subscription), &f)
 	return f.Gaps, err
 }
 
-// NoteTrim is called before the events of consumers below a stream sequence are purged. It counts what each tap will miss by that, and
-// stores it as the tap's [Gap]. What was counted before, and is still there since that purge failed or is about to come, is not counted again.
+// NoteTrim is called before the events of consumers below a stream sequence are purged. It counts the
+// events that each tap will miss, and stores the count as the tap's [Gap]. Events counted for an
+// earlier purge that failed or is still pending are not counted again.
 func (m *Mesh) NoteTrim(ctx context.Context, before uint64, consumers ...string) error {
 	if len(consumers) == 0 {
 		return nil

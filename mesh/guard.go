@@ -65,7 +65,7 @@ func (m *Mesh) request(ctx context.Context, subject string, data []byte) (*nats.
 const jsAPI = jetstream.DefaultAPIPrefix
 
 // A guardedJS is the client's JetStream interface whose requests end at once when they are denied.
-// What is not overridden here, the mesh does not use, or hears of its denial otherwise.
+// Methods not overridden here are unused, or learn of denials in another way.
 type guardedJS struct {
 	jetstream.JetStream
 	d *denials

@@ -34,7 +34,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 				}
 				d.show(now)
 			}
-			// What waited as long as AckWait is better off with a process that has a slot free.
+			// A message that waited as long as AckWait is better off with a process that has a slot free.
 			r.handBack(func(d *delivery) bool { return now.Sub(d.startedAt) > r.sub.AckWait })
 		}
 	}
@@ -62,8 +62,8 @@ func (d *delivery) show(now time.Time) {
 	}
 }
 
-// signs changes when the server may have missed the signs of life of what is held here, and
-// given it to somebody else: with the connection, or when this process stood still.
+// signs changes when the server may have missed the heartbeats for the held messages, and
+// redelivered them elsewhere: with the connection, or when this process stood still.
 func (r *runner) signs() uint64 {
 	r.mu.Lock()
 	signs := r.lapses

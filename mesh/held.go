@@ -71,8 +71,8 @@ func (h *held) InProgress() error { return h.answer("+WPI") }
 // TermWithReason ends the message; the reason stands in the server's advisory.
 func (h *held) TermWithReason(reason string) error { return h.answer("+TERM " + reason) }
 
-// NakWithDelay keeps the message here until the next attempt is due. One that is not held any more
-// goes to the next holder, who waits as the record says.
+// NakWithDelay keeps the message here until the next attempt is due. A message that is not
+// held any more goes to the next holder, which waits as the record says.
 func (h *held) NakWithDelay(delay time.Duration) error {
 	if h.o.putOff(h, delay) {
 		return nil
@@ -128,8 +128,8 @@ func (d *delivery) load(ctx context.Context) bool {
 		d.r.forget(d)
 		return false
 	case gone:
-		// Purged, or lost with its stream: its row is published again, and what waits behind it may be lost too. What the
-		// server still has comes again to the next term.
+		// Purged, or lost with its stream: its row is published again, and the events waiting behind it
+		// may be lost too. The server redelivers its remaining messages in the next term.
 		h.o.void(fmt.Errorf("message %d is gone", h.seq))
 		d.r.forget(d)
 		return false

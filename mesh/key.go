@@ -183,7 +183,7 @@ func Kebab(s string) string {
 //	longer           "h" and the SHA-256 in hex: length 65, which is 1 modulo 4
 //	empty            "_": length 1
 //
-// Tokens are stored in buckets and subjects: another encoding orphans what is there.
+// Tokens are stored in buckets and subjects: another encoding orphans the stored data.
 func KeyToken(key string) string {
 	switch {
 	case key == "":

@@ -7,11 +7,10 @@ import (
 	"time"
 )
 
-// A laneKey is an aggregate, whose events an ordered subscription handles one at a time. What is
-// no event has a lane of its own.
+// A laneKey is an aggregate, whose events an ordered subscription handles one at a time. A message that is not an event has a lane of its own.
 type laneKey struct{ aggregateType, aggregateID string }
 
-// A lane is what is held of one aggregate.
+// A lane is the held messages of one aggregate.
 type lane struct {
 	key     laneKey
 	queue   []*held // in the order of the stream, without current

@@ -72,7 +72,7 @@ func (l ledger) leaseSubject(subscription string) string {
 	return l.subject(subscription, "order") + ".lease"
 }
 
-// readLease is nil without error when nobody ever held it.
+// readLease returns nil and no error if the lease was never held.
 func (l ledger) readLease(ctx context.Context, subscription string) (*leaseDocument, uint64, error) {
 	msg, err := l.handle().last(ctx, l.leaseSubject(subscription))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -122,8 +122,7 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 }
 
 // acquire waits for the lease. It returns when the lease ends unless it is renewed, and whether
-// its last holder handed it over in good order; ok is false if ctx ended. Faults are waited out; denied is told of
-// what the server's permissions do not allow.
+// its last holder handed it over in good order; ok is false if ctx ended. Faults are waited out; denied is called with permission errors.
 func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd, orderly, ok bool) {
 	var seen uint64
 	var seenAt time.Time

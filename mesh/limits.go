@@ -61,7 +61,7 @@ func wantedAckPending(cfg jetstream.ConsumerConfig) int {
 	return cfg.MaxAckPending
 }
 
-// Limits are what the operators of NATS allow the mesh. Zero means that none is known.
+// Limits are the resource limits that NATS sets for the mesh. Zero means that none is known.
 type Limits struct {
 	MaxBytesRequired bool          // every stream needs a size
 	MaxStreamBytes   int64         // of one stream

@@ -28,14 +28,14 @@ type Config struct {
 	Instance     string        // names this process in the delivery log; default host-pid-random
 	DrainTimeout time.Duration // how long Run waits for handlers when it ends; default 30s
 	// CheckpointInterval is the time between checkpoints of a durable, see [Checkpoint], and between
-	// looks at whether it still delivers; default 10s. One that has nothing to deliver is looked at six times as rarely.
+	// looks at whether it still delivers; default 10s. An idle durable is checked only every sixth interval.
 	CheckpointInterval time.Duration
 	Topology           Topology // sizes; a zero size is not compared with what exists
 	// Role is the kind of NATS user that the connection has. Streams that only other roles use are not looked up, since the user may
 	// have no right to. Default: for Run the handler, for a relay on this mesh the relay, for all else the admin, who uses them all.
 	Role Role
 	// CreateStreams lets Run, and a relay on this mesh, create streams and buckets that do not exist, at their start and
-	// when they are lost with a server's disk. Otherwise somebody with the right to does ([Mesh.ApplyTopology]).
+	// when they are lost with a server's disk. Otherwise a user with that permission must create them ([Mesh.ApplyTopology]).
 	CreateStreams bool
 	// TracerProvider makes the spans of handlers, and those of a relay on this mesh; default OpenTelemetry's global one,
 	// which makes none until otel.SetTracerProvider was called.
@@ -148,7 +148,7 @@ func (m *Mesh) Conn() *nats.Conn { return m.nc }
 // JetStream is the mesh's JetStream context.
 func (m *Mesh) JetStream() jetstream.JetStream { return m.js }
 
-// Logger is that of the [Config], for what works on top of a mesh.
+// Logger returns the logger of the [Config], for components built on a mesh.
 func (m *Mesh) Logger() *zerolog.Logger { return &m.log }
 
 // Instance names this process in the delivery log.
@@ -157,8 +157,7 @@ func (m *Mesh) Instance() string { return m.cfg.Instance }
 // role is that of the settings, or another where they leave it open.
 func (m *Mesh) role(otherwise Role) Role { return cmp.Or(m.cfg.Role, otherwise) }
 
-// Handle adds subscriptions; what is wrong with them is reported by [Mesh.Run], all at
-// once. It panics when Run was already called.
+// Handle adds subscriptions. [Mesh.Run] reports all their invalid settings at once. It panics when Run was already called.
 func (m *Mesh) Handle(subs ...Subscription) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -175,7 +174,7 @@ func (m *Mesh) Handle(subs ...Subscription) {
 // delivered again.
 //
 // It returns an error when a setting, the topology or a durable is wrong, a [*PermissionError] when the user may neither ack events nor store their outcomes, and
-// [nats.ErrConnectionClosed] when the connection was closed for good: see [KeepConnected]. Other
+// [nats.ErrConnectionClosed] when the connection was closed permanently: see [KeepConnected]. Other
 // faults of the network and the server it waits out.
 func (m *Mesh) Run(ctx context.Context) error {
 	m.mu.Lock()
@@ -252,7 +251,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	return nil
 }
 
-// reach does what a start needs, and does it again while the server cannot be reached. It returns why it was refused.
+// reach runs a startup step, and retries while the server is unreachable. It returns why it was refused.
 func (m *Mesh) reach(ctx context.Context, what string, do func() error) (refused error) {
 	m.persist(ctx, what, func() error {
 		err := do()
@@ -268,7 +267,7 @@ func (m *Mesh) reach(ctx context.Context, what string, do func() error) (refused
 	return refused
 }
 
-// flush sends what is still in the client's buffer, the last acks among it.
+// flush writes the client's buffer, which may hold the last acks.
 func (m *Mesh) flush() {
 	if !m.nc.IsConnected() {
 		return

@@ -25,8 +25,8 @@ const noRoute = "(none)"
 // allTypes labels the event types of a subscription that has too many for a series each.
 const allTypes = "(all)"
 
-// meters are what a mesh counts while it works. A counter that an event moves is found when its subscription starts, not by
-// the event, and labels are what is registered in the code: events make none.
+// meters are a mesh's metrics. A counter that an event moves is found when its subscription starts, not
+// by the event, and labels come from the registered handlers, never from events.
 type meters struct {
 	duration                       *prometheus.HistogramVec
 	outcomes                       *prometheus.CounterVec

@@ -30,7 +30,7 @@ func (mv Move) command() string {
 	return command
 }
 
-// Moved is what a [Move] did.
+// Moved is the result of a [Move].
 type Moved struct {
 	Consumers []string
 	Unsettled int  // events that were delivered to the former owner and not settled; the new one gets them
@@ -213,7 +213,7 @@ func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, st
 	}
 	for _, consumer := range d.Consumers {
 		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
-		// The durable may not have passed yet what an earlier move left to skip.
+		// The durable may not have passed yet the messages that an earlier move left to skip.
 		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(stream.CachedInfo().Created) {
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}

@@ -22,7 +22,7 @@ func NewNames(prefix string) (Names, error) {
 	return Names{prefix}, nil
 }
 
-// Prefix is what the names begin with.
+// Prefix is the common prefix of all names.
 func (n Names) Prefix() string { return n.prefix }
 
 func (n Names) stream(name string) string { return strings.ToUpper(n.prefix) + "_" + name }
@@ -64,15 +64,15 @@ func (n Names) FloorsBucket() string { return n.prefix + "-floors" }
 // AdminBucket is the KV bucket of the admin API: tokens, jobs, answers to repeated requests.
 func (n Names) AdminBucket() string { return n.prefix + "-admin" }
 
-// AuditStream holds who did what by the admin API.
+// AuditStream holds the audit log of the admin API.
 func (n Names) AuditStream() string { return n.stream("AUDIT") }
 
-// AuditSubject is where what an actor did is noted, with what came of it; both are single tokens.
+// AuditSubject is the subject of audit entries for an actor and an outcome; both are single tokens.
 func (n Names) AuditSubject(actor, outcome string) string {
 	return n.prefix + ".audit." + actor + "." + outcome
 }
 
-// RulesBucket is the KV bucket of what notifications are sent, to whom, and which are on their way.
+// RulesBucket is the KV bucket of notification rules and of notifications being sent.
 func (n Names) RulesBucket() string { return n.prefix + "-rules" }
 
 // NotificationsStream keeps the notifications that were sent to a subject.
@@ -86,7 +86,7 @@ func (n Names) NotificationSubject(source string) string {
 // WebhooksBucket is the KV bucket of the webhook endpoints that operators make, with their secrets.
 func (n Names) WebhooksBucket() string { return n.prefix + "-webhooks" }
 
-// AttemptsStream holds what came of the latest requests to those endpoints.
+// AttemptsStream holds the results of the latest requests to those endpoints.
 func (n Names) AttemptsStream() string { return n.stream("WEBHOOK_ATTEMPTS") }
 
 // AttemptSubject is where an attempt at an endpoint is noted; the endpoint's id is a single token.

@@ -21,11 +21,10 @@ const metaOrdered = "mesh.ordered"
 //
 // One process at a time has the subscription's lease and takes messages; each start of a handler
 // is preceded by a look at the clock, so a process that was stopped and goes on starts nothing.
-// What it takes it holds, without giving anything back, until it is answered: a head waits for its
-// next attempt here, and its followers behind it. JetStream therefore delivers in the order of
-// the stream, except what a process that ended, or a broken connection, had left unanswered: that
-// comes again, in any order, when the holder recalls it or AckWait has passed. Until all of it has
-// come, the process is taking over: it takes messages and starts none:
+// It holds each message until it is acked, and hands none back: a head waits for its next attempt here, and its followers
+// behind it. JetStream therefore delivers in the order of the stream, except what a process that ended, or a broken
+// connection, had left unanswered: that comes again, in any order, when the holder recalls it or AckWait has passed. Until
+// all of it has come, the process is taking over: it takes messages and starts none:
 //
 //   - A new holder notes how many messages wait for an answer, and up to where was delivered. It
 //     has seen them all when it holds as many of that range, or AckWait has passed.
@@ -161,7 +160,7 @@ func (o *order) renew(ctx context.Context) {
 	}
 }
 
-// void ends the term because what is held here may not be what the server has.
+// void ends the term because the held messages may differ from the server's.
 func (o *order) void(why error) {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
@@ -171,8 +170,7 @@ func (o *order) void(why error) {
 	}
 }
 
-// boundTo notes the durable that messages come from. It reports whether that is another one than before, in whose place
-// what is held here counts for nothing.
+// boundTo notes the durable that messages come from. It reports whether the durable has changed, which invalidates the held messages.
 func (o *order) boundTo(created time.Time) bool {
 	o.r.mu.Lock()
 	before := o.durable
@@ -185,7 +183,7 @@ func (o *order) boundTo(created time.Time) bool {
 	return true
 }
 
-// clear ends the term: what is held comes again.
+// clear ends the term: the held messages are redelivered.
 func (o *order) clear() {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()

@@ -36,7 +36,7 @@ func (m *Mesh) UnreadOutcomes(ctx context.Context) (map[string]uint64, error) {
 	return unread, nil
 }
 
-// ForgetOutbox purges the outcomes of an outbox that is gone for good, and deletes its durable; deleting the durable alone frees
+// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable; deleting the durable alone frees
 // nothing. confirm, unless nil, gets the number of messages first and can refuse with an error. It needs the admin role.
 func (m *Mesh) ForgetOutbox(ctx context.Context, source string, confirm func(messages uint64) error) (purged uint64, err error) {
 	if id, err := uuid.Parse(source); err != nil || id.String() != source { // a wildcard would purge the outcomes of others

@@ -9,17 +9,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// MaxPause bounds a pause: whoever forgets one finds the subscription at work again.
+// MaxPause bounds a pause, so that a forgotten pause ends by itself.
 const MaxPause = 366 * 24 * time.Hour
 
 // PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across their
 // restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's bound.
-// What was delivered before runs to its end, and a failure of it is tried again after the pause (of an ordered
-// subscription, while its active process holds it). A pause that is on is set anew.
+// Events already delivered finish, and those that fail are retried after the pause (of an ordered
+// subscription, while its active process holds it). A new pause replaces the current one.
 //
-// The pause is kept in the checkpoint, and the durable follows: also one that must be made again, or that somebody else paused
-// or resumed, see [Mesh.ReconcilePauses]. The error is [ErrNoSubscription] where no
-// durable is there to pause.
+// The pause is kept in the checkpoint, and the durable follows it even after being recreated, or paused or resumed by another
+// client; see [Mesh.ReconcilePauses]. The error is [ErrNoSubscription] where no durable is there to pause.
 func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	switch left := until.Sub(m.Now()); {
 	case left <= 0:
@@ -68,7 +67,7 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 	return m.Subscription(ctx, name)
 }
 
-// applyPause lets a durable follow its checkpoint, also where somebody changes that meanwhile.
+// applyPause lets a durable follow its checkpoint, even if the checkpoint changes concurrently.
 func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 	for range 10 {
 		var f, now Checkpoint

@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// Payloads says what payloads a typed handler takes, as of [On]. The zero value ignores fields that the handler's type lacks, and
-// leaves empty what the payload lacks: then a field that the writer renames is lost without a sign.
+// Payloads configures how a typed handler, such as one made with [On], decodes payloads. The zero
+// value ignores fields that the handler's type lacks, and leaves empty the fields that the payload
+// lacks: then a field that the writer renames is lost silently.
 //
 // An event that is refused is dead-lettered at once, with the field in its error. Replay it when the handler knows the new form.
 type Payloads struct {

@@ -2,8 +2,7 @@ package mesh
 
 import "slices"
 
-// A Role is a kind of client of the NATS server, with a user of its own. What each may do stands in
-// [Names.Permissions].
+// A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's permissions.
 type Role string
 
 const (
@@ -32,17 +31,16 @@ func (n Names) User(r Role) string {
 	return n.prefix + "-" + string(r)
 }
 
-// InboxPrefix is where a role's user receives answers. Each has its own: whoever may subscribe to
-// _INBOX.> reads the answers to everybody. [Connect] uses it for a user of that name.
+// InboxPrefix is where a role's user receives answers. Each role has its own, because a user that may
+// subscribe to _INBOX.> can read all users' replies. [Connect] uses it for a user of that name.
 func (n Names) InboxPrefix(r Role) string { return inboxOf(n.User(r)) }
 
 func inboxOf(user string) string { return "_INBOX_" + user }
 
-// Permissions are what a role needs for its whole work, and no more. nats.conf spells them out.
+// Permissions are the minimal NATS permissions of a role. nats.conf spells them out.
 //
-// Some things no permission can tell apart: a message may be read by all who may read any of its
-// stream, records are written by every handler alike, and the server checks who makes a consumer, not
-// where a push consumer delivers.
+// NATS permissions have limits: a message may be read by all who may read any of its stream, records are written by every
+// handler alike, and the server checks who makes a consumer, not where a push consumer delivers.
 func (n Names) Permissions(r Role) Permissions {
 	events, dead, outcomes := n.EventsStream(), n.DeadStream(), n.OutcomesStream()
 	failures, checkpoints := "KV_"+n.FailuresBucket(), "KV_"+n.FloorsBucket()
@@ -51,7 +49,7 @@ func (n Names) Permissions(r Role) Permissions {
 	all := []string{events, dead, outcomes, failures, checkpoints, hints, commands, admin, "KV_" + n.RulesBucket(), n.NotificationsStream(),
 		webhooks, n.AttemptsStream()}
 
-	// What the server tells of itself and of the user's own rights.
+	// Server information and the user's own permissions.
 	publish := []string{"$JS.API.INFO", "$SYS.REQ.USER.INFO"}
 	add := func(subjects ...string) { publish = append(publish, subjects...) }
 	// The configuration and state of streams, compared at each start.
@@ -80,12 +78,12 @@ func (n Names) Permissions(r Role) Permissions {
 		looks()
 		// Events, and those that go to one owner again.
 		add(n.prefix+".events.>", n.prefix+".replay.>")
-		// Duplicates are verified, lost messages found; what is handled is trimmed.
+		// Duplicates are verified, lost messages found; handled messages are trimmed.
 		read(events)
 		add("$JS.API.STREAM.PURGE." + events)
-		// Who takes what, and how far; no durable is made or deleted.
+		// The durables' filters and positions; no durable is made or deleted.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.INFO."+events+".*")
-		// One consumer of a fixed name counts what a trim takes from taps.
+		// One consumer of a fixed name counts the events that a trim takes from taps.
 		add("$JS.API.CONSUMER.CREATE."+events+"."+trimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+trimCounter)
 		// Its own outcomes come through a durable of its own.
 		add("$JS.API.CONSUMER.CREATE."+outcomes+".*."+n.OutcomeSubject("*"), "$JS.API.CONSUMER.INFO."+outcomes+".*",
@@ -103,7 +101,7 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.STREAM.MSG.DELETE." + dead)
 	case RoleHandler, RoleWebhook:
 		looks()
-		// What became of events.
+		// Outcomes of events.
 		add(n.prefix+".outcomes.*", n.prefix+".dead.>")
 		// Its durables, made, looked after and made again; what the one before it held is read.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.CREATE."+events+".*", "$JS.API.CONSUMER.INFO."+events+".*",
@@ -121,11 +119,11 @@ func (n Names) Permissions(r Role) Permissions {
 			read(webhooks)
 			list(webhooks)
 			list(checkpoints)
-			// What came of each request.
+			// The result of each request.
 			add(n.AttemptSubject("*"))
 			break
 		}
-		// Compensation commands: documents, watched for what is due, and the hints at them.
+		// Compensation commands: documents, watched for due commands, and their hints.
 		read(commands)
 		list(commands)
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
@@ -139,7 +137,7 @@ func (n Names) Permissions(r Role) Permissions {
 				"$JS.API.CONSUMER.LEADER.*."+stream+".*")
 		}
 		add("$JS.API.STREAM.NAMES", "$JS.API.STREAM.LIST")
-		// The log of what operators did is made, written and read; not changed, purged or deleted.
+		// The audit log is made, written and read; not changed, purged or deleted.
 		add("$JS.API.STREAM.INFO."+audit, "$JS.API.STREAM.CREATE."+audit)
 		list(audit)
 		add(n.AuditSubject("*", "*"))

@@ -18,7 +18,7 @@ const (
 	processLost = 3 * processEvery
 )
 
-// A Process is one that runs subscriptions, as it describes itself.
+// A Process is the self-description of a process that runs subscriptions.
 type Process struct {
 	Instance      string       `json:"instance"`
 	Version       string       `json:"version"`           // of jetmesh
@@ -56,7 +56,7 @@ func (s *Subscribed) handles(e *Event) bool {
 	return slices.Contains(types, e.Type) || slices.Contains(types, AnyType)
 }
 
-// Processes lists those that run subscriptions, the longest running first. One that was killed is listed for some minutes.
+// Processes lists those that run subscriptions, the longest running first. A killed process stays listed for some minutes.
 func (m *Mesh) Processes(ctx context.Context) ([]Process, error) {
 	var list []Process
 	now := m.Now()
@@ -70,7 +70,7 @@ func (m *Mesh) Processes(ctx context.Context) ([]Process, error) {
 	return list, err
 }
 
-// ForgetProcesses removes what processes have left that were killed.
+// ForgetProcesses removes the records of killed processes.
 func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 	now := m.Now()
 	var gone []string

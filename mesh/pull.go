@@ -194,7 +194,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 				return nil
 			}
 		case msg := <-p.statuses:
-			// After a shutdown nobody would answer: the reconnect, or the silence, brings the next request.
+			// After a shutdown no server would answer: the reconnect, or the silence, brings the next request.
 			if why := msg.Header.Get("Description"); msg.Subject == reply && !strings.EqualFold(why, "server shutdown") {
 				return p.ended(ctx, msg.Header.Get("Status"), why)
 			}

@@ -26,7 +26,7 @@ type Queue struct {
 
 func queueKey(name string) string { return "queue." + name }
 
-// PlaceQueue makes a queue known to operators' replays. One that exists stays as it is.
+// PlaceQueue makes a queue known to operators' replays. An existing queue is left unchanged.
 func (m *Mesh) PlaceQueue(ctx context.Context, name string, consumers []string) error {
 	_, err := change(ctx, m.checkpoints, queueKey(name), func(q *Queue, found bool) bool {
 		q.Consumers = consumers

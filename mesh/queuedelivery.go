@@ -156,8 +156,8 @@ func (d *queueDelivery) bury(ctx context.Context, rec *Record) queueOutcome {
 	return d.remove(ctx)
 }
 
-// remove deletes the copy. Unless it was read a moment ago, it is read again first: in a stream that was lost and made anew, the
-// sequence belongs to another event.
+// remove deletes the copy. Unless it was read a moment ago, it is read again first: in a
+// stream that was lost and recreated, the sequence belongs to another event.
 func (d *queueDelivery) remove(ctx context.Context) queueOutcome {
 	sure := time.Since(d.readAt) < time.Second && d.reconnects == d.r.m.nc.Stats().Reconnects
 	return queueOutcome{settled: d.persist(ctx, func() error {

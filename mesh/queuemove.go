@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A tap becomes a [Queue] of the same name at a fixed time: the tap delivers what was published before, and the queue the rest.
+// A tap becomes a [Queue] of the same name at a fixed time: the tap delivers the events published before, and the queue the rest.
 
 // Until makes a tap ack, unseen, the events that were published at or after a time: its queue takes over from there.
 func (s Subscription) Until(t time.Time) Subscription {

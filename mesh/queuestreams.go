@@ -154,7 +154,7 @@ func unusable(err error) bool {
 	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrPermissionViolation)
 }
 
-// webhookStreamRights are what a role publishes to in order to use the two streams.
+// webhookStreamRights are the subjects that a role publishes to in order to use the two streams.
 func (n Names) webhookStreamRights(r Role) []string {
 	queues, failed := n.QueuesStream(), n.FailedAttemptsStream()
 	rights := []string{n.QueueSubject("*"), n.FailedAttemptSubject("*")}
@@ -172,7 +172,7 @@ func (n Names) webhookStreamRights(r Role) []string {
 	return nil
 }
 
-// Optional reports whether a subject of [Names.Permissions] is one that a role works without.
+// Optional reports whether a role can work without this subject of [Names.Permissions].
 func (n Names) Optional(subject string) bool {
 	return slices.Contains(n.webhookStreamRights(RoleWebhook), subject) || slices.Contains(n.webhookStreamRights(RoleAdmin), subject)
 }

@@ -81,7 +81,7 @@ func (m *Mesh) addQueueGap(ctx context.Context, name string, g QueueGap, fullSin
 	return err
 }
 
-// AdvanceQueueGap notes that a gap was refilled up to the row g.After, or wholly. What was added to the gap meanwhile stays open.
+// AdvanceQueueGap notes that a gap was refilled up to the row g.After, or wholly. Events added to the gap meanwhile remain to be refilled.
 func (m *Mesh) AdvanceQueueGap(ctx context.Context, name string, g QueueGap, done bool) error {
 	_, err := change(ctx, m.checkpoints, queueGapsKey(name), func(gaps *[]QueueGap, _ bool) bool {
 		i := slices.IndexFunc(*gaps, func(old QueueGap) bool { return old.covers(g) && old.Since.Equal(g.Since) })
@@ -102,8 +102,8 @@ func (m *Mesh) AdvanceQueueGap(ctx context.Context, name string, g QueueGap, don
 	return err
 }
 
-// A QueueWriter stores events in queues. An event for which a queue has no room becomes part of a [QueueGap], so that one endpoint that is
-// away holds up no other. It is safe for concurrent use.
+// A QueueWriter stores events in queues. An event for which a queue has no room becomes part of a
+// [QueueGap], so that an unreachable endpoint holds up no other. It is safe for concurrent use.
 type QueueWriter struct {
 	m      *Mesh
 	noting sync.Mutex // one gap is stored at a time, which then covers the events that waited

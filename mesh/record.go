@@ -80,7 +80,7 @@ func (r *Record) FailWith(f *Failure, b Backoff) {
 	r.NextRetryAt = r.UpdatedAt.Add(delay)
 }
 
-// failedAgain reports whether the event has failed since a job replayed it, and nobody has decided about it since.
+// failedAgain reports whether the event has failed since a job replayed it, and has had no operator decision since.
 func (r *Record) failedAgain() bool {
 	return r.DecisionID != "" && r.Status == RecordFailed && !r.Marked
 }
@@ -124,7 +124,7 @@ func (r *Record) add(a Attempt) {
 // headerRoom is kept free of max_payload for the headers of records and outcomes.
 const headerRoom = 1 << 10
 
-// ErrUnreadable: what stands in the place of a failure record is none, as after somebody wrote it by hand. Delete its key
+// ErrUnreadable means that a stored failure record does not decode, for example after a manual edit. Delete its key
 // in the bucket, and the event's row alone counts.
 var ErrUnreadable = errors.New("the record does not decode: delete its key in the bucket of failure records")
 
@@ -194,7 +194,7 @@ func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, er
 	return ack.Sequence, nil
 }
 
-// message is what stores a record.
+// message builds the message that stores a record.
 func (l ledger) message(r *Record) (*nats.Msg, error) {
 	for {
 		data, err := json.Marshal(r)

@@ -6,10 +6,9 @@ import (
 	"time"
 )
 
-// What is delivered again may have come to something before: the record knows.
+// A redelivered event may already have a result in its failure record.
 
-// loadRecord reads the record. One that was there and is lost, since the server's store is, counts on as it was
-// read last.
+// loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
 func (d *delivery) loadRecord(ctx context.Context) bool {
 	return d.r.m.persist(ctx, "read failure record", func() error {
 		record, revision, err := d.r.m.ledger.get(ctx, d.r.sub.Name, d.event.ID)
@@ -30,7 +29,7 @@ func (d *delivery) decided(ctx context.Context) bool {
 	case rec == nil:
 		return false
 	case rec.Generation > d.event.Generation:
-		// Replayed, skipped or marked since: this message speaks for nobody any more.
+		// Replayed, skipped or marked since: this message is obsolete.
 		d.finish(ctx, settled{answer: d.msg.Ack})
 	case rec.Generation < d.event.Generation:
 		return false
@@ -48,8 +47,7 @@ func (d *delivery) decided(ctx context.Context) bool {
 	return true
 }
 
-// retrySlack is how much earlier than its record says a retry may come: what processes may differ in what they take for
-// the server's time.
+// retrySlack allows for clock differences between processes: a retry may arrive this much before its recorded time.
 const retrySlack = 100 * time.Millisecond
 
 // retell stores the last attempt's outcome once more if that attempt was another process's: it may
@@ -110,7 +108,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 	}
 }
 
-// What [delivery.put] came to.
+// Results of [delivery.put].
 type putResult int
 
 const (

@@ -12,15 +12,14 @@ import (
 // RefilterOptions of [Mesh.RefilterSubscription].
 type RefilterOptions struct {
 	Force bool // also while it is consumed
-	// KeepPlace lets consumers that are added begin where the subscription stands; what is stored of
-	// them from before is skipped, and nothing runs again.
+	// KeepPlace starts added consumers at the subscription's current position: their earlier events are skipped, and no event runs again.
 	KeepPlace bool
 }
 
 // RefilterSubscription changes the consumers of a subscription, before processes start whose code has
 // the new ones. A durable has one place in the stream for all its consumers, and it cannot be moved
 // back: so it is made again at its floor or, where messages of an added consumer are stored below it, at
-// the first of those. What was handled of the other consumers from there on runs again; again counts it.
+// the first of those. The other consumers' handled events from there on are repeated; the result again is their number.
 // An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
 // [Mesh.MoveConsumers] hands them over without repeating anything.
 func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {

@@ -18,10 +18,10 @@ import (
 
 // RenameSubscription gives a subscription another name. Its place, failure records, open decisions
 // and replays under way go along; its dead letters keep the old name and are listed under both. A
-// process that still runs it under the old name gets an error that says so. It refuses with
-// [ErrInUse] while the subscription is consumed, unless forced: then what runs at that moment runs again.
+// process that still runs it under the old name gets an error that says so. It refuses with [ErrInUse] while
+// the subscription is consumed, unless forced: then the events being handled run again.
 //
-// Run again after a fault it goes on from where it ended.
+// After a failure, call it again to resume.
 func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bool) error {
 	if !validName(to, maxConsumer) {
 		return fieldErrorf("name", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", to)
@@ -167,7 +167,7 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 	return copied, nil
 }
 
-// moveReplays publishes what was replayed to the old name, and perhaps not answered, to the new one.
+// moveReplays republishes the old name's possibly unacked replays to the new name.
 func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
 	stream, err := m.Events(ctx)
 	if err != nil {
@@ -180,8 +180,8 @@ func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to 
 	return m.copyReplays(ctx, stream, next, math.MaxUint64, from, to)
 }
 
-// MoveReplays publishes once more, at the stream's end, what was replayed to a subscription from one sequence to before another: for
-// whoever trims the stream there.
+// MoveReplays republishes a subscription's replay messages in a half-open range of
+// sequences at the stream's end. Call it before trimming that range.
 func (m *Mesh) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
 	stream, err := m.Events(ctx)
 	if err != nil {

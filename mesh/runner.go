@@ -13,8 +13,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// abandonAfter is what a handler gets, once its context ended at the timeout, to return by
-// itself.
+// abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.
 const abandonAfter = 2 * time.Second
 
 // A runner is one subscription at work.
@@ -221,7 +220,7 @@ func (r *runner) giveUp(handlers context.Context) bool {
 	return true
 }
 
-// stop starts no more handlers and hands back what waits for a slot.
+// stop starts no more handlers and hands back the messages waiting for a slot.
 func (r *runner) stop() {
 	r.mu.Lock()
 	r.stopped = true

@@ -11,8 +11,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Outcomes are stored in batches, up to outcomeBatch of them, what comes within
-// outcomeWait, or what max_payload allows. While outcomeRush of them come within each
+// Outcomes are stored in batches, limited by outcomeBatch, outcomeWait and max_payload. While outcomeRush of them come within each
 // outcomeWait, a batch waits for more, up to outcomeWaitMost.
 const (
 	outcomeBatch     = 500
@@ -21,7 +20,7 @@ const (
 	outcomeRush      = 10
 	outcomesInFlight = 8 // batches published and not yet acked
 
-	// largestOutcome bounds the JSON of one outcome and of what stands around the batch.
+	// largestOutcome bounds the JSON of one outcome and of the batch's envelope.
 	largestOutcome = 32 << 10
 )
 
@@ -33,7 +32,7 @@ type settled struct {
 	answer  func() error // acks, naks or terminates; then forgets the message
 }
 
-// A batch is what was gathered for one source.
+// A batch is the outcomes gathered for one source.
 type batch struct {
 	outcomes []Outcome
 	answers  []func() error
@@ -54,8 +53,8 @@ func (b *batch) reuse() {
 }
 
 // writeOutcomes stores outcomes and answers messages afterwards, never before: a message
-// acked without its outcome would leave its row unsettled. It ends when the channel is closed
-// and empty, or when ctx ends; what was not stored by then is delivered again.
+// acked without its outcome would leave its row unsettled. It ends when the channel is closed and empty,
+// or when ctx ends; events whose outcomes are not stored by then are redelivered.
 func (m *Mesh) writeOutcomes(ctx context.Context) {
 	slots := make(chan struct{}, outcomesInFlight)
 	defer func() {

@@ -65,7 +65,7 @@ func (f *Failure) RecordOn(span trace.Span) {
 	spans.Exception{Type: f.goType, Message: clip(message, maxErrorText), Stack: f.stack}.Record(span, errorType)
 }
 
-// SpanAttributes are what a span about the event says of it; nothing of its content is among them.
+// SpanAttributes are the attributes of a span about the event. They include none of its content.
 func (e *Event) SpanAttributes() []attribute.KeyValue {
 	attrs := []attribute.KeyValue{
 		semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(e.Consumer), semconv.MessagingMessageID(e.ID),

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// manyConsumers is what a stream of the mesh allows. A server allows 1,000 on a stream that says nothing, of which each subscription takes
-// one, and each reader.
+// manyConsumers is the consumer limit of the mesh's streams. A server allows 1,000 on a stream
+// that says nothing, of which each subscription takes one, and each reader.
 const manyConsumers = 100_000
 
 // codeManyConsumers is the refusal of a stream that allows more consumers than the account.

@@ -25,7 +25,7 @@ const maxCheckpoints = 128 << 20
 // An endpoint's document has its settings, headers and secrets.
 const maxWebhooks, maxWebhook = 64 << 20, 64 << 10
 
-// What came of a request is kept for people, of each endpoint the latest ones.
+// The latest request results of each endpoint are kept for operators.
 const maxAttempts, maxAttemptsOfOne = 128 << 20, 1000
 
 // A laterStream came after the first release. It is looked up by programs of its roles alone, and by the admin user's: a NATS user
@@ -56,7 +56,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 		return jetstream.StreamConfig{
 			Name: name, Subjects: subjects, Replicas: t.Replicas,
 			Storage: jetstream.FileStorage, Retention: jetstream.LimitsPolicy,
-			// A full stream refuses; the default would drop what nobody has handled yet.
+			// A full stream refuses; the default would drop unhandled messages.
 			Discard: jetstream.DiscardNew,
 		}
 	}
@@ -94,7 +94,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	checkpoints.AllowRollup = true
 	checkpoints.MaxBytes = min(t.MaxLedger, maxCheckpoints)
 
-	// Hints only: what is lost, an executor's sweep hints at again. So what is full drops the oldest.
+	// Hints only: an executor's sweep republishes lost hints. So a full stream drops the oldest.
 	hints := base(n.CommandsStream(), n.prefix+".commands.>")
 	hints.Description = "hints at compensation commands that wait"
 	hints.Retention = jetstream.WorkQueuePolicy
@@ -122,7 +122,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	rules.MaxBytes = min(t.MaxLedger, maxRules)
 	rules.AllowMsgTTL = true // of notifications, when their dedupe window is over
 
-	// For whoever listens to a subject; the oldest go first.
+	// For subscribers of a subject; the oldest go first.
 	notifications := base(n.NotificationsStream(), n.prefix+".notifications.>")
 	notifications.Description = "notifications of the mesh that were sent to a subject"
 	notifications.MaxMsgs = maxNotifications

@@ -30,28 +30,28 @@ type Delivery[T any] struct {
 	publishedAt time.Time
 }
 
-// Stopping is closed when the process takes no more events and waits for its handlers: one that only waits for something returns then,
-// with [Postpone].
+// Stopping is closed when the process takes no more events and waits for its handlers: a
+// handler that is merely waiting should then return [Postpone].
 func (d Delivery[T]) Stopping() <-chan struct{} { return d.stopping }
 
-// Note adds a text to a successful attempt in the event's delivery log, such as what another system answered: up to 2 KiB, without
-// secrets. Of a failed attempt the log has the error. A later note takes the place of an earlier one. It costs a row in the outbox.
+// Note adds a text to a successful attempt in the event's delivery log, such as another system's
+// response: up to 2 KiB, without secrets. Of a failed attempt the log has the error. A later note
+// takes the place of an earlier one. It costs a row in the outbox.
 func (d Delivery[T]) Note(text string) {
 	if d.note != nil {
 		*d.note = text
 	}
 }
 
-// A Handler is told of an event. It returns nil for success, an error to be called
-// again later, or what [Permanent] or [RetryAfter] make of an error. It may run more than
-// once for the same event, also at the same time in rare cases, and must be idempotent
-// by the event's idempotency key. Its context ends at the subscription's Timeout. Payload and
+// A Handler is told of an event. It returns nil for success, an error to be called again later, or an error wrapped
+// by [Permanent] or [RetryAfter]. It may run more than once for the same event, also at the same time in rare cases,
+// and must be idempotent by the event's idempotency key. Its context ends at the subscription's Timeout. Payload and
 // headers are not the handler's to change: a dead letter is made of them.
 type Handler func(ctx context.Context, d Delivery[[]byte]) error
 
 // A Subscription runs handlers for the events of one or more consumers, which it owns:
-// the outcome of its handler is the event's status. Make one with [On] or [OnRaw], or one that
-// only listens with [Tap], and give it to [Mesh.Handle]; subscriptions of the same name are merged. The zero value of a
+// the outcome of its handler is the event's status. Make one with [On] or [OnRaw], or a listening subscription
+// with [Tap], and give it to [Mesh.Handle]; subscriptions of the same name are merged. The zero value of a
 // setting means its default; settings of one subscription that disagree fail at start.
 type Subscription struct {
 	// Name of the subscription and its durable: 1 to 64 of A-Z a-z 0-9 _ -. Default: the
@@ -84,7 +84,7 @@ type Subscription struct {
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for its type, as during
 	// a deploy; then it fails. Default 10 min.
 	AwaitHandler time.Duration
-	// Payloads says what payloads the typed handlers take that are given here. Subscriptions of the same name may differ in it.
+	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in it.
 	Payloads Payloads
 
 	tap    bool
@@ -153,8 +153,8 @@ func (s Subscription) Invalid(err error) Subscription {
 	return s
 }
 
-// AtEnd adds a function that [Mesh.Run] calls when it returns, after the last handler: it gives back what handlers share, such as
-// connections. A subscription is used by one Run.
+// AtEnd adds a function that [Mesh.Run] calls when it returns, after the last handler: it releases
+// resources that handlers share, such as connections. A subscription is used by one Run.
 func (s Subscription) AtEnd(fn func()) Subscription {
 	s.atEnd = append(slices.Clip(s.atEnd), fn)
 	return s

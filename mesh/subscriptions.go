@@ -101,7 +101,7 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 	return found[0], nil
 }
 
-// checkIdle refuses a subscription whose durable somebody asks for messages. A process all of
+// checkIdle refuses a subscription whose durable is being pulled from. A process all of
 // whose handlers are busy does not ask, and is not seen.
 func (m *Mesh) checkIdle(ctx context.Context, s SubscriptionState, force bool) error {
 	if err := m.refuseChanging(ctx, s.Name); err != nil {
@@ -134,7 +134,7 @@ type RemoveOptions struct {
 	Forget bool // the checkpoint, failure records and dead letters too: whoever takes the name begins anew
 }
 
-// RemoveSubscription is [Mesh.EndSubscription] for whoever need not know what was deleted.
+// RemoveSubscription is [Mesh.EndSubscription] without the report of deleted data.
 func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOptions) error {
 	_, err := m.EndSubscription(ctx, name, o)
 	return err
@@ -142,10 +142,10 @@ func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOpti
 
 // EndSubscription deletes a subscription's durable and gives its name and consumers free. Its
 // checkpoint stays, and a subscription of the same name goes on from there; so do its records and dead
-// letters, unless all is to be forgotten. What comes for an owner's consumers waits in the outbox until they have an owner again, and what has
-// failed there stands in its row.
+// letters, unless all is to be forgotten. New events of an owner's consumers wait in the outbox
+// until they have an owner again, and their failures remain in the outbox rows.
 //
-// Run again after a fault it goes on from where it ended.
+// After a failure, call it again to resume.
 func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {
 	s, err := m.Subscription(ctx, name)
 	if errors.Is(err, ErrNoSubscription) {

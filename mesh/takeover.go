@@ -25,7 +25,7 @@ type takeover struct {
 	recalled time.Time // when the last recall ended
 }
 
-// takeoverMargin is added to AckWait: the server looks for what is overdue a moment late.
+// takeoverMargin is added to AckWait: the server looks for overdue messages a moment late.
 const takeoverMargin = 2 * time.Second
 
 const takeoverLook = 100 * time.Millisecond
@@ -36,7 +36,7 @@ const handOverGrace = 5 * time.Second
 // recountAfter is the time without a redelivery after which a recall is repeated. It doubles with each repetition.
 const recountAfter = time.Second
 
-// begin opens the term with the takeover of what earlier holders left.
+// begin opens the term with the takeover of the messages that earlier holders left.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
 	if !o.r.m.persist(ctx, "cannot look up the durable of an ordered subscription", func() (err error) {
@@ -59,7 +59,7 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 	return true
 }
 
-// info asks for the durable's state; one that does not exist has delivered nothing.
+// info asks for the durable's state; a missing durable has delivered nothing.
 func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
@@ -157,7 +157,7 @@ func (o *order) resolvedLocked(d *takeover, info *jetstream.ConsumerInfo) bool {
 		return true
 	}
 	if d.foreign {
-		// Others may answer what is held here: only what has been seen counts.
+		// Other processes may ack messages held here: only messages that were seen count.
 		return d.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > d.from && h.seq <= d.upTo })
 	}
 	if d.asked == nil {

@@ -8,10 +8,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Tap makes of a subscription one that listens beside the owner, under a name of its own: for
-// analytics, webhooks, a cache. It has its own progress, failure records, dead letters and
-// maxRetries, and its outcome is not the event's status. A consumer has any number of taps, and taps
-// of one name are merged, so that one tap may listen to many consumers:
+// Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache. It has
+// its own progress, failure records, dead letters and maxRetries, and its outcome is not the event's status. A consumer has any
+// number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
 //
 //	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
 //
@@ -67,8 +66,8 @@ func (s *Subscription) retries(e *Event) int {
 	return max(n, 0)
 }
 
-// adapt takes from an event what speaks of its owner: a generation that an operator raised there,
-// and the failures there. Only on the tap's own subject does the generation mean the tap.
+// adapt removes the owner's state from an event: a generation that an operator raised there, and the
+// failures there. Only on the tap's own subject does the generation mean the tap.
 func (d *delivery) adapt() {
 	if !d.r.sub.tap {
 		return

@@ -35,7 +35,7 @@ const minServerVersion = "2.12.6"
 // minMaxPayload is the least max_payload in bytes that leaves events room worth having.
 const minMaxPayload = 64 << 10
 
-// withDefaults fills in what is left open, for streams that are to be created.
+// withDefaults fills in unset fields, for streams that are to be created.
 func (t Topology) withDefaults() Topology {
 	t.Replicas = cmp.Or(t.Replicas, 1)
 	t.MaxBytes = cmp.Or(t.MaxBytes, 4<<30)
@@ -68,8 +68,8 @@ func (e *TopologyError) Error() string {
 		e.Stream, strings.Join(e.Fields, "; "))
 }
 
-// EnsureTopology verifies that streams and buckets are what a relay needs, whatever sizes somebody has given them
-// since, and creates what is missing if [Config].CreateStreams is set.
+// EnsureTopology verifies that streams and buckets have the configuration that a relay needs,
+// ignoring their sizes, and creates missing ones if [Config].CreateStreams is set.
 func (m *Mesh) EnsureTopology(ctx context.Context) error {
 	role := m.role(RoleRelay)
 	err := m.verifyStreams(ctx, Topology{}, role)
@@ -98,7 +98,7 @@ const (
 	StreamFailed  = "failed"  // to be looked up, or created
 )
 
-// StreamState is what became of a stream, or of a bucket's stream KV_<bucket>.
+// StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>.
 type StreamState struct {
 	Stream string
 	State  string
@@ -115,7 +115,7 @@ func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
 	return err
 }
 
-// ApplyStreams is [Mesh.ApplyTopology] that tells what became of each stream. The list is empty where nothing was
+// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. The list is empty where nothing was
 // asked for, as of a server without JetStream.
 func (m *Mesh) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
 	return m.applyStreams(ctx, t, m.role(RoleAdmin))
@@ -179,7 +179,7 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 	return states, err
 }
 
-// VerifyTopology reports what is missing or differs, and changes nothing. Like [Mesh.ApplyTopology] it looks at the streams of all
+// VerifyTopology reports missing or differing streams, and changes nothing. Like [Mesh.ApplyTopology] it looks at the streams of all
 // roles, unless [Config].Role names one.
 func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 	return m.verifyStreams(ctx, t, m.role(RoleAdmin))
@@ -214,7 +214,7 @@ func (m *Mesh) MissingStreams(ctx context.Context) error {
 	return joinMissing(errs)
 }
 
-// eachStream gets and compares each stream of a role, and calls done with what came of it.
+// eachStream gets and compares each stream of a role, and calls done with the result.
 func (m *Mesh) eachStream(ctx context.Context, t Topology, role Role, get func(context.Context, jetstream.StreamConfig) (*jetstream.StreamInfo, error), done func(stream string, err error)) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err

@@ -29,7 +29,7 @@ type unhandledType struct{ first, last time.Time }
 // unhandledMost bounds the types that a process remembers. Beyond it all begin anew.
 const unhandledMost = 10_000
 
-// unhandled is what becomes of an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
+// unhandled deals with an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
 // fails when there was none for the subscription's AwaitHandler.
 func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failure {
 	h := &m.handlers

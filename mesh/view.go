@@ -176,7 +176,7 @@ func (s *seen) countAgain(r *Record, n int) {
 	}
 }
 
-// FailedAgain counts the events that have failed since a job replayed them, and about which nobody has decided since. The job is known by its
+// FailedAgain counts the events that have failed since a job replayed them, and have had no operator decision since. The job is known by its
 // [Record].DecisionID.
 func (v *View) FailedAgain(job string) int {
 	v.mu.Lock()
@@ -184,7 +184,7 @@ func (v *View) FailedAgain(job string) int {
 	return v.again[job]
 }
 
-// Of returns what is known of an event: its record at each subscription that has one, by name.
+// Of returns an event's failure record at each subscription that has one, by name.
 func (v *View) Of(eventID string) ([]Record, Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -212,7 +212,7 @@ func (v *View) Parked() map[string]int {
 	return parked
 }
 
-// Freshness says what a view's answer is worth.
+// Freshness says how current a view's data is.
 type Freshness struct {
 	AsOf  time.Time // the view showed everything that was stored by then; zero: never yet
 	Stale bool      // it may lack what happened since
@@ -226,7 +226,7 @@ func (v *View) freshness() Freshness {
 type RecordFilter struct {
 	Subscription, Consumer, EventType, AggregateType, AggregateID, IdempotencyKey, TraceID, Status string
 	UpdatedFrom, UpdatedTo                                                                         time.Time // inclusive, exclusive
-	// OwnersOnly leaves out what failed at taps, which is no failure of the event.
+	// OwnersOnly leaves out failures at taps, which do not fail the event.
 	OwnersOnly bool
 }
 
@@ -240,9 +240,9 @@ func (f RecordFilter) matches(r *Record) bool {
 	return (f.UpdatedFrom.IsZero() || !r.UpdatedAt.Before(f.UpdatedFrom)) && (f.UpdatedTo.IsZero() || r.UpdatedAt.Before(f.UpdatedTo))
 }
 
-// List returns one page of records, the latest change first. limit is 1 to 200; cursor is what the
-// page before returned, "" for the first; the cursor returned is "" on the last page. A record
-// that changes between two pages moves to the front and is not shown again.
+// List returns one page of records, the latest change first. limit is 1 to 200; cursor comes from
+// the previous page, "" for the first; the cursor returned is "" on the last page. A record that
+// changes between two pages moves to the front and is not shown again.
 func (v *View) List(f RecordFilter, limit int, cursor string) (page []Record, next string, fresh Freshness, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", Freshness{}, fieldErrorf("limit", "must be 1 to 200, not %d", limit)
@@ -272,7 +272,7 @@ func (v *View) List(f RecordFilter, limit int, cursor string) (page []Record, ne
 	return page, next, v.freshness(), nil
 }
 
-// Freshness says what an answer is worth now.
+// Freshness reports how current the view's data is.
 func (v *View) Freshness() Freshness {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -145,9 +145,8 @@ func (e *Event) Message(subject, msgID string) *nats.Msg {
 }
 
 // ParseMessage reads an event from a message's header and data, which it keeps. Header keys
-// are compared without regard to case, as CloudEvents demands. User headers are those that
-// a writer can set, see [Event]; the server's (Nats-*) and what else there is are left out. Id,
-// source, consumer and type are good for subjects and keys.
+// are compared without regard to case, as CloudEvents demands. User headers are those that a writer can set, see [Event]; the
+// server's (Nats-*) and all others are left out. Id, source, consumer and type are good for subjects and keys.
 func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	e := Event{Payload: data}
 	var version string

@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// acks publishes messages and hears what becomes of them. The client's own asynchronous publish makes a timer, a future, a
+// acks publishes messages and receives their acks. The client's own asynchronous publish makes a timer, a future, a
 // copy and a JSON decoder for each message, which was an eighth of all that the relay does for an event.
 //
 // Each message gets one answer: stored or failed is called, on another goroutine, unless publish returned an error.
@@ -119,7 +119,7 @@ func (a *acks) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
 	return got.PubAck, nil
 }
 
-// watch fails what waits in vain, until close is called.
+// watch fails publishes whose ack is overdue, until close is called.
 func (a *acks) watch() {
 	tick := time.NewTicker(a.timeout / 10)
 	defer tick.Stop()
@@ -139,7 +139,7 @@ func (a *acks) watch() {
 	}
 }
 
-// fail gives up what was published before a time; zero: everything.
+// fail gives up the publishes made before a time, or all if the time is zero.
 func (a *acks) fail(before time.Time, why error) {
 	var lost []*nats.Msg
 	a.mu.Lock()
@@ -160,7 +160,7 @@ func (a *acks) fail(before time.Time, why error) {
 	}
 }
 
-// close ends it: what was not answered never will be.
+// close stops receiving acks: outstanding publishes get none.
 func (a *acks) close() error {
 	close(a.closed)
 	a.nc.RemoveStatusListener(a.status)

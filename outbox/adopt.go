@@ -12,7 +12,7 @@ import (
 // formerMost bounds the former ids of an outbox, the latest ones: its relay reads a durable for each, and table meta must stay small.
 const formerMost = 20
 
-// An Adoption lets an outbox take the place of the one that it is a copy of: after pg_upgrade, a restored dump or logical replication.
+// An Adoption lets an outbox replace the original that it was copied from: after pg_upgrade, a restored dump or logical replication.
 type Adoption struct {
 	// Source is the id under which the outbox publishes afterwards. A copy in which no relay has worked yet keeps that of the original.
 	Source string
@@ -32,8 +32,8 @@ func (e *AdoptionError) Error() string {
 	return fmt.Sprintf("outbox: cannot adopt %s: %s", e.Source, e.Reason)
 }
 
-// Adoption says what [Operator.Adopt] would do, or refuses it. The original's ids are known; further ones may be named, such as one that a
-// relay of an older release has left without a note.
+// Adoption says what [Operator.Adopt] would do, or refuses it. The original's ids are known; further ones
+// may be named, such as an id that a relay of an older release has not recorded.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	for _, id := range further {
@@ -82,14 +82,14 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	return a, nil
 }
 
-// Adopt does what an [Adoption] says. A relay that works begins anew for it within seconds. Between the two calls the outbox must
+// Adopt carries out an [Adoption]. The active relay restarts within seconds to apply it. Between the two calls the outbox must
 // not have changed.
 func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 	if !a.Needed() {
 		return nil
 	}
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	// The relay that works loses its lease, which nobody else takes before it has run out.
+	// The active relay loses its lease, which no other relay takes before it expires.
 	tag, err := o.db().Exec(ctx, o.Schema.sql(`
 		update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
 		where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[]`),

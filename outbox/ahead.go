@@ -12,8 +12,8 @@ import (
 // aheadEvery is the most between two looks, and what one of them must take less than a tenth of.
 const aheadEvery = 250 * time.Millisecond
 
-// Its limit shares a batch among the consumers. What is to be published again must go before younger events where order is kept; else
-// readDecided finds it.
+// Its limit shares a batch among the consumers. A row to be republished must go before
+// younger events where order is kept; else readDecided finds it.
 const aheadRows = `(
 	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
 		select * from {{schema}}.outbox r

@@ -108,8 +108,7 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 	return list, nil
 }
 
-// status joins the program's migrations with those applied, and refuses what does not
-// belong together.
+// status joins the program's migrations with those applied, and refuses mismatches.
 func (s Schema) status(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
 	all, err := migrations()
 	if err != nil {

@@ -73,7 +73,7 @@ func (p *pace) change(batches bool) {
 	p.batches, p.began, p.n, p.doubts = batches, time.Time{}, 0, 0
 }
 
-// idle: the reader has waited for events, and what was measured so far says nothing.
+// idle: the reader has waited for events, and the measurements so far are void.
 func (p *pace) idle() {
 	p.began, p.n = time.Time{}, 0
 	if !p.fixed && p.batches && p.ways[1].rate == 0 {
@@ -161,7 +161,7 @@ type outgoing struct {
 	msg *nats.Msg
 }
 
-// flush publishes what send has collected. Only the reader calls it.
+// flush publishes the messages that send has collected. Only the reader calls it.
 func (p *publisher) flush() error {
 	if len(p.open) == 0 {
 		return nil

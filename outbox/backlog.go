@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/readcommitted"
 )
 
-// A Backlog is what an outbox holds that is not done, and who works on it.
+// A Backlog describes an outbox's unfinished events and its relay.
 type Backlog struct {
 	// Pending is the number of events that are committed and not known to be published. Beyond 20,000 in a row it is
 	// reckoned from their numbers, see Estimated; of those set aside for an owner that is absent or lags, up to 100,000 count.
@@ -19,7 +19,7 @@ type Backlog struct {
 	// Estimated: Pending counts numbers that were drawn, among which are those of transactions that were rolled back.
 	Estimated bool
 	// OldestPending is the age of the oldest pending event, OldestUnsettled that of the oldest one without an
-	// outcome: pending, or published. What failed and is tried again, or is exhausted, has had one. 0 if there is none.
+	// outcome: pending, or published. Failed events, retried or exhausted, have had an outcome. 0 if there is none.
 	OldestPending, OldestUnsettled time.Duration
 	// Tracked counts the rows that have left the fast path, up to 100,000 of each kind: see [TrackedStates].
 	Tracked map[string]int64

@@ -27,7 +27,7 @@ type dbClock struct {
 // clockJump is more than a request takes, and than a clock is corrected by in passing.
 const clockJump = 3 * time.Second
 
-// tell notes what the database said of the time, when it was asked and when it had answered.
+// tell records the database's time, with the local times of query and reply.
 func (c *dbClock) tell(epoch int64, said, asked, answered time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -20,9 +20,9 @@ const (
 //	prometheus.MustRegister(relay.Collector())
 //
 // Every metric has the label schema, so that relays of several outboxes fit one registry. A scrape looks at the table at most
-// every 5 s, for at most 5 s; when Postgres does not answer it goes without what only the table knows. The relay that works
-// exports that, or each of them while none does. The relay that works also exports the state of the mesh: of its subscriptions,
-// which it lists anyway, and of its streams, for which a scrape asks at most every 15 s, for at most 2 s.
+// every 5 s, for at most 5 s; when Postgres does not answer it omits the table's metrics. The relay that works exports that, or
+// each of them while none does. The relay that works also exports the state of the mesh: of its subscriptions, which it lists
+// anyway, and of its streams, for which a scrape asks at most every 15 s, for at most 2 s.
 func (r *Relay) Collector() prometheus.Collector {
 	desc := r.cfg.Schema.describe
 	return &collector{
@@ -66,7 +66,7 @@ type collector struct {
 	countAgain time.Time // not before then
 }
 
-// A sample is what a look at the database found.
+// A sample is the result of one metrics query.
 type sample struct {
 	Backlog
 	exhausted   int64         // events

@@ -28,7 +28,7 @@ const commandsConsumer = "jetmesh-commands"
 // commandOver says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
 const commandOver = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
 
-// noteCommands writes only what is new: each end is told by several.
+// noteCommands writes only changes: several processes report each command's end.
 const noteCommands = `
 update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false)
 from unnest($1::uuid[], $2::bool[]) as u (id, ended)
@@ -67,15 +67,15 @@ const (
 // commandsLate is how long after a loss the bridge may still tell of documents that it had made before.
 var commandsLate = 30 * time.Second
 
-// A commandsBucket is what table meta knows of the bucket.
+// A commandsBucket is the bucket's state as recorded in table meta.
 type commandsBucket struct {
-	// name changes when the bucket is made anew, and when the outbox gets another source id, by which no document knows it yet.
+	// name changes when the bucket is recreated, and when the outbox gets another source id, by which no document knows it yet.
 	name string
 	// last is lower than before when the bucket has lost its end, as by a power cut.
 	last int64
 }
 
-// A commandsKeeper brings back what the bucket has lost.
+// A commandsKeeper restores the commands that the bucket has lost.
 type commandsKeeper struct {
 	*session
 	known *commandsBucket // nil: not read yet
@@ -94,7 +94,7 @@ func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
 	return nil
 }
 
-// look compares the bucket with what is known of it.
+// look compares the bucket with its recorded state.
 func (k *commandsKeeper) look(ctx context.Context) error {
 	if k.known == nil {
 		var b commandsBucket
@@ -139,8 +139,8 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 	return nil
 }
 
-// bringBackCommands is the one way back for rows that are dispatched: as an operator's replay, which goes to the bridge alone. What the bucket has
-// still, the bridge leaves as it is.
+// bringBackCommands is the one way back for rows that are dispatched: as an operator's replay, which goes to
+// the bridge alone. The bridge leaves commands that are still in the bucket unchanged.
 const bringBackCommands = `
 with looked as materialized (
 	select seq, status = 'dispatched' and command_ended is false as lost from {{schema}}.outbox

@@ -32,21 +32,21 @@ var (
 )
 
 const (
-	// decisionGrace is what an operator may take between record and row.
+	// decisionGrace is the time that an operator may take between record and row.
 	decisionGrace = 5 * time.Second
 	// decisionVoid is the age at which a decision without its record was given up: more than an operator
 	// may take between the two.
 	decisionVoid = time.Minute
 )
 
-// A decisionSweeper remembers what became of decisions that stay open: after a batch they may be many.
+// A decisionSweeper remembers the state of decisions that stay open: after a batch they may be many.
 type decisionSweeper struct {
 	*session
 	routes *routes
 	known  map[mesh.Decision]fate
 }
 
-// A fate is what became of a decision.
+// A fate is the state of a decision.
 type fate int
 
 const (
@@ -142,7 +142,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 	return nil
 }
 
-// close ends what nobody needs any more. The decisions of a batch end together.
+// close ends the decisions that are no longer needed. The decisions of a batch end together.
 func (s *decisionSweeper) close(ctx context.Context, open []mesh.Decision) error {
 	type key struct{ subscription, id string }
 	keep := map[key]bool{}

@@ -14,8 +14,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// denied ends the session when the server denies what the relay does without waiting for an answer: to publish,
-// to pull outcomes, to ack them. Another relay, whose user may, can then take over; the rows stay as they are.
+// denied ends the session when the server denies an asynchronous operation of the relay: to publish, to pull
+// outcomes, to ack them. Another relay, whose user may, can then take over; the rows stay as they are.
 func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	names := p.s.m.Names
 	switch {
@@ -35,7 +35,7 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	return true
 }
 
-// giveUp forgets what was published to a subject, and counts it as failed: no answer will come. The batch of such a message
+// giveUp counts the outstanding publishes to a subject as failed: no ack will come. The batch of such a message
 // is not stored, and nobody is told so if it was the last one.
 func (p *publisher) giveUp(subject string) (any bool) {
 	p.mu.Lock()
@@ -57,8 +57,8 @@ func (p *publisher) giveUp(subject string) (any bool) {
 	return any
 }
 
-// fault is an entry about what is tried again: an error, with its subject, where it takes a person to mend the
-// permissions, else of the given level.
+// fault is a log entry about a retried operation: an error, with its subject, where it
+// takes a person to mend the permissions, else of the given level.
 func (r *Relay) fault(level zerolog.Level, err error) *zerolog.Event {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return r.log.Error().Err(err).Str("subject", denied.Subject)

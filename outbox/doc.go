@@ -1,7 +1,7 @@
 // Package outbox makes publishing an event part of a Postgres transaction.
 //
 // An event passed to [Write] is published if, and only if, the transaction commits, and at
-// least once. [InTx] opens the transaction itself. A [Relay] publishes what was committed
+// least once. [InTx] opens the transaction itself. A [Relay] publishes committed events
 // and settles rows by the outcomes that handlers send back.
 //
 // # The life of a row
@@ -36,13 +36,13 @@
 //
 // # One relay
 //
-// Of the relays of an outbox one works: whoever holds the lease in table meta, for 5 s at a time by the database's
-// clock. Each holder has an epoch, every write of a relay begins with a look at it, and a relay whose lease may have
-// run out, by its own monotonic clock, publishes nothing more. So one that was stopped and goes on does no harm.
+// One relay of an outbox is active: the holder of the lease in table meta, for 5 s at a time by the database's
+// clock. Each holder has an epoch, every write of a relay checks the epoch first, and a relay whose lease may have
+// run out, by its own monotonic clock, publishes nothing more. So a relay that was frozen and resumes does no harm.
 //
-// # What the stream loses
+// # Lost messages
 //
-// The row guarantees delivery. When the events stream was made anew, has lost its end, or no longer holds a message, the
+// The row guarantees delivery. When the events stream was recreated, has lost its latest messages, or no longer holds a message, the
 // unsettled rows are published again: at the start of a session, which ends with each loss of the connection, and
 // once a minute. A message that was acked a claim timeout ago without an outcome goes to its owner once more. The message
 // says that it is a republication, and how often the event has been tried and has failed, so counts go on.
@@ -51,10 +51,10 @@
 // dispatched. So the row notes whether the command has ended; if it has not, the relay publishes its event to the bridge again.
 //
 // Rows wait in the table, not in the stream: those of a consumer without a durable, and those of an owner that has
-// more than MaxLag messages unanswered, or more than its part of a quarter of the stream. The relay reads past them, and tracks
-// them in the background. The stream loses its beginning, up to the first message that somebody still needs
-// or that is younger than StreamRetention. Filled above four fifths it loses more, and what was unanswered there comes back
-// from its row.
+// more than MaxLag unacked messages, or more than its part of a quarter of the stream. The relay reads past them, and tracks
+// them in the background. The relay trims the stream up to the first message that is still needed
+// or that is younger than StreamRetention. When the stream is over 80% full, the relay
+// trims further and republishes the unacked events from their rows.
 //
 // # Order
 //
@@ -75,7 +75,7 @@
 //
 // Rows the relay leaves behind are tracked: those whose consumer has no durable yet, those
 // long under way, and failed ones. A partial index finds them; everything below meta.relay_low
-// is settled or tracked, and that is where a new relay starts to read. When the numbers begin anew, as by a truncate, that
+// is settled or tracked, and that is where a new relay starts to read. When the sequence is reset, as by a truncate, that
 // does not hold: the relay then sets the sequence beyond all rows, and searches for unsettled ones below.
 //
 // # Effects once
@@ -86,9 +86,9 @@
 //
 // # Metrics and traces
 //
-// [Relay.Collector] tells Prometheus what the relay does and what the table holds; [Schema.Backlog] tells the latter to
-// anybody. [Write] makes an OpenTelemetry span by the provider of the context's span, else by the global one; its trace
-// context stands in the row, so that each publish and each attempt of a handler, a replay's too, is a span below it.
+// [Relay.Collector] exports Prometheus metrics of the relay and the table; [Schema.Backlog] reads the table's figures without a
+// relay. [Write] makes an OpenTelemetry span by the provider of the context's span, else by the global one; its trace context is
+// stored in the row, so that each publish and each attempt of a handler, a replay's too, is a span below it.
 //
 // # Transaction pools
 //

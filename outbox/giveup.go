@@ -26,7 +26,7 @@ type WrittenType struct {
 	LastWritten time.Time `json:"lastWritten"`
 }
 
-// GivenUp counts what [Operator.GiveUp] has skipped.
+// GivenUp counts the events that [Operator.GiveUp] has skipped.
 type GivenUp struct {
 	Unpublished int64 `json:"unpublished"`
 	Published   int64 `json:"published"`

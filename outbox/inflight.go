@@ -55,7 +55,7 @@ func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq u
 	}
 }
 
-// due takes out what was published before the given time and is not settled.
+// due removes the unsettled events that were published before the given time.
 func (p *publisher) due(before time.Time) []*item {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,7 +76,7 @@ func (p *publisher) due(before time.Time) []*item {
 	return due
 }
 
-// overdue is what cannot stay unmarked even while outcomes keep arriving: the memory is bounded.
+// overdue returns the events that cannot stay unmarked even while outcomes keep arriving: the memory is bounded.
 func (p *publisher) overdue() []*item {
 	p.mu.Lock()
 	if len(p.inFlightRows) >= inFlightRowsMost {

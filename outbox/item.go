@@ -50,7 +50,7 @@ const readBytes = 16 << 20
 // bytes. Its first parameter is the number of rows.
 const readSmall = `select ` + itemColumns + ` from {{from}} order by r.seq limit $1`
 
-// readLarge is the same with every payload; what crosses the bound is the last row. To add up the sizes takes Postgres nearly as
+// readLarge is the same with every payload; the row that crosses the bound is the last. To add up the sizes takes Postgres nearly as
 // long as the rows themselves (measured: 8.8 instead of 5 µs a row).
 const readLarge = `select ` + itemColumns + ` from (
 		select r.*, sum(octet_length(r.payload)) over (order by r.seq rows unbounded preceding) - octet_length(r.payload) as before
@@ -80,7 +80,7 @@ func (r *reader) query(ctx context.Context, from string, args ...any) (items []*
 	return r.queryOf(ctx, publishable, from, args...)
 }
 
-// queryOf is query with another idea of what is to be published.
+// queryOf is query with another rule for which rows to publish.
 func (r *reader) queryOf(ctx context.Context, publishable, from string, args ...any) (items []*item, more bool, err error) {
 	if !r.large {
 		const small = " and not octet_length(r.payload) > {{small}}"

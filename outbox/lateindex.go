@@ -60,7 +60,7 @@ func (s Schema) missing(ctx context.Context, db querier, names ...string) ([]str
 	return names, nil
 }
 
-// buildIndexes builds what is missing. What an interrupted build has left is built anew.
+// buildIndexes builds the missing indexes. An index left by an interrupted build is rebuilt.
 //
 // Postgres lets the build wait for every transaction that is older, and a process that waits for a lock is one: those that wait here ask
 // again and again instead, and nobody holds the lock of migrations, for which older programs wait.

@@ -13,7 +13,7 @@ import (
 // kindsMost is the number of kinds whose rows are merged for one page. With more of them a filter leaves out little.
 const kindsMost = 1000
 
-// kinds are what the index outbox_kind begins with. There are few of them, however many events.
+// kinds are the leading columns of the index outbox_kind. There are few of them, however many events.
 type kinds struct{ consumers, types, aggregateTypes []string }
 
 // byTime reports whether the page can be read in the order of time, along the indexes that are built late.

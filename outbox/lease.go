@@ -14,11 +14,10 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A lease makes its relay the one that works. It stands in table meta, by the database's clock. Whoever takes
-// it raises the epoch, and every write of a relay begins with a look at that: what a former holder, stopped for a
-// while, still writes changes nothing. What it still publishes is bounded by its own reckoning: it sends
-// nothing once leaseTime has passed, by either of its clocks, since it asked for the latest renewal. It also ends when the database has
-// lost what it had at the latest renewal, see recovery.go.
+// A lease makes its holder the active relay. It stands in table meta, by the database's clock. Each new holder raises the epoch,
+// and every write of a relay checks the epoch first, so late writes of a former holder change nothing. A former holder limits its
+// own publishing: it sends nothing once leaseTime has passed, by either of its clocks, since it asked for the latest renewal. It
+// also ends when the database has lost what it had at the latest renewal, see recovery.go.
 type lease struct {
 	relay    *Relay
 	epoch    int64
@@ -38,7 +37,7 @@ var leaseTime = 5 * time.Second
 
 const leaseTry = time.Second // the most between two tries of a relay that waits
 
-// leaseRenew is the time between renewals, and what one of them may take.
+// leaseRenew is the time between renewals, and the timeout of each.
 func leaseRenew() time.Duration { return leaseTime / 4 }
 
 // errLeaseLost ends a session; the relay then waits for its turn like any other.
@@ -139,8 +138,8 @@ func (l *lease) release() {
 	}
 }
 
-// fenced begins a transaction of the lease's holder: the statements queued after it change nothing when another
-// relay or another database has taken over, and give up when somebody locks a row for longer than lockTimeout.
+// fenced begins a transaction of the lease's holder: the statements queued after it change nothing when another relay or another
+// database has taken over, and give up when another transaction locks a row for longer than lockTimeout.
 func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 	b, since := readcommitted.NewBatch(), l.position.Load()
 	b.Queue(l.relay.cfg.Schema.sql(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),
@@ -149,7 +148,7 @@ func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 	return b
 }
 
-// commit runs what was queued.
+// commit runs the queued statements.
 func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
 	err := l.relay.db.Send(ctx, b)
 	if tookOver(err) {

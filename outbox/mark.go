@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// What an operator decided after the publish is to be published for itself. After a restart of the numbers another event may have the
+// An operator's decision after the publish needs a publish of its own. After a restart of the numbers another event may have the
 // seq of one that was published.
 const markRows = `
 update {{schema}}.outbox o set
@@ -20,7 +20,7 @@ update {{schema}}.outbox o set
 from unnest($1::bigint[], $2::bigint[], $3::float8[], $4::int[], $5::bool[], $6::uuid[]) as u (seq, stream_seq, age, generation, done, id)
 where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))`
 
-// Rows that somebody locks are left out of markRows: they stay pending, and are tracked in time.
+// Locked rows are left out of markRows: they stay pending, and are tracked in time.
 // Only where it must be, since each row is then locked before it is updated.
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
@@ -70,7 +70,7 @@ func (s *settler) reached() int64 {
 	return reached
 }
 
-// lockTimeout recognises that a statement gave up because somebody holds a row.
+// lockTimeout recognises that a statement gave up because a row is locked.
 func lockTimeout(err error) bool {
 	var pg *pgconn.PgError
 	return errors.As(err, &pg) && pg.Code == "55P03"

@@ -19,8 +19,8 @@ const (
 	streamsTime  = 2 * time.Second
 )
 
-// A meshCollector tells what the working relay knows of the mesh: of subscriptions whose processes are gone, too, and with them
-// the metrics of their own.
+// A meshCollector exports the active relay's view of the mesh. It covers subscriptions
+// without a running process, which export no metrics themselves.
 type meshCollector struct {
 	relay                                 *Relay
 	pending, ackPending, idle, dead       *prometheus.Desc
@@ -99,7 +99,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// look asks for streams and dead letters, unless that was done a moment ago. What cannot be looked up is missing.
+// look asks for streams and dead letters, unless that was done a moment ago. Metrics whose lookup fails are left out.
 func (c *meshCollector) look() ([]*jetstream.StreamInfo, map[string]uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// meters are what a relay counts beside [RelayStats].
+// meters are a relay's metrics beside [RelayStats].
 type meters struct {
 	publishErrors, epoch                                                           atomic.Int64
 	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64

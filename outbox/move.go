@@ -17,7 +17,7 @@ type MoveOptions struct {
 	Outboxes []Database // further ones that write events for either subscription
 }
 
-// Moved is what [Operator.Move] did.
+// Moved is the result of [Operator.Move].
 type Moved struct {
 	mesh.Moved
 	Notes int64 // of the inbox, copied by this call

@@ -11,11 +11,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// Once makes a subscription whose handler has its effect in Postgres exactly once: what fn does
-// with tx, further events that it writes there with [Write] included, commits together with a note
-// in the inbox that the event was handled. An event that is noted there succeeds without fn being
-// called, however often and by whomever it is delivered again. What fn does outside of tx has no
-// such guarantee.
+// Once makes a subscription whose handler has its effect in Postgres exactly once: fn's work in tx, further
+// events that it writes there with [Write] included, commits together with a note in the inbox that the event
+// was handled. An event that is noted there succeeds without fn being called, however often and by whomever it
+// is delivered again. Effects outside tx have no such guarantee.
 //
 // The note says which action was handled: subscription, consumer, event type and idempotency key,
 // or the event's id where it has no key. So the same action that was written to two outboxes has
@@ -23,10 +22,10 @@ import (
 // (jetmesh subs move) takes its notes along.
 // Notes are kept for [RelayConfig].InboxRetention, longer than the events themselves.
 //
-// An error of fn, a panic, a transaction that cannot be committed (since a statement in it failed,
-// for one) or that has not come to its COMMIT within the subscription's Timeout leaves nothing behind, not even the note, and
-// counts as a failed attempt; [mesh.Permanent] and [mesh.RetryAfter] mean what they always do. When the
-// answer to a commit is lost, the next attempt finds the note and succeeds.
+// An error of fn, a panic, a transaction that cannot be committed (since a statement in it failed, for one) or
+// that has not come to its COMMIT within the subscription's Timeout leaves nothing behind, not even the note,
+// and counts as a failed attempt; [mesh.Permanent] and [mesh.RetryAfter] work as usual. When the answer to a
+// commit is lost, the next attempt finds the note and succeeds.
 //
 // Of two runs of one event at the same time the second waits for the first, up to its own Timeout: then it
 // succeeds without fn, or calls fn if the first one rolled back. fn must not end tx itself. The
@@ -64,7 +63,7 @@ func (s Schema) OnceRaw(db beginner, consumer, eventType string, fn func(ctx con
 	}))
 }
 
-// checkOnce lets what is wrong be reported at start, beside the subscription's other settings.
+// checkOnce lets invalid arguments be reported at start, beside the subscription's other settings.
 func (s Schema) checkOnce(db beginner, sub mesh.Subscription) mesh.Subscription {
 	if err := s.check(); err != nil {
 		sub = sub.Invalid(err)
@@ -90,8 +89,7 @@ func inboxKey(e *mesh.Event) string {
 	return "#" + e.ID
 }
 
-// RenameInbox lets a subscription that was given another name know what it has handled, and returns the number of notes
-// that it has carried along. It may be run again.
+// RenameInbox carries a renamed subscription's inbox notes over to the new name, and returns their number. It may be run again.
 func RenameInbox(ctx context.Context, db beginner, from, to string) (int64, error) {
 	return DefaultSchema.RenameInbox(ctx, db, from, to)
 }
@@ -110,7 +108,7 @@ func (s Schema) RenameInbox(ctx context.Context, db beginner, from, to string) (
 	return tag.RowsAffected(), nil
 }
 
-// noteTries bounds how often a transaction that could not note the event begins anew.
+// noteTries bounds how often a transaction that could not note the event is retried.
 const noteTries = 3
 
 func (s Schema) once(ctx context.Context, db beginner, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {

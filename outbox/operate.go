@@ -14,7 +14,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Operator does what a person at 3 a.m. needs: replay, skip, and marks by hand. Each
+// An Operator replays, skips and marks events by hand. Each
 // operation raises the event's generation in the failure record by compare-and-set, and the row
 // follows; whatever still runs for an older generation changes nothing any more. Its methods
 // are safe for concurrent use: of two that meet, one wins and the other gets a [StateError].
@@ -29,7 +29,7 @@ func (o Operator) db() readcommitted.DB { return readcommitted.DB{Pool: o.DB} }
 // An Action says who does something and why; both are kept in the failure record.
 type Action struct {
 	By, Reason string
-	// ID of the job or request, where it has one: by it [Operator.ReplayMany] knows what it has done already.
+	// ID of the job or request, if any. [Operator.ReplayMany] uses it to recognise targets that it has already replayed.
 	ID string
 	// ResetRetries gives a replayed event a fresh budget of retries. Without it an exhausted
 	// event gets one more attempt.
@@ -41,8 +41,8 @@ type Action struct {
 	Match func(version string) error
 }
 
-// Version names what an event and its owner's failure record (nil: it has none) are like at the moment: it changes with
-// every transition of either. It consists of digits, letters and dots.
+// Version identifies the current state of an event and of its owner's failure record (nil if there is none).
+// It changes with every transition of either. It consists of digits, letters and dots.
 func Version(row Row, rec *mesh.Record) string {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %d %d %s %d %d", row.ID, row.Generation, row.Attempt, row.Status, row.RetryCount, row.UpdatedAt.UnixMicro())
@@ -98,8 +98,7 @@ var allowedFrom = map[string][]string{
 }
 
 // Replay delivers a failed or skipped event again, to the subscription that owns it. Its
-// retryCount stays. One that was published before is refused where its consumer has no owner any more, and
-// waits where that is away.
+// retryCount stays. An event that was published before is refused if its consumer no longer has an owner, and waits if the owner is not running.
 func (o Operator) Replay(ctx context.Context, id string, a Action) (Row, error) {
 	return o.do(ctx, opReplay, id, a)
 }
@@ -174,7 +173,7 @@ func (o Operator) ownerToTell(ctx context.Context, consumer string) (string, err
 	return owner, err
 }
 
-// check refuses what the state table does not allow. The record decides where it is ahead of
+// check refuses transitions that the state table does not allow. The record decides where it is ahead of
 // the row; dispatched is absorbing wherever it stands.
 func check(op string, row Row, rec *mesh.Record) error {
 	if op == opReplay && row.ContentType == mesh.ErasedContentType {

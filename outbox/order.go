@@ -22,7 +22,7 @@ import (
 //
 // Replays, and what an operator fails by hand, are published when the operator says.
 
-// An aggregate is what order is kept for.
+// An aggregate is the unit of ordering.
 type aggregate struct{ consumer, aggregateType, aggregateID string }
 
 func (it *item) aggregate() aggregate {
@@ -84,7 +84,7 @@ func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err erro
 	return true, nil
 }
 
-// passed lets the next event of an aggregate through, once it is known what became of an item.
+// passed lets the next event of an aggregate through, once an item's publish has a result.
 func (p *publisher) passed(it *item) {
 	if !it.ordered {
 		return
@@ -113,7 +113,7 @@ func (p *publisher) passed(it *item) {
 	}
 }
 
-// closeGate lets nothing more through; what is queued the next session finds in the table.
+// closeGate lets nothing more through; the next session finds the queued events in the table.
 func (p *publisher) closeGate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,7 +123,7 @@ func (p *publisher) closeGate() {
 	}
 }
 
-// sendReady sends what has become the one that goes through.
+// sendReady sends the events that are now first in their aggregates.
 func (p *publisher) sendReady() {
 	for range p.gate.more {
 		for {
@@ -179,7 +179,7 @@ func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
 	return r.publish(ctx, items)
 }
 
-// lookForWaiting sets aside what came into the gaps before waiting rows of an ordered consumer are read.
+// lookForWaiting sets aside the rows that appeared in the gaps before waiting rows of an ordered consumer are read.
 func (r *reader) lookForWaiting(ctx context.Context, consumer string) error {
 	for more := r.routes.inOrder(consumer); more && !r.seqGaps.empty(); {
 		var err error

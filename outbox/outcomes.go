@@ -18,8 +18,8 @@ type arrived struct {
 	batch mesh.OutcomeBatch
 }
 
-// An outcomeReader reads what became of the events, through one durable for each source id of the outbox: a relay's user may
-// create none that reads several.
+// An outcomeReader reads the events' outcomes, through one durable for each source id of
+// the outbox: a relay's user may create none that reads several.
 type outcomeReader struct {
 	queue     chan arrived
 	closed    chan error // told when a durable can be read no more
@@ -74,7 +74,7 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	return nil
 }
 
-// stop gives back at once what is not settled; otherwise it would come again only after the durable's AckWait.
+// stop hands back unsettled outcomes at once; otherwise they would be redelivered only after the durable's AckWait.
 func (r *outcomeReader) stop() {
 	close(r.stopped)
 	for _, c := range r.consumers {

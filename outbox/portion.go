@@ -8,14 +8,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// A portion is what each owner that lags may take of the stream.
+// A portion is the share of the stream that each lagging owner may take.
 type portion struct {
 	bytes int64   // 0: any
 	each  float64 // bytes of a message, on average
 }
 
-// divide bounds what owners may leave unanswered by the size of the stream: a quarter of it is for all that lag. One that is abandoned
-// never fills the stream for the others, however large its events are, and neither do ten.
+// divide bounds the owners' unacked messages by the size of the stream: a quarter of it is for all that lag. An abandoned
+// owner never fills the stream for the others, however large its events are, and neither do ten.
 func (t *routes) divide(info *jetstream.StreamInfo) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,8 +41,8 @@ func (t *routes) most() uint64 {
 	return min(t.maxLag, max(uint64(float64(t.part.bytes)/t.part.each), 1))
 }
 
-// roomOf is how many messages a durable may get until it is asked again. One that was closed opens when it
-// has worked off half of what is allowed, so that it is not opened and closed every second.
+// roomOf is how many messages a durable may get until it is asked again. A closed durable opens when it
+// has worked off half of its limit, so that it is not opened and closed every second.
 func (t *routes) roomOf(d mesh.Durable) int64 {
 	lag, most := d.Lag(), t.most()
 	open := most

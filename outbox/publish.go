@@ -199,7 +199,7 @@ func (p *publisher) inFlightMessages() int {
 	return len(p.byMsg) + p.batched + len(p.open) + p.checking + len(p.gate.ready)
 }
 
-// lowWater is what a reader waits for that has filled the pipeline: it goes on with many messages, not with each ack.
+// lowWater is the level that a reader waits for after filling the pipeline: it goes on with many messages, not with each ack.
 func (p *publisher) lowWater() int { return p.s.pace.window(p.s.cfg.MaxInFlight) * 7 / 8 }
 
 // tellRoom wakes the reader, if it would go on.
@@ -209,7 +209,7 @@ func (p *publisher) tellRoom() {
 	}
 }
 
-// wakeAtEnd wakes whoever waits for room when ctx ends.
+// wakeAtEnd wakes the goroutines waiting for room when ctx ends.
 func (p *publisher) wakeAtEnd(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		p.mu.Lock() // or it could fall between a check and its wait
@@ -228,7 +228,7 @@ func (p *publisher) take(msg *nats.Msg) (*item, bool) {
 	return it, ok
 }
 
-// release gives back what the item takes of the memory.
+// release frees the item's share of the memory budget.
 func (p *publisher) release(it *item) {
 	p.passed(it)
 	p.bytes -= it.size
@@ -330,7 +330,7 @@ func (p *publisher) mayGoOn() error {
 	return cmp.Or(p.ended, p.s.mayPublish())
 }
 
-// drain waits for the answers to what was published, up to the ack timeout.
+// drain waits for outstanding publish acks, up to the ack timeout.
 func (p *publisher) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), ackTimeout)
 	defer cancel()

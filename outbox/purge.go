@@ -32,11 +32,11 @@ var (
 // scarce is the time between these passes while the bucket of failure records is nearly full. A record then outlives its settled event by no more.
 const scarce = 10 * time.Minute
 
-// A purger deletes what has been settled for the retention, or whose event is gone. A failed or
+// A purger deletes data that has been settled for the retention, or whose event is gone. A failed or
 // otherwise unsettled event keeps its row, its record and its dead letter for ever, and one of a compensation command its row until the
 // command has ended; a note in the inbox
-// is kept for longer than these, and as long as its event is not settled. Records of settled events go earlier when their bucket is nearly full:
-// the room is for those that somebody has to decide about.
+// is kept for longer than these, and as long as its event is not settled. Records of settled events go
+// earlier when their bucket is nearly full: the room is for records that need an operator.
 type purger struct {
 	*session
 	place  int64     // up to this seq nothing is left to purge that a pass would find
@@ -45,8 +45,7 @@ type purger struct {
 	ledgered time.Time // when the last pass over records ended
 }
 
-// purgeLoop purges until ctx ends. It disturbs nobody: its statements are small, leave out what somebody
-// holds, and pause for as long as they took.
+// purgeLoop purges until ctx ends. Its statements are small, skip locked rows, and pause for as long as they took.
 func (p *purger) purgeLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, purgeInterval) {
 		err := p.rows(ctx)
@@ -61,8 +60,8 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 }
 
 // purgeRows walks by seq, in which order rows were written, since no index knows when they were settled. It ends below the
-// first row that is younger than the retention. What lies above cannot have been settled earlier, but for the
-// rows of transactions that took as long; a walk finds them.
+// first row that is younger than the retention. Later rows cannot have been settled earlier,
+// but for the rows of transactions that took as long; a walk finds them.
 const purgeRows = `
 with looked as materialized (
 	select seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + commandOver + ` as due,
@@ -111,7 +110,7 @@ func (p *purger) rows(ctx context.Context) error {
 	}
 }
 
-// quietly runs a statement that gives one row. What it does need not survive a crash: it is done again.
+// quietly runs a statement that gives one row. Its effect need not survive a crash, because the statement is repeated.
 func (p *purger) quietly(ctx context.Context, statement string, args []any, dest ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()

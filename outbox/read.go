@@ -50,7 +50,7 @@ func (r *reader) read(ctx context.Context) error {
 		if err := r.publisher.mayGoOn(); err != nil {
 			return err
 		}
-		// First what has waited: younger rows of its consumer wait behind it.
+		// Waiting rows go first: younger rows of their consumer wait behind them.
 		waiting, err := r.readAllWaiting(ctx)
 		if err != nil {
 			return err
@@ -202,8 +202,8 @@ func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, er
 	return items, more, nil
 }
 
-// publish hands rows to the publisher and passes those nobody takes now, and those whose consumer has older ones
-// waiting. Rows that can never be published it parks.
+// publish hands rows to the publisher and passes those that no durable takes now, and those whose
+// consumer has older ones waiting. Rows that can never be published it parks.
 func (r *reader) publish(ctx context.Context, items []*item) error {
 	for _, it := range items {
 		if !it.publish || r.waitsForRetry(it) || r.unowned(it) || r.publisher.knows(it.event.ID) {

@@ -39,7 +39,7 @@ const (
 	reclaimGets  = 16    // messages asked for at once
 )
 
-// errStreamChanged ends a session: what it knows about the stream is void.
+// errStreamChanged ends a session: its knowledge of the stream is void.
 var errStreamChanged = errors.New("the events stream was recreated or lost its latest messages")
 
 // A reclaimer finds rows whose message or outcome was lost.
@@ -95,7 +95,7 @@ func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([
 	return list, err
 }
 
-// reclaimAtStart finds what the stream has lost while nobody looked, before anything is published to it.
+// reclaimAtStart finds messages that the stream lost between sessions, before anything is published to it.
 func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
 	created := info.Created.Truncate(time.Microsecond) // as Postgres keeps it
 	renewed := known != nil && !known.Equal(created)
@@ -157,7 +157,7 @@ func (r *Relay) streamInfo(ctx context.Context) (*jetstream.StreamInfo, error) {
 	return stream.CachedInfo(), nil
 }
 
-// trimmed finds rows whose message lies before what the stream holds. For those below a sequence no outcome is on the way.
+// trimmed finds rows whose message lies before the stream's first sequence. For those below a sequence no outcome is on the way.
 func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, below uint64) ([]unsettled, error) {
 	list, err := r.unsettled(ctx, `where stream_seq < $2`, int64(info.State.FirstSeq))
 	if err != nil {
@@ -179,8 +179,8 @@ func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, bel
 type beginning struct{ first, outcome uint64 }
 
 // withoutOutcome is the sequence below which no message is left whose outcome may still come. The owner's floor does not tell, since
-// the server moves it over what is purged. But an outcome is stored before its message is acked: what is not settled when
-// all outcomes are applied that were stored by the last look never will be, if the message was gone by then.
+// the server moves it over purged messages. But an outcome is stored before its message is acked: what is not settled when all
+// outcomes are applied that were stored by the last look never will be, if the message was gone by then.
 func (r *reclaimer) withoutOutcome(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.OutcomesStream())
 	if err != nil {
@@ -240,8 +240,8 @@ func (r *reclaimer) overdue(ctx context.Context) ([]unsettled, error) {
 	})
 }
 
-// gone is how a row is tracked whose message the stream does not hold. One that its owner has answered for may have been
-// trimmed while its outcome is on the way: it counts as gone a claim timeout later.
+// gone is how a row is tracked whose message the stream does not hold. A message that its owner has acked may
+// have been trimmed while its outcome is on the way: it counts as gone a claim timeout later.
 func (r *reclaimer) gone(u *unsettled, there presence) string {
 	seq := uint64(u.streamSeq)
 	switch {

@@ -18,7 +18,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A standby that is promoted, or a backup that is restored, lacks the latest transactions; NATS remembers what they came to. The relay
+// A standby that is promoted, or a backup that is restored, lacks the latest transactions; NATS remembers their outcomes. The relay
 // notices such a database by its write-ahead log. From then on the success of an event that had been delivered before proves nothing,
 // since the effect may be gone with its transaction: the event is delivered again, as a new generation. What its handler did with [Once]
 // and is still there is not done again. Failures and operators' decisions stand in their records, and rows follow those.
@@ -46,7 +46,7 @@ func (p position) offset() uint64 {
 	return h<<32 | l
 }
 
-// memory is what NATS keeps of an outbox's database, with the durable of its outcomes.
+// memory is the state of an outbox's database that NATS keeps with the durable of its outcomes.
 type memory struct {
 	Database position `json:"database"`
 	Home     string   `json:"home"`  // where the database was: a copy in its place has a log of its own
@@ -81,7 +81,7 @@ type recovery struct {
 	memory memory // constant after recall
 }
 
-// recall compares the database with what NATS knows of it, before any outcome is applied.
+// recall compares the database with its state recorded in NATS, before any outcome is applied.
 func (r *recovery) recall(ctx context.Context, seen *lookout) error {
 	here := *r.lease.position.Load()
 	earlier, known, err := r.remembered(ctx)
@@ -223,7 +223,7 @@ func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	return again, nil
 }
 
-// doubtOutcomes looks at events that succeeded by what outcomes say.
+// doubtOutcomes looks at events that succeeded according to their outcomes.
 func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
 	if len(ids) == 0 {
 		return nil
@@ -351,7 +351,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 		}
 		return -1, true, err
 	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:
-		// What another run of it came to is not known, or may be lost.
+		// The result of another run is not known, or may be lost.
 		return max(d.generation, rec.Generation) + 1, false, nil
 	case rec.Generation > d.generation:
 		return -1, false, r.followRecord(ctx, rec)
@@ -362,7 +362,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 	}
 }
 
-// followRecord leaves a row that somebody holds to decisionsLoop.
+// followRecord leaves a locked row to decisionsLoop.
 func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
 	short, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

@@ -12,7 +12,8 @@ import (
 const opRedeliver = "redeliver"
 
 // Redeliver sends an event of this outbox to one tap once more, whatever became of it there: its row and its owner see nothing of
-// it. What the tap still tries is overtaken. The event counts as replayed there, with the retries it had; see [Action].ResetRetries.
+// it. The redelivery supersedes the tap's pending retries of the event. The event counts as
+// replayed there, with the retries it had; see [Action].ResetRetries.
 //
 // The error is [ErrNotFound] where the outbox has no such event, and a [StateError] where the tap takes none of that consumer, where the
 // payload is purged, or where the event is just being replayed to it.

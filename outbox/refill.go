@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Refilled counts what [Operator.Refill] did.
+// Refilled is the result of [Operator.Refill].
 type Refilled struct {
 	Published int // events, this time
 	Duplicate int // events that were published to the subscription moments ago
@@ -36,7 +36,7 @@ type RefillOptions struct {
 // refillBatch bounds the rows that are read, and published, at once; readBytes their payloads.
 const refillBatch = 200
 
-// refillTimeout is what the server may take to store a batch.
+// refillTimeout is the time that the server may take to store a batch.
 const refillTimeout = 30 * time.Second
 
 const refillRows = `
@@ -52,16 +52,16 @@ select ` + rowColumns + ` from (
 // Refill publishes a consumer's events once more, to one subscription alone. The events are those of this outbox that were
 // written before to and published at from or later. The rows do not change by it.
 //
-// A tap gets what it missed because the stream was trimmed, see [mesh.Gap], or what it is to see once more. What it has a record
-// of, it decides by that; the rest it handles again.
+// A tap gets the events that it missed because the stream was trimmed, see [mesh.Gap], or events that it should see
+// once more. If an event has a failure record, the record decides; other events are handled again.
 //
-// The owner of the consumer gets what it has handled, for the case that its effects are lost, as when its database was restored from a
-// backup. Its handler runs for each event, also for one that had failed before it succeeded; only what an operator settled stays
-// settled. What a handler made with [Once] did, and its database still knows, is not done again. An event that fails this time is failed like any
-// other.
+// The owner of the consumer gets the events that it has handled, in case their effects are lost, as when its
+// database was restored from a backup. Its handler runs for each event, also for one that had failed before it
+// succeeded; only events that an operator settled stay settled. A handler made with [Once] skips events whose inbox
+// notes still exist. An event that fails this time is failed like any other.
 //
-// When all is published, gaps of the tap within the span are closed for the consumer. After an error
-// Refill may be run again: what was published within the server's dedupe window is not published twice.
+// When all is published, gaps of the tap within the span are closed for the consumer. After an error Refill may be
+// run again: an event published within the server's dedupe window is not published twice.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time) (Refilled, error) {
 	return o.RefillWith(ctx, subscription, consumer, from, to, RefillOptions{})
 }

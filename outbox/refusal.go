@@ -43,7 +43,7 @@ func streamFull(err error) bool {
 	return errors.As(err, &api) && api.ErrorCode == 10077
 }
 
-// park fails a row that can never be published, so that it blocks nobody. Like every failure that is
+// park fails a row that can never be published, so that it blocks no other row. Like every failure that is
 // no handler's, it goes into the record first.
 func (p *publisher) park(ctx context.Context, it *item, why error) error {
 	p.s.log.Error().Err(why).Str("event_id", it.event.ID).Str("consumer", it.event.Consumer).Str("type", it.event.Type).

@@ -26,8 +26,8 @@ type RelayConfig struct {
 	// Grace is how long the server may leave a publish without an answer before it is repeated; default 10s, 1s to 1min.
 	Grace time.Duration
 	// MaxAttempts is how often the server may refuse an event itself, such as one that is too large for the stream, before it
-	// fails; default 1, since it would refuse it again, up to 100. Other events wait for the repetitions. A server that is away,
-	// or a stream that is full, refuses no event and costs no attempt.
+	// fails; default 1, since it would refuse it again, up to 100. Other events wait for the
+	// repetitions. An unreachable server or a full stream costs no attempt.
 	MaxAttempts int
 	MaxInFlight int // messages published and not yet acked; default 4096, 1 to 65,536. Outside of atomic batches never more than 1,024
 	// MaxLag is how many messages the owner of a consumer may have unanswered, those that wait for a retry
@@ -45,9 +45,9 @@ type RelayConfig struct {
 	// default 7 days, 1 min to 10 years. So long is its idempotency key known, too. An event that is not settled is
 	// kept for ever, and the row of a compensation command until that has ended, a year at most.
 	Retention time.Duration
-	// InboxRetention is how long the inbox of handlers made with [Once] in this database knows what they did; default
-	// 30 days, longer than Retention. An event that is delivered again later has its effect again, unless it has
-	// failed or stands unsettled in this outbox: notes of those stay. In a database without a relay nothing is purged.
+	// InboxRetention is how long the inbox notes of handlers made with [Once] in this database are kept; default 30 days,
+	// longer than Retention. An event that is delivered again later has its effect again, unless it has failed or stands
+	// unsettled in this outbox: notes of those stay. In a database without a relay nothing is purged.
 	InboxRetention time.Duration
 	Logger         zerolog.Logger
 }
@@ -57,9 +57,9 @@ const (
 	bytesInFlight = 64 << 20
 )
 
-// A Relay publishes what was committed to an outbox, and settles its rows by the outcomes
-// that come back. Any number of processes may run one for the same outbox: one works, by a lease
-// of 5 s; when it is stopped the next one begins within a second, when it is killed within seven.
+// A Relay publishes an outbox's committed events, and settles its rows by the outcomes that come back.
+// Any number of processes may run one for the same outbox: one works, by a lease of 5 s; when it is
+// stopped the next one begins within a second, when it is killed within seven.
 type Relay struct {
 	db    readcommitted.DB
 	m     *mesh.Mesh
@@ -154,10 +154,10 @@ func (r *Relay) Stats() RelayStats {
 	}
 }
 
-// Run relays until ctx ends; then it waits for the acks of what it published and returns nil.
-// It waits out faults of Postgres and NATS, and returns an error for what only a person
-// can mend: a schema of another version, [ErrCopy], a topology that differs, a closed connection. What its NATS user is
-// not permitted to do it logs as an error, tries again, and holds against no row.
+// Run relays until ctx ends; then it waits for outstanding publish acks and returns nil.
+// It waits out faults of Postgres and NATS, and returns an error for faults that need an operator: a schema of
+// another version, [ErrCopy], a topology that differs, a closed connection. If its NATS user lacks a permission,
+// it logs an error and retries, without counting an attempt against any row.
 func (r *Relay) Run(ctx context.Context) error {
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)

@@ -14,8 +14,7 @@ func (p *publisher) again(it *item, after time.Duration) {
 	p.s.wake.signal()
 }
 
-// repeat publishes again what is due, and returns only when nothing is left to repeat: while the
-// stream does not take what was read, nothing more is read.
+// repeat republishes due messages, and returns only when none is left: no more rows are read while the stream refuses those already read.
 func (p *publisher) repeat(ctx context.Context) error {
 	for {
 		p.mu.Lock()

@@ -70,7 +70,7 @@ func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState,
 	return err
 }
 
-// Only a statement about one row may wait for a lock. One that holds other rows meanwhile could deadlock with the relay.
+// Only a statement about one row may wait for a lock. A statement that holds other rows meanwhile could deadlock with the relay.
 const (
 	waitForRow   = "for no key update of o"
 	skipHeldRows = "for update of o skip locked"

@@ -16,21 +16,21 @@ import (
 // A Target is an event about which something is to be decided.
 type Target struct {
 	ID string
-	// Generation that the event had when it was chosen; of another one it is refused, since somebody has decided
-	// about it since. [AnyGeneration]: whatever it has.
+	// Generation of the event when it was selected. If a later decision has changed the
+	// generation, the target is refused. [AnyGeneration]: whatever it has.
 	Generation int
 }
 
 // AnyGeneration is for a [Target] that was not looked at before.
 const AnyGeneration = -1
 
-// Replayed is what became of one target of [Operator.ReplayMany] and [Operator.DecideMany].
+// Replayed is the result for one target of [Operator.ReplayMany] and [Operator.DecideMany].
 type Replayed struct {
 	ID           string
 	Generation   int    // that it has now; 0 if it was refused
 	Subscription string // that it goes to; "" if nobody owns its consumer yet
 	Before       bool   // by this very [Action.ID], in an earlier call
-	// Err is nil if the event is being replayed, or what else was asked for. A refusal, see [Refused], is final; any other error is a fault
+	// Err is nil if the requested operation was accepted. A refusal, see [Refused], is final; any other error is a fault
 	// of which the event's fate is unknown, and a call with the same target and Action.ID finds out.
 	Err error
 }
@@ -41,7 +41,7 @@ func Refused(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.As(err, &state) || errors.As(err, &field)
 }
 
-// replayMost bounds what one statement, and one message of decisions, takes.
+// replayMost bounds the targets of one statement and of one message of decisions.
 const replayMost = 250
 
 // replayAtOnce bounds the parts of one call that are under way: each waits for NATS, then for Postgres, then for NATS.
@@ -49,15 +49,15 @@ const replayAtOnce = 4
 
 // ReplayMany replays failed and skipped events, each with the guarantees of [Operator.Replay], at a rate that
 // single calls do not reach. The answer has one entry for each target, in their order; of an id that is named twice
-// the later ones are refused. Of two calls that meet, each event is replayed by one of them.
+// the later ones are refused. Of two concurrent calls, each event is replayed by one of them.
 //
-// With an [Action.ID] and targets that name generations, a call may be repeated after a fault or a crash: what it had done
-// before is told again and not done again.
+// With an [Action.ID] and targets that name generations, a call may be repeated after a
+// fault or a crash: earlier replays are reported again but not repeated.
 func (o Operator) ReplayMany(ctx context.Context, targets []Target, a Action) []Replayed {
 	return o.DecideMany(ctx, OpReplay, targets, a)
 }
 
-// DecideMany does what [Operator.ReplayMany] does for any operation: [OpReplay], [OpSkip], [OpFail] or [OpDispatch].
+// DecideMany is [Operator.ReplayMany] for any operation: [OpReplay], [OpSkip], [OpFail] or [OpDispatch].
 func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a Action) []Replayed {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	done, todo := prepareTargets(op, targets)
@@ -122,7 +122,7 @@ func fail(todo []*deciding, err error) {
 	}
 }
 
-// tryMany does what it can, and returns what somebody else changed meanwhile.
+// tryMany makes one attempt, and returns the targets that were changed concurrently.
 func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (again []*deciding) {
 	if err := o.lookUp(ctx, todo); err != nil {
 		fail(todo, err)
@@ -222,7 +222,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 	return nil
 }
 
-// admit refuses what cannot be done, and recognises what this action has done before.
+// admit refuses invalid targets, and recognises those that this action has already handled.
 func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[string]error) error {
 	if r.row.ID == "" {
 		return fmt.Errorf("%w: %s", ErrNotFound, r.ID)
@@ -245,7 +245,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 			r.Before, r.Generation, r.Subscription = true, r.record.Generation, r.owner
 			return nil
 		case r.owner == "" && generation == r.at+1 && r.row.Status == leadsTo[r.op]:
-			// Without a record nobody can tell by whom, but it is as it was asked for.
+			// The row is in the requested state; without a record the actor is unknown.
 			r.Before, r.Generation = true, generation
 			return nil
 		}
@@ -259,7 +259,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	if r.op != opReplay || r.owner != "" || r.row.PublishedAt == nil {
 		return nil
 	}
-	// It would go to its owner alone, and nobody is known who will ever be that.
+	// The event would go to its owner alone, and no owner is known.
 	err, known := claims[r.row.Consumer]
 	if !known {
 		var name string
@@ -323,8 +323,8 @@ func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bo
 	return o.Mesh.DecideMany(ctx, list, passing)
 }
 
-// followMany lets the rows follow the records, in one statement. It reports whether they all have; of those that nobody
-// owns, which have no record, it returns those that somebody else changed.
+// followMany lets the rows follow the records, in one statement. It reports whether they all have; of those
+// without an owner, which have no record, it returns those that were changed concurrently.
 func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*deciding, all bool) {
 	var moved []string
 	if len(todo) > 0 && !todo[0].single {
@@ -363,7 +363,7 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 	return again, all
 }
 
-// subjects reads what operations ask of rows, without payloads.
+// subjects reads the columns that operations need, without payloads.
 func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[string]Row, error) {
 	rows, err := db.Query(ctx, s.sql(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,

@@ -8,9 +8,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// routes are the durables that take events from the stream, as the server told of them last, see lookout. The rows of a
-// consumer that nobody takes wait in the table, and so do those of an owner that lags too far behind:
-// one absent consumer never fills the stream for the others.
+// routes are the durables that take events from the stream, as the server told of them last, see lookout.
+// The rows of a consumer without a durable wait in the table, and so do those of an owner that lags too
+// far behind: one absent consumer never fills the stream for the others.
 type routes struct {
 	maxLag uint64
 	part   portion
@@ -38,7 +38,7 @@ type owner struct {
 	floors  []floorAt
 }
 
-// newOwner is what the server says of a durable now.
+// newOwner builds an owner from a durable's current state.
 func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
 	before, room := t.durables[d.Name], t.roomOf(d)
 	o = &owner{durable: d, asked: time.Now(), given: room, room: room, bytes: t.part.bytes - int64(float64(d.Lag())*t.part.each), lags: room == 0, floors: floorsOf(before, d, t.claim)}
@@ -156,7 +156,7 @@ func (t *routes) inOrder(consumer string) bool {
 	return t.ordered[consumer]
 }
 
-// tapsOnly reports whether nobody's outcome settles a consumer's events.
+// tapsOnly reports whether no owner's outcome settles a consumer's events.
 func (t *routes) tapsOnly(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -247,7 +247,7 @@ func (t *routes) taps() (taps []mesh.Durable) {
 	return taps
 }
 
-// keep adds to a listing what was known of durables that do not answer now: they are not gone.
+// keep adds to a listing the last known state of durables that do not answer now: they are not gone.
 func (t *routes) keep(list []mesh.Durable, unanswered []string) []mesh.Durable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -323,7 +323,7 @@ func (t *routes) stale() (durables []string) {
 	return durables
 }
 
-// update takes over what the server says of one durable, if that has changed in nothing but its place. It reports what set does.
+// update copies the server's state of one durable, if only its position has changed. Its result is as for set.
 func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -348,7 +348,7 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	return true, opened, lags
 }
 
-// missed lists up to n consumers whose rows wait, and that nobody takes.
+// missed lists up to n consumers whose rows wait, and that no durable takes.
 func (t *routes) missed(n int) (consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

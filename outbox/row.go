@@ -57,7 +57,7 @@ type Attempt struct {
 	ErrorMessage string
 }
 
-// querier is what reads need: a pool, a connection, or a transaction.
+// querier runs reads: a pool, a connection, or a transaction.
 type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
 }
@@ -138,7 +138,7 @@ func setHeaders(e *mesh.Event, column []byte) error {
 		return nil
 	}
 	if json.Unmarshal(column, &e.Headers) != nil {
-		// Put there by other hands: what is no string is taken as its JSON text.
+		// Written by another program: a value that is not a string is taken as its JSON text.
 		var values map[string]json.RawMessage
 		if err := json.Unmarshal(column, &values); err != nil {
 			return fmt.Errorf("outbox: decode headers of event %s: %w", e.ID, err)

@@ -19,7 +19,7 @@ func (o Operator) Choose(ctx context.Context, f Filter, take func(Target) error)
 	return o.ChooseFor(ctx, OpReplay, f, func(c Choice) error { return take(c.Target) })
 }
 
-// A Choice is a target and what a choice among targets may depend on.
+// A Choice is a target with the attributes by which targets are selected.
 type Choice struct {
 	Target
 	Seq      int64  // its place in the outbox; 0: there is no such event
@@ -92,7 +92,7 @@ func (q *Query) selectStatement() (query string, args []any) {
 		` union all ` + columns + `o.tracked_status is null and o.seq >= (select relay_low from {{schema}}.meta) and ` + c.where(), c.args // those that never left the fast path
 }
 
-// Targets are events as they stand now, in the order of the ids; one that is not known has generation 0.
+// Targets returns the events' current generations, in the order of the ids; an unknown event has generation 0.
 func (o Operator) Targets(ctx context.Context, ids []string) ([]Target, error) {
 	choices, err := o.Choices(ctx, ids)
 	targets := make([]Target, len(choices))
@@ -120,7 +120,7 @@ func (o Operator) Choices(ctx context.Context, ids []string) ([]Choice, error) {
 	return choices, nil
 }
 
-// Refusals says what [Operator.ReplayMany] would refuse now, and why: an entry for each target, nil for what it would replay.
+// Refusals says which targets [Operator.ReplayMany] would refuse now, and why: an entry for each target, nil if it would be replayed.
 // It changes nothing.
 func (o Operator) Refusals(ctx context.Context, targets []Target) ([]error, error) {
 	return o.RefusalsOf(ctx, OpReplay, targets)

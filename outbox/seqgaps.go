@@ -83,7 +83,7 @@ func (h *seqGaps) looked(found []int64, upTo int64, oldest, next uint64) {
 		if x.horizon == 0 {
 			x.horizon = next
 		}
-		// Take out what was found.
+		// Remove the numbers that were found.
 		i := sort.Search(len(found), func(i int) bool { return found[i] >= x.from })
 		for ; i < len(found) && found[i] <= x.to; i++ {
 			if found[i] > x.from {

@@ -13,7 +13,7 @@ import (
 )
 
 // A session is one uninterrupted time at work: it ends with the first fault, and the next one finds its state in the
-// table again. It holds only what all loops share. Each loop has a type of its own, and open connects them.
+// table again. It holds only the state that all loops share. Each loop has a type of its own, and open connects them.
 type session struct {
 	*Relay
 	lease      *lease
@@ -56,8 +56,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	s := &session{Relay: r, lease: l, wake: w}
 	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
 	defer func() { r.durables = routes.durables }()
-	// The parts end together. Acks of what was published are awaited by the reader;
-	// marking and settling go on until it is done.
+	// The parts end together. Outstanding publish acks are awaited by the reader; marking and settling go on until it is done.
 	reading, stopReading := context.WithCancelCause(ctx)
 	defer stopReading(nil)
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))

@@ -53,12 +53,11 @@ join {{schema}}.outbox o on o.id = u.id
 where u.code is null and u.generation < o.generation
 on conflict do nothing`
 
-// Rows that somebody locks are left out of settleRows.
+// Locked rows are left out of settleRows.
 const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.id = any($1) for update skip locked)`
 
-// settle applies messages of outcomes. When Postgres refuses them for what they hold, each is tried
-// alone; when somebody locks a row, all but that one are settled, and the messages come again: one
-// outcome must not keep the others from being settled.
+// settle applies messages of outcomes. When Postgres refuses them for their content, each is tried alone; when a row is locked, all but
+// that one are settled, and the messages are redelivered: one outcome must not keep the others from being settled.
 func (s *settler) settle(ctx context.Context, got []arrived) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 // settleMost bounds the outcomes that one statement applies.
 const settleMost = 4000
 
-// settleTimeout bounds what one of settleLoop's statements waits for Postgres.
+// settleTimeout bounds how long one of settleLoop's statements waits for Postgres.
 var settleTimeout = 30 * time.Second
 
 // A settler writes the outcomes of published events to their rows.
@@ -20,10 +20,9 @@ type settler struct {
 	reclaimer *reclaimer
 }
 
-// settleLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks
-// what stays unsettled, and tracks what stays so for long. It is one loop because these statements
-// take many rows in different orders and would deadlock; and so that marks, which a waiting outcome
-// is about to make needless, come last.
+// settleLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks rows that stay unsettled,
+// and tracks rows that stay so for long. It is one loop because these statements take many rows in different orders and would
+// deadlock; and so that marks, which a waiting outcome is about to make needless, come last.
 func (s *settler) settleLoop(ctx context.Context) error {
 	outcomes, err := s.readOutcomes(ctx)
 	if err != nil {
@@ -31,7 +30,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	}
 	defer outcomes.stop()
 
-	// What is begun is finished: the end of ctx must not cut a statement off, only what follows it. The end of the lease
+	// The end of ctx must not cancel a running statement, only prevent the next. The end of the lease
 	// does, so that outcomes go back at once to who has it now.
 	work := s.held
 	marks := time.NewTicker(markLeast / 2)
@@ -40,7 +39,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	defer tracks.Stop()
 	sweep := &sweep{settler: s, reached: s.reached(), at: time.Now()}
 	for ctx.Err() == nil {
-		// First what would otherwise starve while outcomes keep arriving.
+		// First the work that would otherwise starve while outcomes keep arriving.
 		select {
 		case <-tracks.C:
 			if err := sweep.step(work); err != nil {
@@ -97,7 +96,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	return err
 }
 
-// gather takes what is there already, without waiting for more.
+// gather takes the outcomes that have arrived, without waiting for more.
 func gather(queue chan arrived, first arrived) []arrived {
 	got, n := []arrived{first}, len(first.batch.Outcomes)
 	for n < settleMost {

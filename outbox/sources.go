@@ -34,7 +34,7 @@ func (s Schema) Sources(ctx context.Context, db querier) (Sources, error) {
 	return m.sources(0), nil
 }
 
-// An identity is what table meta says about the outbox's ids and its place.
+// An identity is the outbox's ids and location, as recorded in table meta.
 type identity struct {
 	source           string
 	former, original []string

@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// writeTracer is the tracer of whoever made the context's span, else the global one; nil if there is none.
+// writeTracer is the tracer that made the context's span, else the global one; nil if there is none.
 func writeTracer(ctx context.Context) trace.Tracer {
 	if span := trace.SpanFromContext(ctx); span.IsRecording() {
 		return mesh.Tracer(span.TracerProvider())
@@ -124,7 +124,7 @@ func (s *publishSpans) failed(msg *nats.Msg, batch []outgoing, err error) {
 	}
 }
 
-// end ends what was never answered.
+// end ends the spans of publishes that were never acked.
 func (s *publishSpans) end() {
 	s.mu.Lock()
 	open := s.open

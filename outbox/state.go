@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A State is what an outbox says about itself: whose it is, and who relays it.
+// A State describes an outbox's identity and its relay.
 type State struct {
 	Source string // names the outbox in messages; its relay makes a new one where Copied
 	Copied bool   // this database is a copy of the one that the outbox was made in, and no relay has worked here yet
@@ -66,7 +66,7 @@ const failedQuery = `
 select (select count(*) from (select from {{schema}}.outbox where tracked_status between 'retry' and 'retry' order by tracked_status, seq limit $1) r) + count(next_retry_at), count(*) - count(next_retry_at)
 from (select next_retry_at from {{schema}}.outbox where tracked_status between 'failed' and 'failed' order by tracked_status, seq limit $1) f`
 
-// A WaitingConsumer has rows that were not published when the relay read them: nobody owned the consumer, or its owner lagged.
+// A WaitingConsumer has rows that were not published when the relay read them: the consumer had no owner, or its owner lagged.
 type WaitingConsumer struct {
 	Consumer string
 	Rows     int64 // at most 100,000

@@ -12,8 +12,9 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Rows are read by their numbers, so a relay relies on numbers that grow. They begin anew by `truncate … restart identity`, by setval, and in
-// a copy of the database that lacks the sequence's value. Then writers draw numbers that exist, and new rows lie where the relay has been.
+// Rows are read by their numbers, so a relay relies on numbers that grow. They are reset by `truncate …
+// restart identity`, by setval, and in a copy of the database that lacks the sequence's value. Then
+// writers draw numbers that exist, and new rows lie where the relay has been.
 //
 // The working relay notices that within strandedEvery: its session ends, and the next one sets the sequence right when it begins. After a
 // truncate it reads no row until then, so that none overtakes one with a lower number.
@@ -30,7 +31,7 @@ type strandedSearch struct {
 // errNumbers ends a session: rows may lie where it has been.
 var errNumbers = errors.New("the outbox's sequence was reset (truncated, restored, or set back)")
 
-// numbersAhead is how far the sequence is set beyond what is known: writers draw numbers meanwhile.
+// numbersAhead is how far the sequence is set beyond the highest known number: writers draw numbers meanwhile.
 const numbersAhead = 10_000
 
 // openNumbers is for the begin of a session, whose first row is low. After a restart of the numbers rows lie below that, and a transaction that
@@ -93,7 +94,7 @@ func (s *strandedSearch) checkNumbers(ctx context.Context) error {
 	return nil
 }
 
-// A stranded row is unsettled and not tracked, though it lies below meta.relay_low: nobody would read it. The relay searches along seq,
+// A stranded row is unsettled and not tracked, though it lies below meta.relay_low: no relay would read it. The relay searches along seq,
 // from the bottom to relay_low and again from the bottom, because no index may cover the status (see migration 0001).
 //
 // The search takes 50 minutes for 10,000,000 rows, and 3 seconds for 10,000. It costs the same at any size: every 3 seconds one statement
@@ -104,7 +105,7 @@ const (
 	strandedMost  = 10_000
 )
 
-// What somebody locks is left to the next search.
+// Locked rows are left to the next search.
 const trackStranded = `
 with looked as materialized (
 	select o.seq, o.status in ('pending', 'dispatching') and o.tracked_status is null as stranded

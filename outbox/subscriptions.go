@@ -7,8 +7,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// subscriptions are all of the mesh, as the relay listed their durables last. They outlive a session, so that one that ends
-// does not begin the idle times anew.
+// subscriptions are all of the mesh, as the relay listed their durables last. They
+// outlive a session, so that a restart does not reset the idle times.
 type subscriptions struct {
 	mu   sync.Mutex
 	list map[string]listed // by durable

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A sweep lets meta.relay_low advance, where a new relay begins to read: what lies below the place that the relay had reached one
-// interval ago, and is unsettled still, becomes tracked. It goes in steps, between which outcomes are applied: a row
+// A sweep lets meta.relay_low advance, where a new relay begins to read: a row that lies below the place that the relay had
+// reached one interval ago, and is unsettled still, becomes tracked. It goes in steps, between which outcomes are applied: a row
 // costs it as much as a settlement, and there may be a million that wait for a consumer that is away.
 type sweep struct {
 	*settler
@@ -62,7 +62,7 @@ func (w *sweep) step(ctx context.Context) error {
 		}
 		w.low.Store(low)
 	}
-	// A row that may still come must be found by a relay that starts anew.
+	// A row that may still come must be found by a new relay.
 	if seq, any := w.seqGaps.lowest(); any {
 		low = min(low, seq)
 	}
@@ -78,7 +78,7 @@ func (w *sweep) step(ctx context.Context) error {
 	return nil
 }
 
-// quickly begins a transaction that does not wait for the disk: what a crash takes is done again, the earlier step no later than the next.
+// quickly begins a transaction that does not wait for the disk: work lost in a crash is done again, the earlier step no later than the next.
 func (w *sweep) quickly() *pgx.Batch {
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(alongIndexes)
@@ -86,7 +86,7 @@ func (w *sweep) quickly() *pgx.Batch {
 	return batch
 }
 
-// trackAside tracks what the reader has passed just now, as far as it told. What somebody locks is left to the sweep.
+// trackAside tracks the rows that the reader has passed just now, as far as it told. Locked rows are left to the sweep.
 func (w *sweep) trackAside(ctx context.Context) error {
 	var seqs []int64
 	for range len(w.aside) {

@@ -7,8 +7,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// A TakenError is an event that [Write] did not write, since its idempotency key belongs to an event for another consumer or of
-// another type: nobody would ever get it. The transaction stays usable. If the event is needed, write it with a key of its own.
+// A TakenError is an event that [Write] did not write, since its idempotency key belongs to an
+// event for another consumer or of another type: it would never be delivered. The transaction
+// stays usable. If the event is needed, write it with a key of its own.
 type TakenError struct {
 	Event mesh.Event // that was not written
 	Row   Row        // the event that has its key, or its id

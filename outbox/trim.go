@@ -26,16 +26,16 @@ const (
 	purgeTimeout = 30 * time.Second
 )
 
-// A trimmer removes from the events stream what its owner has answered for and nobody may need any more. The stream has
+// A trimmer removes messages from the events stream that their owner has acked and that are no longer needed. The stream has
 // no age limit: a message that waits for its retry would vanish with its age, and the durable's floor would
 // move over it.
 //
-// It loses its beginning, up to the first message that somebody needs. When that leaves too little room it loses more: one event
-// that waits for its retry must not stop all others. What was unanswered there is published again, from its row.
+// It loses its beginning, up to the first message that is still needed. When that leaves too little room it loses more: one event
+// that waits for its retry must not stop all others. Unacked events there are republished from their rows.
 //
-// Only what an ordered owner needs must stay, since younger messages would overtake it, and for a while what was replayed to a tap, see cut.
-// Then what others have answered for goes by subject, the oldest first, for which the server reads the whole stream and takes no message
-// meanwhile: seconds at some GiB.
+// Only a message that an ordered owner needs must stay, since younger messages would overtake it, and for a while a replay to a tap, see cut.
+// Then other owners' acked messages go by subject, the oldest first, for which the server reads
+// the whole stream and takes no message meanwhile: seconds at some GiB.
 type trimmer struct {
 	s         *session
 	routes    *routes
@@ -46,7 +46,7 @@ type trimmer struct {
 	stream jetstream.Stream
 }
 
-// A share is what the stream holds for one taker: messages below a sequence are answered for.
+// A share is the part of the stream for one taker: messages below a sequence are acked.
 type share struct {
 	filter   string
 	consumer string // "" for replays, which taps of the consumer do not get
@@ -138,7 +138,8 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	return nil
 }
 
-// needed finds the first message below a sequence that somebody needs, the first one that an ordered owner needs, and the durables that need any.
+// needed finds the first message below a sequence that is still needed, the first one
+// that an ordered owner needs, and the durables that need any.
 func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []share, needed, held uint64, by []string, err error) {
 	shares = t.shares(info, below)
 	needed, held = below, below
@@ -161,7 +162,7 @@ func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below 
 	return shares, needed, held, by, nil
 }
 
-// shares lists who has answered for how much, and what nobody takes. Of consumers that have only taps all may go.
+// shares lists how far each taker has acked, and the subjects without a taker. Of consumers that have only taps all may go.
 func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share) {
 	names := t.s.m.Names
 	owners, tapped := t.routes.list()

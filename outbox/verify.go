@@ -53,7 +53,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
 	switch {
 	case parseErr == nil && other.ID == it.event.ID && other.Generation < it.event.Generation:
-		// It had been published before the operator's word, and nobody had noted it.
+		// The event was published before the operator's decision, but not marked.
 		it.published = true
 		p.s.stats.duplicateOwn.Add(1)
 		return again(p.replayID(it))

@@ -10,10 +10,10 @@ import (
 	"jetmesh/internal/readcommitted"
 )
 
-// A row whose consumer nobody takes now, or whose owner lags, is passed: it stays as it is, and the reader remembers the first one of each
-// consumer. What is still unsettled when the sweep comes by is tracked, see track, and then found by that; what is not, lies between
-// frontier.low and the cursor. So a consumer that is slow for some seconds costs its rows no update, and a flood for one that is away
-// holds up nobody.
+// A row whose consumer no durable takes now, or whose owner lags, is passed: it stays as it is, and the reader remembers
+// the first one of each consumer. A row that is still unsettled when the sweep comes by is tracked, see track, and then
+// found by that; an untracked row lies between frontier.low and the cursor. So a consumer that is slow for some seconds
+// costs its rows no update, and a flood for an absent consumer holds up no other.
 
 // asideMost is how many passed rows are tracked before the sweep comes by, so that operators see at once whose events wait.
 const asideMost = 200
@@ -95,7 +95,7 @@ func (r *reader) readWaiting(ctx context.Context, consumer string) (more bool, e
 	}
 	early := false
 	for i, it := range items {
-		// One that was published as an earlier generation can go when that is marked. Nobody would find it behind the place that is read.
+		// A row that was published as an earlier generation can go when that is marked. Nobody would find it behind the place that is read.
 		if early = r.publisher.knowsEarlier(it); early || !r.routes.admit(consumer, len(it.event.Payload)) {
 			items = items[:i]
 			break
@@ -150,8 +150,8 @@ func (r *reader) nextWaiting(ctx context.Context, consumer string) (items []*ite
 	return items, err
 }
 
-// readDecided publishes what an operator replayed, or failed by hand and is due again, and what is to be published once more. Those rows
-// keep their mark until the publish is acked, so they come again after a crash.
+// readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for
+// republishing. Those rows keep their mark until the publish is acked, so they are read again after a crash.
 func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
 	owned, tapped := r.routes.open()
 	var due []*item
@@ -242,8 +242,8 @@ func (r *reader) unowned(it *item) bool {
 	return it.replays() && r.routes.subscription(it.event.Consumer) == ""
 }
 
-// waitsForRetry reports whether a row is to be published again when its retry is due. Where order is kept that is at
-// once: what waits behind it was lost with it.
+// waitsForRetry reports whether a row is to be published again when its retry is due. Where
+// order is kept that is at once: the messages behind it were lost with it.
 func (r *reader) waitsForRetry(it *item) bool {
 	return !it.due && !(it.event.Republished && r.routes.inOrder(it.event.Consumer))
 }

@@ -15,9 +15,9 @@ import (
 // withoutOwnerMost is the number of rows counted of a consumer and state.
 const withoutOwnerMost = 20_000
 
-// Unrecorded sums up failed and skipped events of consumers that nobody owns, by consumer, type, aggregate type and status:
-// an operator's word about them stands in the row alone, since no subscription has a record. It counts at most 20,000 of a
-// consumer and state, of at most 100 consumers.
+// Unrecorded sums up failed and skipped events of consumers without an owner, by consumer, type, aggregate type
+// and status: an operator's decision about them is stored in the row alone, since no subscription has a record.
+// It counts at most 20,000 of a consumer and state, of at most 100 consumers.
 //
 // Deprecated: [Schema.FailureSummary] counts all events that failed, exactly and faster.
 func (o Operator) Unrecorded(ctx context.Context) ([]mesh.Summary, error) {

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Written is what became of an event given to [Write].
+// Written is the result of [Write] for one event.
 type Written struct {
 	// Row is the event as it stands in the outbox.
 	Row Row
@@ -28,13 +28,11 @@ type Written struct {
 // Write adds an event to the outbox in the caller's transaction: it is published if, and
 // only if, the transaction commits. One round trip; one more when the event existed.
 //
-// What is wrong with the event is reported before anything is written, as
-// [mesh.FieldError]s and [mesh.KeyError]s joined, and leaves the transaction usable. An
-// idempotency key that is known already is no error, see [Written], unless it belongs to an event
-// for another consumer or of another type: then a [*TakenError] comes beside the result. A concurrent
-// transaction that wrote the same key is waited for. (In a repeatable-read or serializable
-// transaction, which cannot see that other event, Postgres reports a serialization failure
-// instead, to be retried as always.)
+// An invalid event is reported before anything is written, as [mesh.FieldError]s and [mesh.KeyError]s joined, and leaves the
+// transaction usable. An idempotency key that is known already is no error, see [Written], unless it belongs to an event for
+// another consumer or of another type: then a [*TakenError] comes beside the result. A concurrent transaction that wrote the
+// same key is waited for. (In a repeatable-read or serializable transaction, which cannot see that other event, Postgres
+// reports a serialization failure instead, to be retried as always.)
 //
 // A key is known for as long as its row is there: a row that is settled is purged after
 // [RelayConfig].Retention, and its key then makes a new event.

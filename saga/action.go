@@ -17,18 +17,18 @@ const (
 )
 
 // An Action fulfils requirements of type R of aggregates of type A in an external system, which answers with a T. It is a value
-// without state, registered once. R and T are kept as JSON in the log: what JSON does not keep, Compensate does not see.
+// without state, registered once. R and T are kept as JSON in the log: Compensate sees only the fields that survive JSON.
 type Action[A, R, T any] struct {
-	// Code is stable: it stands in the log, and names the action to whoever compensates it. 1 to 128 bytes.
+	// Code is stable: it is stored in the log, and names the action to the process that compensates it. 1 to 128 bytes.
 	// Config.Service becomes its prefix.
 	Code string
 	// Forward makes the call, under the key. See [NotApplied] for its errors.
 	Forward func(ctx context.Context, k Key, a A, r R) (T, error)
 	// Apply tells the aggregate the answer, by domain methods only. Optional.
 	Apply func(a A, answer T) error
-	// Compensate undoes the call of that key. answer is nil when the call's outcome is unknown: then it may have happened, may
-	// happen yet, or never happens, and what never happened counts as undone. It must bear being repeated, and being
-	// run twice at once.
+	// Compensate undoes the call of that key. answer is nil when the call's outcome is unknown: then
+	// it may have happened, may happen yet, or never happens, and a call that never happened counts as
+	// undone. It must bear being repeated, and being run twice at once.
 	Compensate func(ctx context.Context, k Key, r R, answer *T) error
 	// Lookup is for systems without a barrier: it is asked before a call of unknown outcome is compensated. It returns the
 	// answer; [NotApplied] if the call was not applied and can no longer be; any other error if it cannot tell, which counts

@@ -13,7 +13,7 @@ import (
 
 // An Aggregate collects events and external requirements while its methods run. Embedding [AggregateRoot] makes one.
 type Aggregate interface {
-	// TakeChanges returns what was collected, and forgets it.
+	// TakeChanges returns the collected changes and clears them.
 	TakeChanges() (events []mesh.Event, requirements []any)
 }
 

@@ -10,7 +10,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// An Op is what a participant is asked to do with a call.
+// An Op is the operation that a participant is asked to perform for a call.
 type Op string
 
 // Operations of a participant. Their names stand in its table.
@@ -24,7 +24,7 @@ const (
 // again with [Compensate], and commit.
 //
 // It reports whether the operation is to be carried out now. It is not when it was already (a duplicate), and a compensation is
-// not when the call never came (an empty compensation), which then is refused for good: a call that comes after its
+// not when the call never came (an empty compensation), which then is refused permanently: a call that comes after its
 // compensation gets [ErrCompensated], to be answered as an error. Operations on one key wait for each other. key is a
 // [Key] as text.
 //

@@ -17,7 +17,7 @@ type claim struct {
 	spent         bool
 }
 
-// One saga is claimed at a time: what kills the process counts against the sagas that it was at, no others. A business transaction
+// One saga is claimed at a time: a crash counts only against the sagas that the process was working on. A business transaction
 // under way holds the row, and is skipped. The update is the decision, if there is none yet. A saga whose fifth pass was not
 // survived is spent: only the steps which that pass did not reach are still tried.
 const claimSaga = `

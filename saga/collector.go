@@ -40,7 +40,7 @@ func (p passMetrics) count(s Stats) {
 	p.passes.WithLabelValues(result).Inc()
 }
 
-// Collector tells Prometheus what the relay does, and what the tables hold. Register it once. A scrape looks at the tables at most
+// Collector exports Prometheus metrics of the relay and the saga tables. Register it once. A scrape looks at the tables at most
 // every 5 s, for at most 5 s.
 func (r *Relay) Collector() prometheus.Collector {
 	return append(collectors{r.passes.passes, actionMetrics{r.metrics, r.actions}}, &tableCollector{

@@ -9,14 +9,14 @@ import (
 var (
 	// ErrUnitDone: the unit was committed already, or that was tried.
 	ErrUnitDone = errors.New("saga: the unit is done; make another one")
-	// ErrConflict: somebody else has changed the aggregate since it was loaded. Load it and try again.
+	// ErrConflict: another transaction has changed the aggregate since it was loaded. Load it and try again.
 	ErrConflict = errors.New("saga: the aggregate was changed meanwhile; load it and try again")
 	// ErrOutcomeUnknown: Postgres did not say whether the transaction committed. With a log the relay finishes the saga, either
 	// way; without one look whether the change is there before you repeat it.
 	ErrOutcomeUnknown = errors.New("saga: it is not known whether the transaction committed")
 	// ErrFenced: another process has taken the saga over, because its lease had run out, and is undoing it.
 	ErrFenced = errors.New("saga: another process has taken the saga over")
-	// ErrCompensated: a participant has refused the call for good, or has compensated it, see [Participant.Forward].
+	// ErrCompensated: a participant has refused the call permanently, or has compensated it, see [Participant.Forward].
 	ErrCompensated = errors.New("saga: the call was compensated already")
 	// ErrNotFound: no saga, or no step, of that name.
 	ErrNotFound = errors.New("saga: not found")

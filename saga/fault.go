@@ -1,6 +1,6 @@
 package saga
 
-// faultPoint is called before and after what a crash may part; only tests set it.
+// faultPoint is called before and after steps that a crash may separate; only tests set it.
 var faultPoint func(name string)
 
 func fault(name string) {

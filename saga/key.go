@@ -16,7 +16,7 @@ type Key struct {
 	Seq  int    // of the step, from 1
 }
 
-// String is what participants are sent: the saga's id, a slash, the step's number.
+// String is the form sent to participants: the saga's id, a slash, the step's number.
 func (k Key) String() string { return k.Saga + "/" + strconv.Itoa(k.Seq) }
 
 // ParseKey is the inverse of [Key.String]. The error is a [*mesh.FieldError].

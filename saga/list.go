@@ -35,7 +35,7 @@ type Saga struct {
 	Steps     int
 }
 
-// Version changes whenever somebody else takes the saga, or decides about it.
+// Version changes whenever another process takes the saga, or an operator decides about it.
 func (s Saga) Version() string { return fmt.Sprintf("%d-%d", s.Epoch, s.UpdatedAt.UnixMicro()) }
 
 // A StepStatus is a step as operators see it. Requests and results are the business's own and are not shown.
@@ -97,7 +97,7 @@ func scan(row pgx.CollectableRow) (s Saga, err error) {
 }
 
 // List reads one page, newest first by when they began. limit is 1 to [MaxLimit]; 0 means [DefaultLimit]. cursor is the NextCursor of
-// the page before, "" for the first. What does not fit is a [*mesh.FieldError].
+// the page before, "" for the first. An invalid argument is a [*mesh.FieldError].
 func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) (Page, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	limit = cmp.Or(limit, DefaultLimit)
@@ -232,7 +232,7 @@ func (o Operator) Died(ctx context.Context, from time.Time, limit int) ([]Saga, 
 	return died, nil
 }
 
-// Summary counts what is not done.
+// Summary counts unfinished sagas.
 func (o Operator) Summary(ctx context.Context) (s Summary, err error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {

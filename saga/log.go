@@ -8,8 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A sagaRef names a saga as one owner knows it: whoever takes it over raises the epoch, and what a former owner still writes changes
-// no row.
+// A sagaRef names a saga as one owner knows it: a takeover raises the epoch, and a former owner's late writes change no row.
 type sagaRef struct {
 	ID    string
 	Epoch int64
@@ -48,7 +47,7 @@ type settlement struct {
 	Ours    bool // it is aborting, and the asker's to compensate
 }
 
-// A sagaLog keeps what a saga has done. Every write names the saga by a [sagaRef]: it is [ErrFenced], and changes nothing, if the saga is
+// A sagaLog stores a saga's progress. Every write names the saga by a [sagaRef]: it is [ErrFenced], and changes nothing, if the saga is
 // no longer at that epoch.
 type sagaLog interface {
 	// Begin writes the header and the first step, PENDING, at once.
@@ -57,7 +56,7 @@ type sagaLog interface {
 	Append(ctx context.Context, ref sagaRef, before *callOutcome, next loggedStep) error
 	// Decide is the first statement of the business transaction: the saga is committed, if it was running.
 	Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error
-	// Settle has the saga abort, if it was running, raises the epoch, and says what was decided.
+	// Settle aborts the saga if it was running, raises the epoch, and returns the saga's outcome.
 	Settle(ctx context.Context, h sagaHeader, last *callOutcome, cause string) (settlement, error)
 	// Steps of a saga in their order.
 	Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error)

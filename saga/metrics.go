@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are what an executor or a relay counts while it works.
+// metrics are the counters of an executor or a relay.
 type metrics struct {
 	outcomes      *prometheus.CounterVec
 	compensations *prometheus.CounterVec
@@ -64,7 +64,7 @@ func (m metrics) compensated(code, state string) {
 	m.compensations.WithLabelValues(code, result).Inc()
 }
 
-// Collector tells Prometheus what the executor does. Register it once; a second executor in one registry needs
+// Collector exports the executor's Prometheus metrics. Register it once; a second executor in one registry needs
 // [prometheus.WrapRegistererWith]. With Config.Durable it includes [Relay.Collector].
 func (x *Executor) Collector() prometheus.Collector {
 	all := collectors{x.metrics.outcomes, actionMetrics{x.metrics, x.actions}}

@@ -36,14 +36,14 @@ func (e *StateError) Error() string {
 	return fmt.Sprintf("saga: cannot %s saga %s: it is %s", e.Op, e.ID, e.Outcome)
 }
 
-// A Decision is what an operator says along with what is to be done.
+// A Decision holds the details that accompany an operator's action.
 type Decision struct {
 	By, Reason string // kept with a step that is skipped
 	// Version that the operator has seen, see [Saga.Version]: the saga must still have it. "": whatever it is.
 	Version string
 }
 
-// Replay has a relay compensate a saga at once: a dead one with five new passes, one that waits for its next pass without waiting. It
+// Replay has a relay compensate a saga at once: a dead saga gets five new passes, and a waiting saga skips its backoff. It
 // returns the saga as it is then. The error is [ErrNotFound], [ErrStaleDecision], or a [*StateError] if the saga is neither, or is being
 // worked on.
 func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, error) {
@@ -59,7 +59,7 @@ func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, er
 	})
 }
 
-// SkipStep says that nothing is to be undone of a step any more: somebody did it by hand, or accepts that it stays. The saga is
+// SkipStep marks a step as needing no compensation: an operator has undone it by hand, or accepts its effect. The saga is
 // compensated when no other step is left. The error is [ErrNotFound], also for the step, [ErrStaleDecision], or a [*StateError] if the saga
 // is neither dead nor waiting for its next pass, or the step is done with.
 func (o Operator) SkipStep(ctx context.Context, id string, seq int, d Decision) (Detail, error) {
@@ -95,7 +95,7 @@ func (o Operator) SkipStep(ctx context.Context, id string, seq int, d Decision) 
 
 func (o Operator) db() readcommitted.DB { return readcommitted.DB{Pool: o.DB} }
 
-// operate changes a saga that nobody works on.
+// operate changes a saga that no process works on.
 func (o Operator) operate(ctx context.Context, op, id string, decision Decision, change func(tx pgx.Tx, s Saga) error) (d Detail, err error) {
 	if err := errors.Join(o.Schema.Check(), checkID(id)); err != nil {
 		return Detail{}, err

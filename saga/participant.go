@@ -30,7 +30,7 @@ type Participant struct {
 //   - an error that is [ErrCompensated] if the call has no effect and never will have. Report only this error as a refusal.
 //   - any other error if the outcome is open. The call may be repeated.
 //
-// An error of do refuses the call for good: its changes are rolled back, the refusal is committed, and Forward returns an error that
+// An error of do refuses the call permanently: its changes are rolled back, the refusal is committed, and Forward returns an error that
 // has do's text and is both do's error and ErrCompensated. A serialization failure or a deadlock is no refusal.
 func (p Participant) Forward(ctx context.Context, key string, do func(tx pgx.Tx) error) error {
 	var refused error

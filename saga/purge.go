@@ -14,7 +14,7 @@ const (
 	purgeSlice = 1000
 )
 
-// purge deletes what is old, now and then.
+// purge periodically deletes old sagas.
 func (r *Relay) purge(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := r.Purge(ctx); err != nil && ctx.Err() == nil {

@@ -57,7 +57,7 @@ type RelayConfig struct {
 	// OrphanAfter is for how long a saga with actions that are not in the Registry is left to other processes that may know
 	// them. After that it is taken, its known steps are compensated, and the others fail. Default 10 min; negative: never.
 	OrphanAfter time.Duration
-	// DrainTimeout is what a compensation that runs when Run is to end may take. Default 30 s.
+	// DrainTimeout is how long a running compensation may take after Run's context ends. Default 30 s.
 	DrainTimeout time.Duration
 	// DeadConsumer is whom the event mesh.saga.dead is for; default "sagas".
 	DeadConsumer string
@@ -119,7 +119,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	}, nil
 }
 
-// Stats is what a relay has done.
+// Stats counts a relay's work.
 type Stats struct {
 	Claimed     int // sagas that it took: one pass each
 	Compensated int // ended so
@@ -127,8 +127,8 @@ type Stats struct {
 	Dead        int // given up, an event says so
 }
 
-// RunOnce makes a pass over each saga that is due, until none is. It is for a caller who owns the schedule; [Relay.Run] owns one. An
-// error is one of Postgres; what it did before is in the Stats.
+// RunOnce makes a pass over each saga that is due, until none is. It is for a caller who owns the schedule;
+// [Relay.Run] owns one. Errors come from Postgres; the Stats cover the work done before the error.
 func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
 	if r.announced.due(announceEvery) {
 		r.announce(ctx, runOnceLifetime)
@@ -165,7 +165,7 @@ func (s *Stats) add(one Stats) {
 }
 
 // Run works until ctx ends, then lets compensations under way finish, for up to DrainTimeout, and returns nil. A pass that was cut
-// off does not count. A slow saga, or one that fails, holds up none but its worker. Faults of Postgres are waited out; an error is
+// off does not count. A slow or failing saga holds up only its own worker. Faults of Postgres are waited out; an error is
 // a schema without the tables, or [outbox.ErrCopy].
 func (r *Relay) Run(ctx context.Context) error {
 	r.running.Add(1)

@@ -19,7 +19,7 @@ func (e *RuleError) Error() string {
 	return e.Message
 }
 
-// A Verdict says what would come of a command.
+// A Verdict is the result that a command would have.
 type Verdict struct {
 	Broken       []*RuleError // of all aggregates
 	Requirements []any        // what would be asked of others, in order
@@ -67,7 +67,7 @@ func (f *findings) add(err error) error {
 	return nil
 }
 
-// err is what was found; a single finding as it came.
+// err joins the findings; a single finding is returned unchanged.
 func (f findings) err() error {
 	if len(f) == 1 {
 		return f[0]

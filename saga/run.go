@@ -99,7 +99,7 @@ func (r *run) withoutCalls(ctx context.Context) error {
 	return err
 }
 
-// logic is the first phase: all aggregates, and what they ask for.
+// logic is the first phase: all aggregates, and their requirements.
 func (r *run) logic(ctx context.Context) error {
 	var found findings
 	for _, e := range r.entries {

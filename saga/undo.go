@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// undo follows every failure of a saga: what was decided is settled first, then what was done is compensated. It returns what the
-// caller is told.
+// undo follows every failure of a saga: its outcome is settled first, then its steps are compensated. It returns the error for the caller.
 func (r *run) undo(ctx context.Context, cause error) error {
 	if r.x.cfg.Log == nil && r.inDoubt {
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)

@@ -37,7 +37,7 @@ const (
 	CodeBusy        = "webhook_busy"        // no attempt: the endpoint is slower than its events come
 )
 
-// An Attempt is one request and what came of it.
+// An Attempt is one request and its result.
 type Attempt struct {
 	Endpoint string // its key
 	Host     string // scheme and host
@@ -176,7 +176,7 @@ func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (htt
 	return nil, err
 }
 
-// fault says what kept an answer from being read whole.
+// fault says why a response could not be read completely.
 func (d *delivery) fault(a *Attempt, err error) error {
 	refusal, timeout := (*RefusedError)(nil), net.Error(nil)
 	switch {
@@ -188,7 +188,7 @@ func (d *delivery) fault(a *Attempt, err error) error {
 	return failure(CodeNetwork, "%s: %s", a, d.clean([]byte(err.Error()))) // it may quote what the receiver sent
 }
 
-// judge says what an answer means.
+// judge classifies a response.
 func (d *delivery) judge(a *Attempt, header http.Header) error {
 	status := a.Status
 	if status >= d.SuccessMin && status <= d.SuccessMax {
@@ -232,7 +232,7 @@ var aboutEvent = []int{
 
 const mostRetryAfter = time.Hour
 
-// retryAfter reads seconds or a date, and is 0 for what is neither.
+// retryAfter reads seconds or a date, and is 0 for anything else.
 func retryAfter(value string, now time.Time) time.Duration {
 	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
 		return time.Duration(min(seconds, uint64(mostRetryAfter/time.Second))) * time.Second

@@ -86,7 +86,7 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 	return &d, l, nil
 }
 
-// keyFor is the endpoint's key: what the event says, else its type, else the default endpoint's.
+// keyFor is the endpoint's key: the key that the event names, else its type, else the default endpoint's.
 func (h *handler) keyFor(e *mesh.Event, own map[string]string) (string, error) {
 	if key := own[headerEndpointKey]; key != "" {
 		if h.endpoints[key] == nil {
@@ -177,7 +177,7 @@ func ShownHeaders(headers map[string]string) map[string]string {
 	return shownOnes
 }
 
-// unknownHeader finds a header about delivery that nobody reads: most likely it is misspelt.
+// unknownHeader finds an unknown webhook header: most likely it is misspelt.
 func unknownHeader(own map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(own)) {
 		if name != headerEndpoint && name != headerSecret && !slices.Contains(plainHeaders, name) {

@@ -17,7 +17,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// ClientConfig says what a [Client] may reach. Zero values mean the documented defaults.
+// ClientConfig says which hosts a [Client] may reach. Zero values mean the documented defaults.
 type ClientConfig struct {
 	// AllowPrivateNetworks lets every address be reached: those of this machine, of the company's network, and the cloud's metadata
 	// service with its passwords. AllowedHosts is the better way.
@@ -181,7 +181,7 @@ func (c *Client) Exempts(rawURL string) bool {
 	return !c.guard.private && c.guard.trusted[host]
 }
 
-// cleanError takes out of an error what the request held of secrets: net/http quotes what a receiver says, and that may be what it was sent.
+// cleanError removes the request's secrets from an error: net/http quotes the receiver's response, which may echo the request.
 func cleanError(req *http.Request, err error) error {
 	d := delivery{url: req.URL, Endpoint: Endpoint{Headers: map[string]string{}}}
 	for name, values := range req.Header {
@@ -210,7 +210,7 @@ func (c *Client) lookUp(ctx context.Context, host string) error {
 	return err
 }
 
-// transport is the one of now. What runs on the one before ends there, and its connections with it.
+// transport is the one of now. Requests on the previous transport finish there, and its connections close with them.
 func (c *Client) transport() *http.Transport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -223,8 +223,8 @@ func (c *Client) transport() *http.Transport {
 	return c.http
 }
 
-// sentOnce keeps net/http from sending a request again by itself when its connection breaks, which it does with those that have an
-// Idempotency-Key: nobody would know of it. It knows that header in one spelling alone.
+// sentOnce keeps net/http from sending a request again by itself when its connection breaks, which it does with those that
+// have an Idempotency-Key: that attempt would not be recorded. It knows that header in one spelling alone.
 func sentOnce(req *http.Request) *http.Request {
 	for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		if values, ok := req.Header[name]; ok {
@@ -236,7 +236,7 @@ func sentOnce(req *http.Request) *http.Request {
 	return req
 }
 
-// CloseIdleConnections closes what no request uses. Connections that are idle for 90 seconds are closed anyway.
+// CloseIdleConnections closes the connections that no request uses. Connections that are idle for 90 seconds are closed anyway.
 func (c *Client) CloseIdleConnections() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

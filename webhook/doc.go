@@ -1,4 +1,4 @@
-// Package webhook delivers events to other companies' systems by HTTP, and checks what it has sent on the other side.
+// Package webhook delivers events to other companies' systems by HTTP, and verifies their signatures at the receiver.
 //
 //	m.Handle(webhook.Subscription(webhook.Config{Endpoint: webhook.Endpoint{URL: url, Secrets: []webhook.Secret{{Value: secret}}}}))
 //
@@ -18,21 +18,21 @@
 // webhook.signing-enabled and webhook.enabled (false: it is not sent at all), and add request headers by webhook.header.<Name>, unless
 // [Config].RefuseOverrides.
 //
-// Each attempt has a timestamp and signature of its own, and the same event id and bytes. What the receiver answered stands in the event's
+// Each attempt has a timestamp and signature of its own, and the same event id and bytes. The receiver's response is stored in the event's
 // delivery log, up to a KiB, without the secrets that the request held.
 //
-// # Whom it may reach
+// # Allowed hosts
 //
-// Whoever names a URL lets this process send a request from inside the network. So a [Client] judges the very addresses that it
-// connects to, and refuses a host of which one is not public; it follows no redirect. Notifications use the same client.
+// Anyone who can set a URL can make this process send a request from inside the network. So a [Client] judges the very addresses that it
+// connects to, and refuses a host with any non-public address; it follows no redirect. Notifications use the same client.
 //
-// # One endpoint and the others
+// # Isolation of endpoints
 //
 // An endpoint has a lane of its own: a bound on requests at once and in a second, and a circuit breaker, which sends nothing for half a
-// minute after 20 failures in a row. What finds no room there is postponed ([mesh.Postpone]): it takes no handler from others, spends no
-// attempt, and holds no place in the stream. An endpoint that has had nothing but failures for [Endpoint].DisableAfter, or answers 410
-// Gone, is disabled, and its events wait until an operator enables it ([States]); then they come within some minutes, or at once when they
-// are replayed.
+// minute after 20 failures in a row. An event that the lane cannot take is postponed ([mesh.Postpone]): it takes no
+// handler from others, spends no attempt, and holds no place in the stream. An endpoint that has had nothing but failures
+// for [Endpoint].DisableAfter, or answers 410 Gone, is disabled, and its events wait until an operator enables it
+// ([States]); then they come within some minutes, or at once when they are replayed.
 //
 // # One event, several endpoints
 //

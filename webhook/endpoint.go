@@ -15,8 +15,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Endpoint is where events are delivered, and how. The zero value of a setting means its default; of a named endpoint, what the
-// default endpoint has.
+// An Endpoint is where events are delivered, and how. The zero value of a setting means its
+// default; a named endpoint inherits the default endpoint's value.
 type Endpoint struct {
 	URL string // http or https; default: none
 	// Enabled is false for an endpoint that takes nothing for now: its events wait. Default true.
@@ -89,7 +89,7 @@ func sameOrigin(a, b string) bool {
 	return a == b || err == nil && err2 == nil && originOf(first) == originOf(second)
 }
 
-// or is e with what it leaves open taken from other.
+// or returns e with its unset fields taken from other.
 func (e Endpoint) or(other Endpoint) Endpoint {
 	e.URL, e.Scheme, e.Method, e.ContentType = cmp.Or(e.URL, other.URL), cmp.Or(e.Scheme, other.Scheme), cmp.Or(e.Method, other.Method), cmp.Or(e.ContentType, other.ContentType)
 	e.Enabled, e.Signing = cmp.Or(e.Enabled, other.Enabled), cmp.Or(e.Signing, other.Signing)
@@ -114,7 +114,7 @@ var defaults = Endpoint{
 	ConnectTimeout: 5 * time.Second, RequestTimeout: 15 * time.Second, BlockPrivateNetworks: new(true), Concurrency: 16, DisableAfter: 120 * time.Hour,
 }
 
-// faults gathers what is wrong with settings.
+// faults collects the errors of invalid settings.
 type faults struct {
 	prefix string // of the fields
 	errs   []error
@@ -210,7 +210,7 @@ var denied = []string{
 
 const mostOwnHeaders, mostOwnHeaderBytes = 64, 16 << 10
 
-// checkHeaders judges headers that somebody chose.
+// checkHeaders validates user-supplied headers.
 func checkHeaders(headers map[string]string) error {
 	seen, size := map[string]bool{}, 0
 	for _, name := range slices.Sorted(maps.Keys(headers)) {

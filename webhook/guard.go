@@ -21,8 +21,8 @@ type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// guard dials what may be reached. It judges the very addresses that it dials, all of them before the first: a host with one that is
-// refused is refused.
+// guard dials only allowed addresses. It judges the very addresses that it dials, all of
+// them before the first: a host with any refused address is refused.
 type guard struct {
 	private  bool            // everything may be reached
 	trusted  map[string]bool // canonical hosts whose addresses are not judged

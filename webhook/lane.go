@@ -14,8 +14,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A lane keeps what one endpoint does to its events away from the others: it takes no more handlers than it has room for, and gives up
-// none of them to an endpoint that is known to be away.
+// A lane isolates one endpoint from the others: it takes no more handlers than it has room
+// for, and gives up none of them to an endpoint that is known to be down.
 type lane struct {
 	subscription, key string
 	disableAfter      time.Duration
@@ -56,8 +56,8 @@ const (
 	moment = 250 * time.Millisecond
 )
 
-// An endpoint is stored as failing after failingAfter failures in a row, but not within calmFor after it recovered: one that fails half
-// of its requests would change its state all the time.
+// An endpoint is stored as failing after failingAfter failures in a row, but not within calmFor after it
+// recovered: an endpoint that fails half of its requests would change its state all the time.
 const failingAfter, calmFor = 3, 10 * time.Second
 
 // rememberAfter is how long an endpoint with fewer failures fails before that is stored.
@@ -178,10 +178,10 @@ func putOff(d time.Duration, code, format string, args ...any) error {
 	return mesh.Postpone(d, failure(code, format, args...))
 }
 
-// spread is a random time around d, so that what waits together does not come back together.
+// spread is a random time around d, so that events that wait together do not come back together.
 func spread(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
-// asked is what is left of a pause that the endpoint asked for.
+// asked is the remainder of a pause that the endpoint asked for.
 func (l *lane) asked() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,7 +204,7 @@ func (l *lane) turn() time.Duration {
 	return min(l.next.Sub(now), mostPutOff)
 }
 
-// note takes from an attempt what it says of the endpoint.
+// note updates the endpoint's state from an attempt.
 func (l *lane) note(ctx context.Context, a *Attempt, err error) {
 	if errors.Is(err, errCutOff) {
 		return

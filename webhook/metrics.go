@@ -8,8 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics count what endpoints do, of all subscriptions that they are given to. They are a [prometheus.Collector]: register them once. Labels
-// are subscriptions and the keys of their endpoints; events make none, and those of a subscription are gone when it ends. A scrape asks nobody.
+// Metrics count the endpoint activity of all subscriptions that share them. They are a [prometheus.Collector]: register them once. Labels
+// are subscriptions and the keys of their endpoints; events make none, and those of a
+// subscription are gone when it ends. A scrape queries no server.
 type Metrics struct {
 	attempts, postponed       *prometheus.CounterVec
 	seconds                   *prometheus.HistogramVec
@@ -97,7 +98,7 @@ func (m *Metrics) labelOf(queue string) string {
 	return queue
 }
 
-// forget drops what was counted for a subscription that has ended.
+// forget drops the metrics of a subscription that has ended.
 func (m *Metrics) forget(subscription string) {
 	m.mu.Lock()
 	delete(m.labelled, subscription)
@@ -164,7 +165,7 @@ func (m meters) setState(st State) {
 	m.disabled.WithLabelValues(m.subscription, m.endpoint).Set(value)
 }
 
-// codeOf is an error's code without what all of this package have in common.
+// codeOf is an error's code without this package's common prefix.
 func codeOf(err error) string {
 	a := (*attemptError)(nil)
 	if !errors.As(err, &a) {

@@ -15,7 +15,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A delivery is what one event is sent with: an endpoint's settings, and what the event's own headers say otherwise.
+// A delivery holds the settings for sending one event: the endpoint's, overridden by the event's headers.
 type delivery struct {
 	Endpoint
 	key    string // of the endpoint
@@ -28,7 +28,7 @@ type delivery struct {
 	unwanted bool // the event itself says that it is not to be sent
 }
 
-// request makes what is sent at one attempt: the same id and the same bytes each time, with a new timestamp and signature.
+// request builds the request of one attempt: the same id and the same bytes each time, with a new timestamp and signature.
 func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, d.Method, d.url.String(), bytes.NewReader(e.Payload))
 	if err != nil {

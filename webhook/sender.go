@@ -22,7 +22,7 @@ type Sender struct {
 // lookPushed is how often a sender reads the state, of whose changes it is told anyway.
 const lookPushed = time.Minute
 
-// NewSender makes one that begins with a known state. Consumers, Types, Match and Start do not count: the queue has chosen the events.
+// NewSender returns a sender that starts from a known state. Consumers, Types, Match and Start do not count: the queue has chosen the events.
 func NewSender(cfg TapConfig, shared *Client, st State) (*Sender, error) {
 	h, err := cfg.handler(false, shared)
 	if err != nil {
@@ -55,7 +55,7 @@ func (s *Sender) SetState(st State) {
 	l.takeLocked(st)
 }
 
-// Idle reports whether the sender can be dropped. One that remembers failures, a token or connections is kept for longer.
+// Idle reports whether the sender can be dropped. A sender that remembers failures, a token or connections is kept for longer.
 func (s *Sender) Idle() bool {
 	l, keep := s.route.lane, 2*time.Second
 	l.mu.Lock()

@@ -26,7 +26,7 @@ const (
 	secretPrefix    = "whsec_" // of secrets as Standard Webhooks has them: base64 follows
 )
 
-// A Message is what a signature covers.
+// A Message is the data that a signature covers.
 type Message struct {
 	Method    string // in capitals
 	Path      string // escaped, as it is sent; "" counts as "/"

@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A State is what is known of an endpoint beside its settings. The processes of a mesh share it.
+// A State is an endpoint's runtime state, as opposed to its settings. The processes of a mesh share it.
 type State struct {
 	Disabled     bool      `json:"disabled,omitempty"` // its events wait
 	Reason       string    `json:"reason,omitempty"`   // why it was disabled, or enabled again
@@ -41,9 +41,9 @@ func (st *State) succeed(at time.Time) bool {
 	return true
 }
 
-// fail notes that a process has met nothing but failures since its latest success, and reports whether that was not known. What another
-// process could deliver meanwhile counts, and so does that somebody enabled the endpoint. Of one that is disabled nothing is noted: people would
-// be told of it again.
+// fail notes that a process has met nothing but failures since its latest success, and reports whether that was
+// not known. Another process's success meanwhile counts, and so does an operator's enabling the endpoint. Nothing
+// is recorded for a disabled endpoint, since that would notify operators again.
 func (st *State) fail(since, worked time.Time) bool {
 	if st.Disabled || st.failsSince(worked) {
 		return false
@@ -71,7 +71,7 @@ func stateKey(subscription, endpoint string) string {
 	return "endpoint." + subscription + "." + endpoint
 }
 
-// Get reads the state of an endpoint; the zero State is that of one that has always worked. The default endpoint is called default.
+// Get reads the state of an endpoint; the zero State means that the endpoint has always worked. The default endpoint is called default.
 func (s States) Get(ctx context.Context, subscription, endpoint string) (State, error) {
 	st, _, err := s.get(ctx, subscription, endpoint)
 	return st, err
@@ -111,7 +111,7 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 	})
 }
 
-// change stores what fn makes of a state, unless it returns false; again when somebody else was faster.
+// change stores the state as fn changes it, unless fn returns false. It retries after a conflict.
 func (s States) change(ctx context.Context, subscription, endpoint string, fn func(*State) bool) (State, error) {
 	for range 10 {
 		st, revision, err := s.get(ctx, subscription, endpoint)

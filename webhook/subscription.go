@@ -26,18 +26,18 @@ type Config struct {
 	Endpoint  Endpoint            // the default endpoint, and what the others have where they say nothing
 	Endpoints map[string]Endpoint // by key: 1 to 128 of A-Z a-z 0-9 _ - . An event goes to the one named like its type
 
-	// RefuseOverrides turns off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled, by which whoever writes
-	// events sends them where they like: an event that has one is a dead letter.
+	// RefuseOverrides turns off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled,
+	// which let a writer send events to any URL: an event that has one is a dead letter.
 	RefuseOverrides bool
 
 	Client     ClientConfig // of all endpoints; theirs are ConnectTimeout, AllowPrivateNetworks and AllowedHosts
 	MaxRetries int          // attempts for events that bring no number of their own; default 300, with the default Backoff about a day
 	Backoff    mesh.Backoff // see [mesh.Subscription]
 
-	// Mesh keeps the states of endpoints, so that one that was disabled is so in all processes and after a restart. Without it each
+	// Mesh keeps the states of endpoints, so that a disabled endpoint stays disabled in all processes and after a restart. Without it each
 	// process keeps its own until it ends.
 	Mesh *mesh.Mesh
-	// Observe is told of each attempt, by the goroutine that made it; default: nobody.
+	// Observe, if set, is called for each attempt by the goroutine that made it.
 	Observe func(*Attempt)
 	Metrics *Metrics // default: none
 	Logger  zerolog.Logger
@@ -73,8 +73,8 @@ type route struct {
 	lane *lane
 }
 
-// Subscription delivers the events of a consumer to its endpoints, and owns the consumer: what the receiver answers is the event's status.
-// What is wrong with the settings is told by [mesh.Mesh.Run], all at once.
+// Subscription delivers the events of a consumer to its endpoints, and owns the consumer: the receiver's response decides the event's status.
+// [mesh.Mesh.Run] reports all invalid settings at once.
 func Subscription(cfg Config) mesh.Subscription {
 	if cfg.Consumer == "" {
 		cfg.Consumer = defaultConsumer
@@ -190,7 +190,7 @@ func (h *handler) foreign(u *url.URL, e *Endpoint) *lane {
 	return l
 }
 
-// handle delivers one event, or says when it is to come again.
+// handle delivers one event, or says when to retry it.
 func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	to, l, err := h.choose(&d.Event)
 	if err != nil {
@@ -259,7 +259,7 @@ func (h *handler) untransformed(d *mesh.Delivery[[]byte], cause error) error {
 	return err
 }
 
-// close ends connections and metrics that nobody uses any more.
+// close releases unused connections and metrics.
 func (h *handler) close() {
 	h.cfg.Metrics.forget(h.cfg.Name)
 	for _, r := range h.endpoints {

@@ -40,8 +40,8 @@ type TapConfig struct {
 //
 //	m.Handle(webhook.Tap(cfg)...)
 //
-// The headers by which events choose and change their own endpoint do not count here. While the endpoint is disabled or away its events wait
-// in the stream, as long as that keeps them; what it missed, the outbox's Operator.Refill brings.
+// The headers by which events choose and change their own endpoint do not count here. While the endpoint is disabled or unreachable its
+// events wait in the stream, as long as that keeps them; the outbox's Operator.Refill republishes missed events.
 func Tap(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(false, nil)
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {

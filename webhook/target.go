@@ -18,7 +18,7 @@ func (e *RefusedError) Error() string { return "webhook: refused: " + e.Reason }
 
 func refused(reason string) error { return &RefusedError{reason} }
 
-// checkURL judges what can be judged without the name service, and returns the host in its canonical form.
+// checkURL runs the checks that need no DNS lookup, and returns the host in its canonical form.
 func checkURL(u *url.URL) (host string, err error) {
 	switch {
 	case u.Scheme != "http" && u.Scheme != "https":

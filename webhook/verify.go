@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// What is wrong with a request that is not accepted.
+// Reasons for rejecting a request.
 var (
 	ErrUnsigned  = errors.New("webhook: the request has no signature, timestamp or event id")
 	ErrTimestamp = errors.New("webhook: the timestamp is too far from this machine's time")
@@ -33,9 +33,9 @@ var (
 //		…
 //	})
 //
-// Within that time a request can be sent once more by whoever has seen it, and the mesh itself may deliver an event twice:
-// the header Webhook-Event-Id tells. Both [SchemeMesh] and [SchemeStandard] are accepted. A proxy that changes method, path or query
-// breaks a signature of the first.
+// Within that time a request can be replayed by anyone who has seen it, and the mesh itself may deliver an
+// event twice: deduplicate by the header Webhook-Event-Id. Both [SchemeMesh] and [SchemeStandard] are
+// accepted. A proxy that changes method, path or query breaks a signature of the first.
 func Verify(r *http.Request, secrets ...string) ([]byte, error) {
 	return Verifier{Secrets: secrets}.Verify(r)
 }
@@ -116,7 +116,7 @@ func (v Verifier) VerifyMessage(method, target string, header func(name string) 
 	return nil
 }
 
-// Status is the HTTP status that tells the sender what an error of Verify means.
+// Status is the HTTP status with which to answer an error of Verify.
 func Status(err error) int {
 	switch {
 	case err == nil:

@@ -55,7 +55,7 @@ func (e *Env) RequireDispatched(id string) outbox.Row {
 	return row
 }
 
-// RequireGivenUp fails the test unless the event has failed for good, with text in its last error's code or message.
+// RequireGivenUp fails the test unless the event has failed permanently, with text in its last error's code or message.
 func (e *Env) RequireGivenUp(id, text string) outbox.Row {
 	e.tb.Helper()
 	row, _ := e.Event(id)

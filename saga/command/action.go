@@ -17,7 +17,7 @@ const (
 	maxCode   = 64
 )
 
-// check completes the action and reports what cannot be kept of it.
+// check completes the action and reports fields that cannot be stored.
 func (a *Action) check(op string) error {
 	if op == opRunning {
 		a.By = cmp.Or(a.By, "operator")

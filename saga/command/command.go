@@ -31,7 +31,7 @@ type Command struct {
 	ID string `json:"id"`
 	// Consumer is who executes it: 1 to 64 of A-Z a-z 0-9 _ -.
 	Consumer string `json:"consumer"`
-	// Type names what is to be done: tokens of A-Z a-z 0-9 _ - joined by dots, at most 128 bytes.
+	// Type names the action: tokens of A-Z a-z 0-9 _ - joined by dots, at most 128 bytes.
 	Type string `json:"commandType"`
 	// AggregateType and AggregateID name the thing it is done to, as those of a [mesh.Event].
 	AggregateType string `json:"aggregateType"`
@@ -47,7 +47,7 @@ type Command struct {
 	Headers map[string]string `json:"headers,omitempty"`
 	// TraceID ties the command to the request that caused it; default: the context's, else a new one.
 	TraceID string `json:"traceId"`
-	// TraceParent and TraceState are the W3C trace context of whoever enqueued it.
+	// TraceParent and TraceState are the W3C trace context of the caller that enqueued the command.
 	TraceParent string `json:"traceParent,omitempty"`
 	TraceState  string `json:"traceState,omitempty"`
 	// MaxRetries is how many failures exhaust the command; default 10, at most 1000. [mesh.NoRetries] and 1 mean one attempt,
@@ -57,7 +57,7 @@ type Command struct {
 	// operator's decision ends the delay.
 	NotBefore time.Time `json:"notBefore,omitzero"`
 
-	// What follows is set by this package, not by whoever enqueues.
+	// The following fields are set by this package, not by the caller.
 
 	Status string `json:"status"`
 	// RetryCount is the history of the command: it only grows. RetriesBefore of it do not count against MaxRetries any
@@ -69,10 +69,10 @@ type Command struct {
 	ErrorCode     string    `json:"errorCode,omitempty"` // of the last failure
 	ErrorMessage  string    `json:"errorMessage,omitempty"`
 
-	// Epoch grows with each claim and each operator's decision. Who holds an older one writes nothing any more.
+	// Epoch grows with each claim and each operator's decision. A holder of an older epoch can no longer write.
 	Epoch uint64 `json:"epoch"`
-	// LockedBy is the instance, or the operator, that has the running command, since LockedAt. Until LeaseUntil nobody
-	// else may claim it.
+	// LockedBy is the instance, or the operator, that has the running command, since
+	// LockedAt. The command cannot be claimed again before LeaseUntil.
 	LockedBy   string    `json:"lockedBy,omitempty"`
 	LockedAt   time.Time `json:"lockedAt,omitzero"`
 	LeaseUntil time.Time `json:"leaseUntil,omitzero"`
@@ -118,8 +118,8 @@ func (c *Command) event() mesh.Event {
 	}
 }
 
-// prepare is a new command as it is stored, with what its writer left open, and without what is not the writer's to set.
-// What is wrong with it is reported as [mesh.FieldError]s and [mesh.KeyError]s joined.
+// prepare returns a new command as it is stored: with defaults filled in, and without the fields that the caller may not set.
+// Invalid fields are reported as [mesh.FieldError]s and [mesh.KeyError]s joined.
 func prepare(ctx context.Context, c Command) (Command, error) {
 	e := c.event()
 	e.Trace(ctx)
@@ -191,7 +191,7 @@ func (c *Command) differs(from *Command) bool {
 // settled reports whether nothing is left to be done, unless an operator wants it.
 func (c *Command) settled() bool { return c.Status == StatusSucceeded || c.Status == StatusSkipped }
 
-// due is when somebody has to look at the command next; zero: never, unless an operator decides something.
+// due is when the command next needs an executor; zero: never, unless an operator decides something.
 func (c *Command) due() time.Time {
 	switch c.Status {
 	case StatusPending:
@@ -225,8 +225,7 @@ func (c *Command) addAttempt(a mesh.Attempt) {
 	}
 }
 
-// encode is the document, at most limit bytes long. Of one that grew beyond by its history the oldest attempts go, then the
-// texts of errors.
+// encode is the document, at most limit bytes long. If its history makes it too long, the oldest attempts are dropped, then the error texts.
 func (c Command) encode(limit int) ([]byte, error) {
 	c.Headers = withOutboxes(c.Headers, c.Outboxes)
 	for {

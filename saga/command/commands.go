@@ -10,31 +10,31 @@ import (
 	"jetmesh/mesh"
 )
 
-// Commands enqueues commands and operates them. Each of its writes is a compare-and-set: of two that meet, one wins, and
-// the other one sees what the first has done. Its methods are safe for concurrent use.
+// Commands enqueues commands and operates them. Each write is a compare-and-set: of two concurrent writes
+// one wins, and the other sees its result. Its methods are safe for concurrent use.
 type Commands struct {
 	Mesh *mesh.Mesh
 	// Retention is how long a command that succeeded or was skipped is remembered, and its key with it; default 30 d, at least
-	// 1 s, in whole seconds. Whoever settles a command decides: give executors and operators the same. Commands that are
-	// not settled are never forgotten.
+	// 1 s, in whole seconds. The setting of the process that settles a command applies: give executors
+	// and operators the same value. Commands that are not settled are never forgotten.
 	Retention time.Duration
-	// ClaimTimeout is how long an operator has what he marked running; default 10 min, from 1 s to 1000 h.
+	// ClaimTimeout is how long an operator holds a command after marking it running; default 10 min, from 1 s to 1000 h.
 	ClaimTimeout time.Duration
 }
 
-// Enqueued is what became of a command given to [Commands.Enqueue] or [EnqueueTx].
+// Enqueued is the result of [Commands.Enqueue] or [EnqueueTx].
 type Enqueued struct {
 	Command  Command // as it is stored
 	Revision uint64  // of its document; 0 from EnqueueTx
 	// Existed: a command of this idempotency key (or id) was there already. Command is that one, and nothing was written.
 	Existed bool
-	// Differs: the one that existed has another payload, content type, consumer, type or aggregate than the one given.
+	// Differs: the existing command has another payload, content type, consumer, type or aggregate than the one given.
 	Differs bool
 }
 
-// Enqueue stores a command and wakes its executors. What is wrong with it is reported before anything is stored, as
-// [mesh.FieldError]s and [mesh.KeyError]s joined. A key that is known already is no error, see [Enqueued]. A new command is refused with
-// [ErrFull] while the bucket is nine tenths full.
+// Enqueue stores a command and wakes its executors. An invalid command is reported before anything is stored,
+// as [mesh.FieldError]s and [mesh.KeyError]s joined. A key that is known already is no error, see [Enqueued]. A
+// new command is refused with [ErrFull] while the bucket is nine tenths full.
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
 	return c.enqueue(ctx, cmd, "")
 }
@@ -92,7 +92,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 	return Enqueued{}, fmt.Errorf("command: enqueue %s: %w", cmd.ID, ErrConflict)
 }
 
-// hintError leaves of a hint that failed what takes a person to mend: the command is stored, and a sweep hints at it again.
+// hintError drops a hint's error unless it needs an operator: the command is stored, and a sweep republishes the hint.
 func hintError(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return err
@@ -109,7 +109,7 @@ func (c Commands) Get(ctx context.Context, id string) (Command, uint64, error) {
 // An Action says who decides something and why; both are kept in the command.
 type Action struct {
 	By, Reason string
-	// ID of the job or request, where it has one: by it [Commands.ReplayMany] knows what it has done already.
+	// ID of the job or request, if any. [Commands.ReplayMany] uses it to recognise targets that it has already replayed.
 	ID string
 	// Revision, unless it is 0, is that of the document that the decision was made about. If it is not the present one
 	// any more, nothing is decided: [ErrConflict].
@@ -126,14 +126,13 @@ func (c Commands) Running(ctx context.Context, id string, a Action) (Command, ui
 	return c.do(ctx, opRunning, id, a)
 }
 
-// Succeed marks a pending, running or failed command as done. A handler that is running may finish; what it comes to is
-// dropped.
+// Succeed marks a pending, running or failed command as done. A running handler may finish, but its result is dropped.
 func (c Commands) Succeed(ctx context.Context, id string, a Action) (Command, uint64, error) {
 	return c.do(ctx, opSucceed, id, a)
 }
 
 // Fail marks a pending, running or failed command failed like a failed handler does: retryCount + 1, and another attempt
-// while the budget lasts. What a handler that is running comes to is dropped.
+// while the budget lasts. The result of a running handler is dropped.
 func (c Commands) Fail(ctx context.Context, id string, a Action) (Command, uint64, error) {
 	return c.do(ctx, opFail, id, a)
 }
@@ -143,7 +142,7 @@ func (c Commands) Replay(ctx context.Context, id string, a Action) (Command, uin
 	return c.do(ctx, opReplay, id, a)
 }
 
-// Skip makes a pending or failed command unnecessary. One that is running is refused: mark it first.
+// Skip makes a pending or failed command unnecessary. A running command is refused: mark it first.
 func (c Commands) Skip(ctx context.Context, id string, a Action) (Command, uint64, error) {
 	return c.do(ctx, opSkip, id, a)
 }

@@ -25,12 +25,12 @@
 // # Claims
 //
 // Each change of a document is a compare-and-set, and each claim and each decision of an operator raises its epoch. A claim
-// ends with its lease; a handler that runs longer extends it. Who was stopped over his lease, or overruled by an operator, writes
-// nothing any more: his result is dropped, and his handler's context ends with [ErrFenced]. It may have had its effect all
-// the same, so handlers are idempotent by the command's key.
+// ends with its lease; a handler that runs longer extends it. An executor whose lease has expired, or that an operator
+// overruled, can no longer write: its result is dropped, and its handler's context ends with [ErrFenced]. The handler
+// may have had its effect all the same, so handlers are idempotent by the command's key.
 //
 // A lease that ends without an outcome counts as a failure, [CodeClaimExpired]; the fifth in a row exhausts the command, as one
-// that kills its process. All times in documents are told by the clock of the NATS server, as [mesh.Mesh.Now] knows it, and
+// that kills its process. All times in documents come from the clock of the NATS server, as [mesh.Mesh.Now] knows it, and
 // compared with that alone.
 //
 // # Hints
@@ -38,21 +38,22 @@
 // A message in the stream MESH_COMMANDS, mesh.commands.<consumer>.<commandType>, wakes an executor. It is a hint: it holds the
 // id, and the document decides. A hint that comes twice finds nothing to do. One that is lost, by a crash between the two
 // writes or with the stream's store, is published again by the sweep of an [Executor] or a [Sweeper]: they watch the
-// headers of all documents for what is due.
+// headers of all documents for due commands.
 //
-// # The end
+// # Retention
 //
 // A command that succeeded or was skipped is forgotten by the server after the retention, 30 days by default, by a lifetime of
-// its own message. Until then its key gives back the command that was. A message that takes its place, as that of a
-// replay, has none: what is not settled is never forgotten. Rows of an outbox live shorter, so the event of an [EnqueueTx]
+// its own message. Until then its key returns the existing command. A message that takes its place, as that of a
+// replay, has none: an unsettled command is never forgotten. Rows of an outbox live shorter, so the event of an [EnqueueTx]
 // that is delivered late does not bring a finished command back.
 //
-// When the bucket is half full, a [Sweeper] reduces the oldest commands that succeeded to what keeps them from being done again. When it is
-// nine tenths full, new commands are refused with [ErrFull]: claims and outcomes of those that exist need the rest.
+// When the bucket is half full, a [Sweeper] reduces the oldest commands that succeeded to the fields
+// that keep them from being done again. When it is nine tenths full, new commands are refused with
+// [ErrFull]: claims and outcomes of existing commands need the rest.
 //
 // # A lost store
 //
 // The documents go with JetStream's store. The row of a command that [EnqueueTx] wrote stays in its outbox until the command
-// has ended, and then makes it again. The bridge and the sweeps tell the outbox how the command stands. A command that comes back
-// begins anew, as pending. Commands of [Commands.Enqueue] have no row.
+// has ended, and then makes it again. The bridge and the sweeps report the command's status to the outbox. A
+// restored command starts over as pending. Commands of [Commands.Enqueue] have no row.
 package command

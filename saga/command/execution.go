@@ -18,8 +18,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// ErrFenced is the cause of a handler's context that ended because somebody else has decided about the command: what the
-// handler comes to is dropped.
+// ErrFenced is the cause with which a handler's context ends when an operator or another
+// executor has taken over the command. The handler's result is dropped.
 var ErrFenced = errors.New("command: the claim on the command was lost")
 
 // An execution is one claimed command in the hands of its handler.
@@ -165,7 +165,7 @@ func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 	return held, nil
 }
 
-// settle stores what the handler came to, and answers the hint after that.
+// settle stores the handler's result, and answers the hint after that.
 func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh.Failure, took time.Duration) {
 	x := e.s.x
 	if handling.Err() != nil && f != nil {

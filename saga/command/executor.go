@@ -53,7 +53,7 @@ type Executor struct {
 	at       map[string]*execution // at work here, by command id
 }
 
-// abandonAfter is what a handler gets, once its context ended at the timeout, to return by itself.
+// abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.
 const abandonAfter = 2 * time.Second
 
 // NewExecutor makes an executor. It starts nothing and never closes the mesh's connection; the mesh need not run.
@@ -65,7 +65,7 @@ func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	return &Executor{m: m, s: store{m}, cfg: cfg, log: log, flood: logging.Flood{Log: log}, meters: newMeters(), at: map[string]*execution{}}
 }
 
-// Handle adds handlers; what is wrong with them is reported by [Executor.Run], all at once. It panics when Run was
+// Handle adds handlers. [Executor.Run] reports all invalid handlers at once. It panics when Run was
 // already called.
 func (x *Executor) Handle(handlers ...Handler) {
 	x.mu.Lock()
@@ -76,13 +76,13 @@ func (x *Executor) Handle(handlers ...Handler) {
 	x.handlers = append(x.handlers, handlers...)
 }
 
-// Run executes commands until ctx ends. Then it claims no more, lets running handlers finish on a context of their own for
-// up to DrainTimeout, stores what they came to, and returns nil. A handler that was cut off counts no attempt; its
-// command is pending again.
+// Run executes commands until ctx ends. Then it claims no more, lets running handlers finish on a
+// context of their own for up to DrainTimeout, stores their results, and returns nil. A handler
+// that was cancelled counts no attempt; its command is pending again.
 //
-// It returns an error when a setting, a handler or the topology is wrong, or the server denies what it needs at
-// the start, and [nats.ErrConnectionClosed] when the connection was closed for good: see [mesh.KeepConnected]. Other faults
-// of the network and the server it waits out.
+// It returns an error when a setting, a handler or the topology is wrong, or a NATS permission is
+// missing at the start, and [nats.ErrConnectionClosed] when the connection was closed permanently: see
+// [mesh.KeepConnected]. Other faults of the network and the server it waits out.
 func (x *Executor) Run(ctx context.Context) error {
 	x.mu.Lock()
 	if x.running {
@@ -189,7 +189,7 @@ func (x *Executor) start(ctx context.Context, by map[string]*served) error {
 	return nil
 }
 
-// logDenied logs answers to hints that are denied, for which nobody waits: the hints come again and again, and nothing is lost.
+// logDenied logs denied acks of hints, which no caller waits for. The hints keep being redelivered, and nothing is lost.
 func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 	var last atomic.Int64
 	return func(e *mesh.PermissionError) bool {

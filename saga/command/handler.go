@@ -23,12 +23,12 @@ type Handler struct {
 	err                   error
 }
 
-// On makes a handler for one command type of a consumer. fn returns nil for success, an error to be called again later, or
-// what [mesh.Permanent] or [mesh.RetryAfter] make of an error. It may run more than once for the same command, also at
-// the same time when its process was stopped over its lease, and must be idempotent by the idempotency key, or the id
-// of a command without one. Its context carries the command's trace id, and ends at the executor's Timeout, or when
-// somebody else has decided about the command. The payload is decoded from JSON into T; fields that T does not have
-// are ignored. One that does not decode fails for good.
+// On makes a handler for one command type of a consumer. fn returns nil for success, an error to be called again later,
+// or an error wrapped by [mesh.Permanent] or [mesh.RetryAfter]. It may run more than once for the same command, also at
+// the same time when its process was stopped over its lease, and must be idempotent by the idempotency key, or the id of
+// a command without one. Its context carries the command's trace id, and ends at the executor's Timeout, or when the
+// claim on the command is lost. The payload is decoded from JSON into T; fields that T does not have are ignored. A
+// payload that does not decode fails the command permanently.
 func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T]) error) Handler {
 	if fn == nil {
 		return OnRaw(consumer, commandType, nil)

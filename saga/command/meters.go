@@ -15,7 +15,7 @@ var attemptOutcomes = [...]string{"succeeded", "failed", "exhausted", "uncounted
 // noHandler labels commands for whose type no handler is registered. No command type has parentheses.
 const noHandler = "(none)"
 
-// meters are what an executor counts while it works. Labels are what is registered in the code: commands make none.
+// meters are an executor's metrics. Labels come from the registered handlers, never from commands.
 type meters struct {
 	outcomes *prometheus.CounterVec
 	duration *prometheus.HistogramVec
@@ -41,8 +41,8 @@ func newMeters() meters {
 	}
 }
 
-// Collector tells Prometheus what the executor does. Register it once; a second executor in one process needs
-// [prometheus.WrapRegistererWith]. A scrape asks nobody.
+// Collector exports the executor's Prometheus metrics. Register it once; a second executor in one process needs
+// [prometheus.WrapRegistererWith]. A scrape queries no server.
 func (x *Executor) Collector() prometheus.Collector { return collector{&x.meters} }
 
 type collector struct{ m *meters }

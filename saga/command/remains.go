@@ -40,7 +40,7 @@ func (c *Command) remains() ([]byte, error) {
 	}})
 }
 
-// recall gives a command what is left of it. Of one that is whole there is nothing to recall.
+// recall fills in a trimmed command from its remains. An untrimmed command is left unchanged.
 func (w was) recall(c *Command) {
 	if len(w) < wasAll {
 		return
@@ -52,7 +52,7 @@ func (w was) recall(c *Command) {
 	c.UpdatedAt, c.ExpiresAt = c.SettledAt, c.SettledAt.Add(time.Duration(number(wasExpires))*time.Second)
 }
 
-// digest tells a payload from others, where nobody makes one on purpose.
+// digest tells payloads apart, but does not resist deliberate collisions.
 func (c *Command) digest() string {
 	sum := sha256.Sum256(append([]byte(c.ContentType+"\x00"), c.Payload...))
 	return base64.RawURLEncoding.EncodeToString(sum[:6])

@@ -19,13 +19,13 @@ type Target struct {
 // decisionsAtOnce bounds the decisions of one call that are under way.
 const decisionsAtOnce = 16
 
-// ReplayMany is [Commands.Replay] for many; the answer has an error, or nil, for each target. With an [Action.ID] a call may
-// be repeated after a fault or a crash: what it has replayed before is not replayed again, and is no error.
+// ReplayMany is [Commands.Replay] for many; the answer has an error, or nil, for each target. With an [Action.ID] a call may be
+// repeated after a fault or a crash: a command that it has replayed before is not replayed again, and is no error.
 func (c Commands) ReplayMany(ctx context.Context, targets []Target, a Action) []error {
 	return c.DecideMany(ctx, OpReplay, targets, a)
 }
 
-// DecideMany does what [Commands.ReplayMany] does for any of [OpReplay], [OpSkip], [OpFail] and [OpSucceed].
+// DecideMany is [Commands.ReplayMany] for any of [OpReplay], [OpSkip], [OpFail] and [OpSucceed].
 func (c Commands) DecideMany(ctx context.Context, op string, targets []Target, a Action) []error {
 	errs := make([]error, len(targets))
 	var doing errgroup.Group

@@ -229,8 +229,8 @@ func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) 
 	return Command{}, 0, ErrConflict
 }
 
-// take stores a claim. Without an answer it goes on trying for half a lease: a claim that is stored, and that nobody knows
-// for his own, would wait for its end and count as an attempt.
+// take stores a claim. Without an answer it goes on trying for half a lease: a claim that is stored, and
+// that no executor knows as its own, would wait for its end and count as an attempt.
 func (s *served) take(ctx context.Context, next Command, revision uint64) (uint64, error) {
 	until := now(s.x.m).Add(s.x.keep.claim / 2)
 	write := uuid.NewString()
@@ -254,7 +254,7 @@ func (s *served) later(msg jetstream.Msg, cmd *Command) {
 	s.answer(msg.NakWithDelay(min(max(at.Sub(now(s.x.m)), time.Millisecond), time.Hour)))
 }
 
-// answer notes an answer that was not sent: the hint comes again, and finds what there is.
+// answer logs an ack or nak that was not sent. The hint is redelivered, and the document decides.
 func (s *served) answer(err error) {
 	if err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 		s.log.Debug().Err(err).Msg("cannot ack or nak a command hint")

@@ -58,7 +58,7 @@ func (e *StateError) Error() string {
 // ErrNotFound: there is no command of that id, or it was settled so long ago that it is forgotten.
 var ErrNotFound = errors.New("command: no such command")
 
-// ErrConflict: the command is not the one that the decision was made about, somebody else changed it meanwhile.
+// ErrConflict means that the command has changed since the decision about it was made.
 var ErrConflict = errors.New("command: the command was changed concurrently")
 
 // CodeClaimExpired is the error code of an attempt whose process gave no sign of life until its lease ended. After five such

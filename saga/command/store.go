@@ -43,7 +43,7 @@ func (k *keeping) complete() error {
 // documentRoom is kept free of max_payload for the headers of a document.
 const documentRoom = 2 << 10
 
-// writeTimeout is short, since a server that dies takes its answer with it; what was written is recognised.
+// writeTimeout is short, since a server that dies takes its answer with it; a repeated write is recognised.
 const writeTimeout = 2 * time.Second
 
 // Headers of a document. hdrIndex is what a sweep needs to know without reading the payload: status, consumer, type, epoch,
@@ -117,7 +117,7 @@ func (s store) put(ctx context.Context, c Command, revision uint64) (uint64, err
 	return s.write(ctx, uuid.NewString(), c, revision)
 }
 
-// write is put for one that may be tried again under its name: what was stored before without an answer is found then.
+// write is put for a named write that may be retried: a retry recognises an earlier try whose reply was lost.
 func (s store) write(ctx context.Context, write string, c Command, revision uint64) (uint64, error) {
 	data, err := c.encode(int(s.m.Conn().MaxPayload()) - documentRoom)
 	if err != nil {
@@ -126,7 +126,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	msg := &nats.Msg{Subject: s.subject(c.ID), Data: data, Header: nats.Header{hdrIndex: {indexOf(&c)}, hdrWrite: {write}, hdrOutboxes: {strings.Join(c.Outboxes, " ")}}}
 	opts := []jetstream.PublishOpt{jetstream.WithExpectLastSequencePerSubject(revision)}
 	if c.settled() {
-		// Only what is settled has an end; the next write of the document, as of a replay, takes its place and has none.
+		// Only a settled command expires; the next write of the document, as of a replay, takes its place and does not expire.
 		opts = append(opts, jetstream.WithMsgTTL(max(c.ExpiresAt.Sub(c.UpdatedAt).Round(time.Second), time.Second)))
 	}
 	writing, cancel := context.WithTimeout(ctx, writeTimeout)
@@ -138,7 +138,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) || ctx.Err() != nil {
 		return 0, fmt.Errorf("command: write command %s: %w", c.ID, err)
 	}
-	// The client repeats a publish that was not answered; then the first one may be what was in its way.
+	// The client repeats a publish that was not answered; then the first one may have caused the conflict.
 	var last *jetstream.RawStreamMsg
 	stream, lookErr := s.m.Open(ctx, s.stream())
 	if lookErr == nil {
@@ -166,7 +166,7 @@ func (s store) hint(ctx context.Context, consumer, commandType, id string) error
 	return nil
 }
 
-// An index is what the headers of a document say of it.
+// An index is the summary in a document's headers.
 type index struct {
 	status, consumer, commandType string
 	epoch                         uint64

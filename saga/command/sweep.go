@@ -19,17 +19,17 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Sweeper hints again at commands that are due and whose hint was lost: by a crash between document and hint, with
-// the stream's store, or because nobody was there to hear of a retry or a lease that ended. It also tells outboxes of the commands
-// that have ended, which they would bring back else if the store of JetStream was lost. Each [Executor] sweeps for
-// its own consumers; a Sweeper does so for all that have, or had, an executor, and makes room in a bucket that is half full.
+// A Sweeper republishes hints for commands that are due and whose hint was lost: by a crash between document and hint, with the stream's
+// store, or because no executor was running when a retry came due or a lease expired. It also tells outboxes of the commands that have
+// ended, which they would bring back else if the store of JetStream was lost. Each [Executor] sweeps for its own consumers; a Sweeper
+// does so for all that have, or had, an executor, and makes room in a bucket that is half full.
 type Sweeper struct {
 	Mesh     *mesh.Mesh
 	Interval time.Duration // between sweeps; default 10s, at least 10ms
 	Logger   zerolog.Logger
 }
 
-// Run sweeps until ctx ends. It returns [nats.ErrConnectionClosed] when the connection was closed for good.
+// Run sweeps until ctx ends. It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (s Sweeper) Run(ctx context.Context) error {
 	s.Interval = cmp.Or(s.Interval, defaultSweep)
 	if s.Interval < 10*time.Millisecond {
@@ -102,7 +102,7 @@ func (w *sweep) run(ctx context.Context) {
 	}
 }
 
-// begin forgets everything: it comes again.
+// begin clears the state: all documents are read again.
 func (w *sweep) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -138,7 +138,7 @@ func (w *sweep) told() uint64 {
 	return w.teller.told(w.taken)
 }
 
-// tell has the command's outboxes told what they may not know.
+// tell has the command's status reported to its outboxes.
 func (w *sweep) tell(id string, i *index, msg *read.Message) {
 	_, known := w.open[id]
 	switch {
@@ -153,7 +153,7 @@ func (w *sweep) tell(id string, i *index, msg *read.Message) {
 	}
 }
 
-// hint publishes hints at what is due. Where hints wait already, nothing was lost: executors are busy, or not there.
+// hint publishes hints for due commands. Where hints wait already, nothing was lost: executors are busy, or not there.
 func (w *sweep) hint(ctx context.Context) error {
 	now := now(w.s.m)
 	due := map[string]map[string]*openCommand{}
@@ -210,7 +210,7 @@ func logFault(log zerolog.Logger, err error) *zerolog.Event {
 	return logging.Retry(log, err)
 }
 
-// closedError is what ends a Run whose context has not ended.
+// closedError is the error that ends a Run whose context has not ended.
 func closedError(nc *nats.Conn) error {
 	if nc.IsClosed() {
 		return fmt.Errorf("command: %w", nats.ErrConnectionClosed)

@@ -25,14 +25,14 @@ const (
 // ErrFull: the bucket of commands has no room for new ones. Those that exist go on.
 var ErrFull = errors.New("command: the bucket of compensation commands is 90% full and takes no new commands: execute or skip waiting commands, or enlarge the bucket")
 
-// fuller reports whether a bucket holds more than a share of what it may.
+// fuller reports whether a bucket holds more than a share of its limit.
 func fuller(info *jetstream.StreamInfo, share float64) bool {
 	most := info.Config.MaxBytes
 	return most > 0 && float64(info.State.Bytes) > share*float64(most)
 }
 
-// A trimmer makes room in the bucket. It goes through the documents in the order in which they were written: what it has trimmed, and what
-// settles later, is written behind its place.
+// A trimmer makes room in the bucket. It goes through the documents in the order in which they were
+// written: trimmed documents, and those that settle later, are written after its position.
 type trimmer struct {
 	w       *sweep
 	created time.Time // of the bucket
@@ -95,7 +95,7 @@ func (t *trimmer) trim(ctx context.Context) error {
 	return nil
 }
 
-// trim leaves of a command that succeeded what keeps it from being done again, for as long as it was to be remembered.
+// trim reduces a succeeded command to the fields that keep it from being done again, for as long as it was to be remembered.
 func (s store) trim(ctx context.Context, stream jetstream.Stream, id string) error {
 	c, revision, err := s.getFrom(ctx, stream, id)
 	left := c.ExpiresAt.Sub(now(s.m)).Round(time.Second)

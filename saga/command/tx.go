@@ -24,11 +24,11 @@ const (
 const bridgeRetries = 1000
 
 // EnqueueTx writes a command in the caller's transaction: it exists if, and only if, the transaction commits. It goes through
-// the outbox, as an event for [BridgeConsumer], which a process that runs [Bridge] turns into the command. What is wrong
-// with the command is reported before anything is written, and leaves the transaction usable.
+// the outbox, as an event for [BridgeConsumer], which a process that runs [Bridge] turns into the command. An
+// invalid command is reported before anything is written, and leaves the transaction usable.
 //
-// Existed and Differs tell of the outbox: the same command was written there before. One that was enqueued in another way,
-// or whose row was purged, is known only by the bridge, which leaves it as it is; if it differs, a warning says so.
+// Existed and Differs refer to the outbox: the same command was written there before. A command that was enqueued in another way, or
+// whose row was purged, is known only by the bridge, which leaves it as it is; if it differs, a warning says so.
 func EnqueueTx(ctx context.Context, tx pgx.Tx, cmd Command) (Enqueued, error) {
 	return EnqueueTxIn(ctx, tx, outbox.DefaultSchema, cmd)
 }
@@ -39,7 +39,7 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	if err != nil {
 		return Enqueued{}, err
 	}
-	// Without what only the document has.
+	// Without the fields that only the document has.
 	data, err := json.Marshal(cmd)
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: encode: %w", err)
@@ -64,7 +64,7 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	return e, nil
 }
 
-// Bridge is the subscription that turns what [EnqueueTx] wrote into commands. One process of a mesh at least must run it
+// Bridge is the subscription that turns the events that [EnqueueTx] wrote into commands. One process of a mesh at least must run it
 // (jetmesh serve does), in a [mesh.Mesh] of its own or among others.
 func Bridge(c Commands) mesh.Subscription {
 	s := mesh.OnRaw(BridgeConsumer, BridgeType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {

@@ -63,7 +63,7 @@ func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 }
 
 // Run keeps the view up to date until ctx ends. Faults it waits out with growing pauses, while the view says that it is stale.
-// It returns [nats.ErrConnectionClosed] when the connection was closed for good.
+// It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
 	ctx, stop := v.s.m.UntilClosed(ctx)
 	defer stop()
@@ -121,7 +121,7 @@ func (v *View) recall(id string) *viewed {
 	return &viewed{Command: Command{ID: id, Status: StatusSucceeded, CreatedAt: time.Unix(0, t.created).UTC(), UpdatedAt: settled, SettledAt: settled, ExpiresAt: time.Unix(0, t.expires).UTC()}}
 }
 
-// listed is a document without what a list leaves out, which is not decoded.
+// listed is the part of a document that lists show; the rest is not decoded.
 type listed struct {
 	*Command
 	Payload  skipped `json:"payload"`
@@ -134,7 +134,7 @@ type skipped struct{}
 
 func (*skipped) UnmarshalJSON([]byte) error { return nil }
 
-// insert takes over what was stored, or removed, under an id. It reports whether that is a change to tell of.
+// insert applies the write or removal of a command. It reports whether that is a change to tell of.
 func (v *View) insert(id string, c *viewed, stored bool) (news bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -233,7 +233,7 @@ func (v *View) over(c *viewed, now time.Time) bool {
 	return !c.ExpiresAt.IsZero() && !c.ExpiresAt.After(now)
 }
 
-// Freshness says what an answer is worth now.
+// Freshness reports how current the view's data is.
 func (v *View) Freshness() mesh.Freshness {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -244,9 +244,8 @@ func (v *View) freshness() mesh.Freshness {
 	return mesh.Freshness{AsOf: v.asOf, Stale: time.Since(v.asOf) > fresh}
 }
 
-// List returns one page of commands, the newest first by CreatedAt, without payload, headers and attempts: see
-// [Commands.Get]. limit is 1 to 200; cursor is what the page before returned, "" for the first; the cursor returned is "" on
-// the last page.
+// List returns one page of commands, the newest first by CreatedAt, without payload, headers and attempts: see [Commands.Get]. limit is
+// 1 to 200; cursor comes from the previous page, "" for the first; the cursor returned is "" on the last page.
 func (v *View) List(f Filter, limit int, cursor string) (page []Command, next string, freshness mesh.Freshness, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", mesh.Freshness{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to 200, not %d", limit)}
@@ -309,8 +308,8 @@ func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, mesh.Freshn
 	return list, v.freshness()
 }
 
-// FailedAgain counts the commands that have failed since a job replayed them, and about which nobody has decided since, by their
-// [Command].DecisionID.
+// FailedAgain counts the commands that have failed since a job replayed them, and have
+// had no operator decision since, by their [Command].DecisionID.
 func (v *View) FailedAgain() map[string]int {
 	v.rlock()
 	defer v.mu.RUnlock()

@@ -14,7 +14,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// An Attempt is what is kept of a request to an endpoint.
+// An Attempt is the stored record of a request to an endpoint.
 type Attempt struct {
 	EventID   string        `json:"eventId"`
 	EventType string        `json:"eventType"`
@@ -36,12 +36,12 @@ type Attempt struct {
 	Endpoint string `json:"-"` // its id, in the result of a search
 }
 
-// A Request is what the log keeps of one; the body is the event's.
+// A Request is the logged part of an HTTP request; the body is the event's.
 type Request struct {
 	Headers map[string]string `json:"headers"` // see [webhook.Attempt.RequestHeaders]
 }
 
-// AttemptOf takes over what a request came to.
+// AttemptOf converts a request's result to its stored form.
 func AttemptOf(a *webhook.Attempt) Attempt {
 	kept := Attempt{
 		EventID: a.EventID, EventType: a.Type, Number: a.Number, StartedAt: a.StartedAt.UTC(), Connected: a.Connected, FirstByte: a.FirstByte, Duration: a.Duration,
@@ -60,11 +60,10 @@ func AttemptOf(a *webhook.Attempt) Attempt {
 }
 
 // Attempts are the latest requests to each endpoint: 1000 of the last 7 days, in the stream MESH_WEBHOOK_ATTEMPTS. They are for people to
-// look at: some may be missing that were made while NATS was away. What failed stands in the failure records, too, and none is missing
-// there.
+// look at: some may be missing that were made while NATS was away. Failures are also kept in the failure records, which miss none.
 type Attempts struct{ Mesh *mesh.Mesh }
 
-// Note adds one. It waits for nobody.
+// Note adds one. It does not wait for an ack.
 func (l Attempts) Note(endpoint string, a Attempt) { l.note(endpoint, a, false) }
 
 // note adds a failed one to the log of failures too, if there is such a log.

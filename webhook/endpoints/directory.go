@@ -163,7 +163,7 @@ func (d *directory) wanting(event *mesh.Event) (list []*Endpoint) {
 	return list
 }
 
-// Current is [Registry.List] for callers that ask often: it reads only what has changed since the last call. The endpoints are shared, and must
+// Current is [Registry.List] for callers that ask often: it reads only the changes since the last call. The endpoints are shared, and must
 // not be modified.
 func (r Registry) Current(ctx context.Context) ([]*Endpoint, error) {
 	if err := r.directory.sync(ctx); err != nil {

@@ -13,7 +13,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// An Endpoint is one that an operator made. It holds secrets: its own String shows none, encoding/json shows all.
+// An Endpoint is a webhook endpoint that an operator created. It holds secrets: its own String shows none, encoding/json shows all.
 type Endpoint struct {
 	ID         string   `json:"id"` // made by [Registry.Create]
 	Name       string   `json:"name"`
@@ -39,7 +39,7 @@ type Endpoint struct {
 	QueuedAt time.Time `json:"queuedAt,omitzero"`
 	// Draining says that its durable still delivers the events from before QueuedAt.
 	Draining bool `json:"draining,omitempty"`
-	// DefaultScheme says that nobody chose Settings.Scheme: it is both while all secrets begin with whsec_, else sha256.
+	// DefaultScheme says that Settings.Scheme was left unset: it is both while all secrets begin with whsec_, else sha256.
 	DefaultScheme bool `json:"defaultScheme,omitempty"`
 
 	Settings webhook.Endpoint `json:"settings"` // without those about what may be reached, which are the process's
@@ -63,7 +63,7 @@ func IDOf(subscription string) (id string, ok bool) {
 	return strings.CutPrefix(subscription, subscriptionPrefix)
 }
 
-// Hidden stands for a secret where an endpoint is shown. Given back in its place, it means what was there.
+// Hidden stands for a secret where an endpoint is shown. In an update, it keeps the stored value.
 const Hidden = "…"
 
 // Shown is the endpoint as people may see it: of its URL the host, of its headers the names, and of its secrets when they end.
@@ -87,8 +87,8 @@ func (e Endpoint) Shown() Endpoint {
 	return e
 }
 
-// keepHidden puts back what was given as it is shown, and secrets where none are given. Headers are for the host that they were given for:
-// whoever may change an endpoint could read them else.
+// keepHidden restores masked values, and secrets where none are given. Headers are for the host that
+// they were given for: otherwise anyone who may change an endpoint could read them.
 func (e *Endpoint) keepHidden(old *Endpoint) {
 	if e.Settings.URL == old.Settings.String() {
 		e.Settings.URL = old.Settings.URL
@@ -126,7 +126,7 @@ var (
 	typePattern  = regexp.MustCompile(`^([A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*(\.?\*)?|\*)$`)
 )
 
-// complete fills in defaults and says what is wrong, by field.
+// complete fills in defaults and reports invalid fields.
 func (e *Endpoint) complete() error {
 	var errs []error
 	wrong := func(field, format string, args ...any) {

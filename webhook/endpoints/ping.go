@@ -32,7 +32,7 @@ func Ping(ctx context.Context, m *mesh.Mesh, e Endpoint, client webhook.ClientCo
 	return kept, nil
 }
 
-// restricted are an endpoint's settings with what the process says of what may be reached.
+// restricted are an endpoint's settings with the process's restrictions on hosts.
 func restricted(e webhook.Endpoint, c webhook.ClientConfig) webhook.Endpoint {
 	block := !c.AllowPrivateNetworks
 	e.BlockPrivateNetworks, e.AllowedHosts, e.ConnectTimeout = &block, nil, c.ConnectTimeout

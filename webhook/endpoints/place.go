@@ -55,7 +55,7 @@ func (r Registry) admit(ctx context.Context, e *Endpoint) (queued bool, err erro
 	}
 	all, _ := r.directory.all()
 	if len(all) >= mostEndpoints {
-		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would be that of endpoint %d: there may be %d, remove one", len(all)+1, mostEndpoints)}
+		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, mostEndpoints)}
 	}
 	full := len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= mostDurables
 	_, served, err := m.QueueRunners(ctx)
@@ -106,7 +106,7 @@ func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
 	if err != nil || owner == "" || owner == SubscriptionOf(e.ID) {
 		return err
 	}
-	remedy := fmt.Sprintf("to listen beside it, give a consumer instead of an owner; to replace it, stop it and run `jetmesh subs rm %s`", owner)
+	remedy := fmt.Sprintf("to receive copies, give a consumer instead of an owner; to replace the subscription, stop it and run `jetmesh subs rm %s`", owner)
 	if id, ok := IDOf(owner); ok {
 		remedy = fmt.Sprintf("change that endpoint with `jetmesh webhooks update %s`; if it was just removed, try again in 30 seconds", id)
 	}

@@ -65,8 +65,9 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 	return decode(keyPrefix+id, data, revision)
 }
 
-// Create stores a new endpoint with an id of its own. It is sent what is published from now on. What is wrong with it is told by
-// [mesh.FieldError]s, joined. There may be 20,000 endpoints, of which 200 have a durable; some more if many are made at once.
+// Create stores a new endpoint with an id of its own. The endpoint receives events published from
+// now on. Invalid fields are reported as joined [mesh.FieldError]s. There may be 20,000 endpoints,
+// of which 200 have a durable; some more if many are made at once.
 func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	e.DefaultScheme = e.Settings.Scheme == "" && schemeFor(e.Settings.Secrets) != ""
 	if err := e.complete(); err != nil {
@@ -90,8 +91,8 @@ func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, 
 	return r.put(ctx, e, 0, by)
 }
 
-// Update puts an endpoint in the place of the one of its id, at the revision that was read, 0 for whatever there is. What is given as
-// [Endpoint.Shown] shows it stays what it was, and so do the secrets if none are given.
+// Update puts an endpoint in the place of the one of its id, at the revision that was read, 0 for whatever there is. Fields
+// masked as by [Endpoint.Shown] keep their stored values, and so do the secrets if none are given.
 func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
 		e.keepHidden(old)
@@ -138,7 +139,7 @@ func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Durat
 	})
 }
 
-// Remove deletes an endpoint at the revision that was read, 0 for whatever there is, and returns what it was. Its tap is the caller's to
+// Remove deletes an endpoint at the revision that was read, 0 for any revision, and returns the deleted endpoint. Its tap is the caller's to
 // remove, when no process runs it any more.
 func (r Registry) Remove(ctx context.Context, id string, revision uint64) (Endpoint, error) {
 	old, err := r.at(ctx, id, revision)

@@ -54,7 +54,7 @@ const (
 	gatherChanges = 20 * time.Millisecond // a look goes through all endpoints, so changes share one
 )
 
-// NewRunner reports what is wrong with the settings. It starts nothing and never closes the connection.
+// NewRunner validates the settings and returns a runner. It starts nothing and never closes the connection.
 func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	client, err := webhook.NewClient(cfg.Client)
 	if err != nil {
@@ -103,7 +103,7 @@ type work struct {
 }
 
 // Run delivers until ctx ends, then lets requests end, as [mesh.Mesh.Run] does. It follows endpoints that are made, changed, enabled, disabled and
-// removed meanwhile. Faults of NATS it waits out; when the connection was closed for good, it returns [nats.ErrConnectionClosed].
+// removed meanwhile. It waits out NATS outages; when the connection was closed permanently, it returns [nats.ErrConnectionClosed].
 func (r *Runner) Run(ctx context.Context) error {
 	ctx, stop := r.m.UntilClosed(ctx)
 	defer stop()
