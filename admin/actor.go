@@ -2,7 +2,7 @@ package admin
 
 import "context"
 
-// An Actor is who does something: a token, or in dev anybody.
+// An Actor is the caller of an operation: a token, or an anonymous user in dev.
 type Actor struct {
 	Name    string // of the token, or as a trusted proxy says; "anonymous" in dev
 	TokenID string // "" in dev
@@ -20,7 +20,7 @@ func withActor(ctx context.Context, a Actor) context.Context {
 	return context.WithValue(ctx, actorKey{}, a)
 }
 
-// actorOf is who asks for what a method does.
+// actorOf returns the caller of the current operation.
 func actorOf(ctx context.Context) Actor {
 	a, _ := ctx.Value(actorKey{}).(Actor)
 	return a

@@ -45,18 +45,19 @@ type Config struct {
 	Anonymous bool
 
 	RequestTimeout time.Duration // of a request's work; default 10s, at most 25s
-	MaxInFlight    int           // requests at work at once; default 64. Others are answered 429
+	MaxInFlight    int           // concurrent requests; default 64. Further requests get 429
 	MaxConns       int           // connections at once; default 256
 
-	Notify   notify.Config        // how people are told of failures; its servers, views and Logger are set from here
-	Webhooks webhook.ClientConfig // what a test of a webhook endpoint may reach
+	Notify   notify.Config        // settings of notifications; New sets their servers, views and Logger
+	Webhooks webhook.ClientConfig // limits the addresses that a webhook ping may reach
 
 	// ConsoleURL is where people reach this server, such as https://mesh.example.com: notifications lead there, and consoles of other
 	// databases. TraceURL and RunbookURL are patterns of addresses that a console links to: {traceId}; {consumer} and {eventType}.
 	ConsoleURL, TraceURL, RunbookURL string
-	// HiddenFields are names of JSON fields whose values nobody is shown in payloads.
+	// HiddenFields names the JSON fields whose values are hidden in all payloads.
 	HiddenFields []string
-	// ProxyUserHeader names in the audit log who acts, if a request comes from one of the TrustedProxies. It needs a token all the same.
+	// ProxyUserHeader is the header that names the user for the audit log, in requests from TrustedProxies. Such requests still need a
+	// token.
 	ProxyUserHeader string
 	TrustedProxies  []string // networks such as 10.0.0.0/8
 
@@ -64,15 +65,15 @@ type Config struct {
 	// executors the same.
 	CommandRetention time.Duration
 
-	// BackupKey encrypts the secrets of what people configure in its copy in Postgres: 32 random bytes in base64. Default: none, and secrets are
-	// not copied.
+	// BackupKey encrypts the secrets of rules and webhook endpoints in their copy in Postgres: 32 random bytes in base64. Default: none,
+	// and secrets are not copied.
 	BackupKey string
 
 	Gatherer prometheus.Gatherer // of GET /metrics; default: the metrics of this API and the program's version
 	Logger   zerolog.Logger
 }
 
-// An Admin answers the admin API. [Admin.Run] keeps what it knows up to date, [Admin.Serve] answers.
+// An Admin serves the admin API. [Admin.Run] keeps its state current, and [Admin.Serve] handles requests.
 type Admin struct {
 	Service *Service
 
@@ -86,8 +87,8 @@ type Admin struct {
 	health     *Health
 	metrics    *metrics
 
-	working  chan struct{} // holds one for each request at work
-	refusals *refusals     // of nobody known
+	working  chan struct{} // one slot per request in progress
+	refusals *refusals     // of unauthenticated callers
 	maxBody  int
 }
 
@@ -180,7 +181,7 @@ func New(cfg Config) (*Admin, error) {
 	a.metrics = newMetrics(spec.operations, notifier.Collector(), exhausted{a.Service.CommandView})
 	// A payload in base64, and what stands around it.
 	a.Service.Jobs = newJobs(cfg.Mesh, a.Service.Operator, a.Service.Commands, a.Service.Tokens, log)
-	maxPayload := cmp.Or(cfg.Mesh.Conn().MaxPayload(), 8<<20) // of a server that is away we assume the most that it should have
+	maxPayload := cmp.Or(cfg.Mesh.Conn().MaxPayload(), 8<<20) // while NATS is unreachable, assume the largest recommended limit
 	a.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
 	a.health = &Health{DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh }, Gatherer: cfg.Gatherer, More: a.missing, Logger: log}
 	if cfg.Gatherer == nil {
@@ -194,7 +195,7 @@ func New(cfg Config) (*Admin, error) {
 // Collector has the metrics of the API and of notifications.
 func (a *Admin) Collector() prometheus.Collector { return a.metrics }
 
-// missing says what of this API is not ready yet.
+// missing lists the parts of the API that are not ready yet.
 func (a *Admin) missing() (missing []string) {
 	if !a.cfg.Anonymous && !a.Service.Tokens.ready() {
 		missing = append(missing, "tokens were not read yet")
@@ -208,7 +209,8 @@ func (a *Admin) missing() (missing []string) {
 	return missing
 }
 
-// Run keeps tokens, failure records, jobs, notifications and the copy of what people configured at work until ctx ends. Faults of the servers it waits out.
+// Run watches tokens and failure records, and runs jobs, notifications and the backup, until ctx ends. It waits out outages of
+// Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
 	deaths := sagaDeaths{a.Service.Sagas, a.Service.Notifier, newBucket(a.cfg.Mesh), a.log}
 	taps := endpointTaps{a.service, a.log}
@@ -230,7 +232,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// reconcileEvery is how long durables may disagree with what operators said about their pauses.
+// reconcileEvery bounds how long a durable's pause may differ from the operator's setting.
 const reconcileEvery = 15 * time.Second
 
 func (a *Admin) reconcile(ctx context.Context) error {
@@ -252,8 +254,8 @@ func (a *Admin) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// Serve answers on a listener until ctx ends, then lets requests at work finish, for as long as one may take. It closes the
-// listener. It returns an error when the API is anonymous and the address is not a loopback one.
+// Serve answers on a listener until ctx ends, then lets requests in progress finish within their timeout. It closes the listener. It
+// returns an error when the API is anonymous and the address is not a loopback one.
 func (a *Admin) Serve(ctx context.Context, l net.Listener) error {
 	if a.cfg.Anonymous && !loopback(l.Addr()) {
 		l.Close()
@@ -303,7 +305,7 @@ func (a *Admin) app() *fiber.App {
 	return app
 }
 
-// onlyKnownHosts is for what is answered to everybody.
+// onlyKnownHosts checks the host name on routes that need no token.
 func (a *Admin) onlyKnownHosts(c *fiber.Ctx) error {
 	// Load balancers may ask without one, and browsers never do.
 	if host := string(c.Context().Host()); host != "" && !a.hostAllowed(host) {

@@ -36,7 +36,7 @@ func attemptOfRow(a outbox.Attempt) client.Attempt {
 		Outcome: attemptOutcome(a.ErrorCode), ErrorCode: a.ErrorCode, ErrorMessage: message, Stack: stack}
 }
 
-// deliveryLog has the attempts that were logged, and the one that succeeded, which is logged only where its handler had something to say.
+// deliveryLog returns the logged attempts and the successful one, which is logged only if its handler left a note.
 func deliveryLog(r *outbox.Row, attempts []outbox.Attempt) []client.Attempt {
 	var log []client.Attempt
 	for _, a := range attempts {

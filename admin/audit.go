@@ -20,8 +20,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Audit is the log of who did what: the stream MESH_AUDIT. Before an action begins, an entry says so, and no action begins
-// without; another one says what came of it. Entries hold no payload and no secret. Methods are safe for concurrent use.
+// Audit is the log of operators' actions, in the stream MESH_AUDIT. An action begins only after its entry is stored. A second entry
+// records the outcome. Entries hold no payload and no secret. Methods are safe for concurrent use.
 type Audit struct {
 	m   *mesh.Mesh
 	now func() time.Time
@@ -162,7 +162,7 @@ func (a *Audit) about(ctx context.Context, since time.Time, matches func(*client
 	return list, before <= state.FirstSeq, nil
 }
 
-// shown is an entry as a list shows it: of an action that has ended its end alone, of one that never did, its beginning.
+// shown picks the entry that a list shows for an action: its outcome, or its start if it never ended.
 func (a *Audit) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
 	if e.Outcome != outcomeBegun {
 		ended[e.RequestId] = true

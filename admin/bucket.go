@@ -9,7 +9,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// bucketTimeout bounds what is done in the bucket where nobody waits for it.
+// bucketTimeout bounds background operations on the bucket.
 const bucketTimeout = 3 * time.Second
 
 // bucket is the KV bucket mesh-admin.
@@ -25,8 +25,7 @@ func (b bucket) remove(ctx context.Context, key string, revision uint64) error {
 	return err
 }
 
-// follow tells f of the documents whose keys match a pattern, until ctx ends. set gets each key and what stands there, nil where it was
-// deleted.
+// follow watches the keys that match a pattern until ctx ends. set gets each key and its value, or nil for a deleted key.
 func (b bucket) follow(ctx context.Context, pattern string, set func(key string, data []byte), f read.Follower) {
 	f.Take = func(msg *read.Message) {
 		key := strings.TrimPrefix(msg.Subject, b.Subject(""))
@@ -39,7 +38,7 @@ func (b bucket) follow(ctx context.Context, pattern string, set func(key string,
 	read.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
 }
 
-// family is the kind of a key, for messages: the rest may tell who asked for what.
+// family returns a key's kind, for messages. The rest of the key could identify a caller or a request.
 func family(key string) string {
 	kind, _, _ := strings.Cut(key, ".")
 	return kind

@@ -41,7 +41,7 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 	}
 }
 
-// outboxes are those that have an admin server.
+// outboxes lists the outboxes that have an admin server.
 func (s *service) outboxes(ctx context.Context) ([]client.Outbox, error) {
 	list := []client.Outbox{}
 	err := s.bucket.All(ctx, outboxKey+"*", func(_ string, data []byte, _ uint64) {

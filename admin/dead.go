@@ -46,7 +46,7 @@ func (s *service) replayDeadLetter(ctx context.Context, r in[client.ReplayDeadLe
 	return out{Body: client.Replayed{EventId: done.EventID, Subscription: done.Subscription, Generation: done.Generation}}, nil
 }
 
-// decidesLetter refuses a token that lacks a permission for what the dead letter is about.
+// decidesLetter refuses a token that lacks a permission for the dead letter's event or command.
 func (s *service) decidesLetter(ctx context.Context, seq int64) error {
 	if decides(ctx, command.BridgeConsumer) == nil {
 		return nil

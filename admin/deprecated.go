@@ -10,7 +10,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// What follows is for programs that call operations without HTTP, by the types of package api.
+// This file serves programs that call operations without HTTP, using the types of package api.
 
 var _ api.StrictServerInterface = (*Service)(nil)
 

@@ -19,7 +19,7 @@ func (x *exchange) note(ctx context.Context, outcome string, status int, code, t
 	return x.a.Service.Audit.write(ctx, e)
 }
 
-// entry is what the audit log is told of the request.
+// entry builds the request's audit entry.
 func (x *exchange) entry(outcome string, status int, code string) client.AuditEntry {
 	e := client.AuditEntry{
 		At: time.Now().UTC(), Actor: x.actor.Name, TokenId: x.actor.TokenID, Remote: x.c.Context().RemoteIP().String(), Action: x.op.id,

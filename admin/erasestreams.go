@@ -53,7 +53,7 @@ func (x *erasing) ours(id, source, aggregateType, aggregateID string) bool {
 	return false
 }
 
-// deletion overwrites a message on the server's disk. One that has gone by itself counts as deleted.
+// deletion overwrites a message on the server's disk. A message that is already gone counts as deleted.
 func deletion(ctx context.Context, s jetstream.Stream, seq uint64) func() error {
 	return func() error {
 		err := s.SecureDeleteMsg(ctx, seq)

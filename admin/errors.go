@@ -2,10 +2,10 @@ package admin
 
 import "errors"
 
-// Errors of operations beside those of packages outbox, saga and mesh. problemOf knows what to answer.
+// Errors of operations beside those of packages outbox, saga and mesh. problemOf maps them to responses.
 var (
-	errNotFound     = errors.New("admin: there is no such record")                         // 404 not_found
+	errNotFound     = errors.New("admin: there is no such record")                  // 404 not_found
 	errPrecondition = errors.New("admin: the record has changed since it was read") // 412 precondition_failed
-	errCursor       = errors.New("admin: the cursor was not returned by this list")      // 422 invalid_cursor
-	errUnavailable  = errors.New("admin: a required server does not answer")           // 503 unavailable
+	errCursor       = errors.New("admin: the cursor was not returned by this list") // 422 invalid_cursor
+	errUnavailable  = errors.New("admin: a required server does not answer")        // 503 unavailable
 )

@@ -133,7 +133,7 @@ func (s *service) records(id string, owner *mesh.Record) []client.FailureRecord 
 func (s *service) decideEvent(ctx context.Context, id, ifMatch string, a outbox.Action,
 	op func(context.Context, string, outbox.Action) (outbox.Row, error)) (client.EventDetail, string, error) {
 	a.By = actorOf(ctx).Name
-	if decides(ctx, command.BridgeConsumer) != nil { // only then it matters what event it is
+	if decides(ctx, command.BridgeConsumer) != nil { // only then does the event's consumer matter
 		row, _, err := s.Schema.Get(ctx, s.DB, id)
 		if err == nil {
 			err = decides(ctx, row.Consumer)
@@ -211,7 +211,7 @@ func eventDetailOf(r *outbox.Row) client.EventDetail {
 	return d
 }
 
-// maxRetriesOf is what a request for a new record means: there, 0 is none, and nothing is the default.
+// maxRetriesOf converts a request's maxRetries, in which 0 means no retries and nil means the default.
 func maxRetriesOf(given *int) int {
 	switch {
 	case given == nil:

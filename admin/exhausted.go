@@ -6,7 +6,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// exhausted tells how many compensation commands wait for a person, out of the view that the API's lists come from: a scrape asks nobody.
+// exhausted exports the number of commands that need an operator. It reads the in-memory view, so a scrape queries no server.
 type exhausted struct{ commands *command.View }
 
 var exhaustedCommands = prometheus.NewDesc("jetmesh_exhausted_commands",

@@ -102,8 +102,8 @@ func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 	}
 }
 
-// recordGroups groups the failures that no row of the own outbox tells of. Before the records were read for the first time there are none, and
-// the answer is not complete.
+// recordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
+// and the answer is not complete.
 func (s *service) recordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
 	found, fresh := s.Failures.GroupsBeside(f, own)
 	freshness, err := freshnessOf(fresh, "failure records")

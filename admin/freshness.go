@@ -7,7 +7,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// freshnessOf says how fresh an answer out of a view is; there is none out of one that was never read.
+// freshnessOf reports how current a view is. It returns an error if the view was never loaded.
 func freshnessOf(f mesh.Freshness, of string) (client.Freshness, error) {
 	if f.AsOf.IsZero() {
 		return client.Freshness{}, fmt.Errorf("%w: the %s were not read from NATS yet", errUnavailable, of)

@@ -23,15 +23,14 @@ import (
 	"jetmesh/outbox"
 )
 
-// Health answers what an operator's tools ask a process: GET /metrics, /livez and /readyz. It asks nobody who
-// they are: whoever reaches its address may read it. Its fields must not change once it answers.
+// Health serves GET /metrics, /livez and /readyz, without authentication. Its fields must not change once it is serving.
 type Health struct {
 	DB       *pgxpool.Pool
 	Schema   outbox.Schema
-	Conn     func() *nats.Conn // returns nil while there is none; nil: NATS is not needed
-	Mesh     func() *mesh.Mesh // whose streams must exist; returns nil while there is none; nil: no stream is looked for
+	Conn     func() *nats.Conn // returns nil while there is no connection; leave nil if NATS is not needed
+	Mesh     func() *mesh.Mesh // returns the mesh whose streams must exist, or nil; leave nil to skip that check
 	Gatherer prometheus.Gatherer
-	More     func() []string // what else keeps the process from its work; may be nil
+	More     func() []string // further reasons why the process is not ready; may be nil
 	Logger   zerolog.Logger
 	Roles    []string // of "relay", "saga" and "admin": whose grants the user of DB must have
 
@@ -56,7 +55,7 @@ func (h *Health) Mount(router fiber.Router) {
 	})
 }
 
-// notReady says what keeps the process from its work, as of a second ago at most. A relay that stands by is ready.
+// notReady lists why the process is not ready, cached for up to a second. A standby relay is ready.
 func (h *Health) notReady() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -111,7 +110,7 @@ func (h *Health) checkStreams() error {
 	return nil
 }
 
-// checkSchema tells strangers no more of a database that is away than that.
+// checkSchema hides the details of connection errors, because probes are unauthenticated.
 func (h *Health) checkSchema(ctx context.Context) error {
 	away := func(err error) error { return errors.New(cmp.Or(pgrights.Denied(err), "the database does not answer")) }
 	conn, err := h.DB.Acquire(ctx)

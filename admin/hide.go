@@ -11,7 +11,7 @@ import (
 // hiddenValue stands in the place of a payload's field that is hidden.
 const hiddenValue = "…"
 
-// hide takes the values of fields, whatever stands above them, out of all payloads of an answer.
+// hide removes the values of the named fields, at any depth, from all payloads of a response.
 func hide(v reflect.Value, fields []string) {
 	switch {
 	case v.Type() == reflect.TypeFor[json.RawMessage]():

@@ -12,20 +12,20 @@ import (
 	"jetmesh/mesh"
 )
 
-// A repeated request, one with the Idempotency-Key and the content of an earlier one of the same token, gets the answer of that
-// one. Answers stand in the bucket mesh-admin, so that any admin process gives them, for a day. A process that ends in an
-// action leaves its mark for a minute; a repeat after that does the action once more, which the state of its record
-// guards: what was done already is refused with the status it led to, or finds what exists.
+// repeats returns the stored response to a request with the same token, Idempotency-Key and content as an earlier one. Responses are
+// kept for a day in the bucket mesh-admin, for all admin processes. If a process dies during an action, its mark blocks repeats for
+// a minute. A later repeat runs the action again, guarded by the record's state: a finished action is refused, or finds the existing
+// record.
 type repeats struct{ bucket bucket }
 
 const (
 	answerKept = 24 * time.Hour
 	markKept   = time.Minute
-	// maxAnswer is what of an answer is kept; NATS takes a megabyte in one message, by default.
+	// maxAnswer bounds a stored response. NATS accepts a megabyte per message by default.
 	maxAnswer = 512 << 10
 )
 
-// An answer is what is kept of a request.
+// An answer is the stored response to a request.
 type answer struct {
 	Fingerprint string            `json:"fingerprint"`
 	Done        bool              `json:"done"`

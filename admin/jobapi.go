@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// A batch is what requests about many hold. Which of the fields an operation takes, openapi.yaml says.
+// A batch is the body of a bulk request. openapi.yaml lists the fields of each operation.
 type batch[Filter any] struct {
 	Ids                             []string
 	Seqs                            []int64 // in place of ids, of dead letters
@@ -117,7 +117,7 @@ func (s *service) jobOf(doc job) client.Job {
 	}
 }
 
-// jobsOf are jobs as they are shown. Those that replay commands count in a view of their own.
+// jobsOf converts jobs for responses. Jobs that replay commands take their counts from the commands' view.
 func (s *service) jobsOf(docs []job) []client.Job {
 	var again map[string]int
 	list := make([]client.Job, len(docs))

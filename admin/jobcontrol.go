@@ -15,14 +15,14 @@ func (e *jobStateError) Error() string {
 	return fmt.Sprintf("admin: cannot %s job %s: it has %s", e.op, e.id, e.state)
 }
 
-// cancel ends a job after what it is just doing.
+// cancel ends a job after its current step.
 func (j *Jobs) cancel(ctx context.Context, id string) (job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *job) bool {
 		if doc.Canceled {
 			return false
 		}
 		doc.Canceled, doc.Paused = true, false
-		if doc.Holder == "" { // nobody works on it
+		if doc.Holder == "" { // no process holds the job
 			doc.State, doc.FinishedAt = stateCanceled, j.bucket.Mesh.Now().UTC()
 		}
 		return true
@@ -33,7 +33,7 @@ func (j *Jobs) cancel(ctx context.Context, id string) (job, error) {
 	return doc, err
 }
 
-// pause lets a job stand after what it is just doing, or go on.
+// pause pauses a job after its current step, or resumes it.
 func (j *Jobs) pause(ctx context.Context, id string, paused bool) (job, error) {
 	op := "resume"
 	if paused {
@@ -60,7 +60,7 @@ func (j *Jobs) begunBy(ctx context.Context, id, tokenID string) (bool, error) {
 	return doc.TokenID == tokenID, err
 }
 
-// change stores what fn makes of a job that has not ended, unless fn reports false.
+// change applies fn to an unfinished job and stores it, unless fn returns false.
 func (j *Jobs) change(ctx context.Context, op, id string, fn func(*job) bool) (job, error) {
 	for range 20 {
 		doc, revision, err := j.load(ctx, id)

@@ -16,7 +16,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// A jobKind is what a job does to its targets. Of the operations of events, commands and dead letters one is set.
+// A jobKind is the operation that a job applies to its targets. Exactly one field is set.
 type jobKind struct{ event, command, letter string }
 
 const (
@@ -50,10 +50,10 @@ func each(n int, fn func(i int) error) error {
 	return doing.Wait()
 }
 
-// do works on targets of a job; an error of each says what became of it. What the job has done before is no error.
+// do processes targets and returns an error, or nil, for each. A target that this job already processed is no error.
 func (j *Jobs) do(ctx context.Context, doc job, targets []target) []error {
 	errs := make([]error, len(targets))
-	var places []int // of what the token may decide about
+	var places []int // indexes of the targets that the token may act on
 	for i, t := range targets {
 		if errs[i] = t.withheld(); errs[i] == nil {
 			places = append(places, i)
@@ -98,7 +98,7 @@ func (j *Jobs) do(ctx context.Context, doc job, targets []target) []error {
 
 func (t target) event() outbox.Target { return outbox.Target{ID: t.ID, Generation: t.Generation} }
 
-// withheld refuses what the job's token may not decide about.
+// withheld refuses a target that the job's token may not act on.
 func (t target) withheld() error {
 	if t.Withheld == "" {
 		return nil
@@ -106,7 +106,7 @@ func (t target) withheld() error {
 	return lacks(t.Withheld)
 }
 
-// replayDead replays a dead letter. One that is gone was replayed by this job if its record says so.
+// replayDead replays a dead letter. A missing letter was replayed by this job if its record says so.
 func (j *Jobs) replayDead(ctx context.Context, t target, a outbox.Action) error {
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
 	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
@@ -193,7 +193,7 @@ func (c *jobChunkDoc) refuse(t target, err error) {
 	c.Refused = append(c.Refused, r)
 }
 
-// refusedID is how a target is called by whoever named it.
+// refusedID is a target's id as the caller gave it.
 func refusedID(t target) string {
 	if t.Seq > 0 {
 		return strconv.FormatUint(t.Seq, 10)
@@ -254,7 +254,7 @@ func (s *service) chooseEvents(ctx context.Context, op string, ids []string, f *
 	}, nil
 }
 
-// older orders by numbers that grow; 0, of what is not known, comes last.
+// older orders ascending. 0 means unknown and comes last.
 func older(a, b int64) int {
 	switch {
 	case a == b:

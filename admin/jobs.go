@@ -20,13 +20,13 @@ import (
 	"jetmesh/saga/command"
 )
 
-// Jobs are the batches at work. A job's set is stored, in chunks, when it is asked for; [Jobs.Run] works it off. Any number of
-// processes may run the jobs of a mesh: each is worked on by one, and taken over when that one gives no sign of life. What a
-// process that was killed had done of a chunk is recognised and not done again.
+// Jobs runs bulk actions. A job's set is stored, in chunks, when the job is created; [Jobs.Run] processes it. Any number of
+// processes may run the jobs of a mesh: one process holds each job, and another takes over when its lease expires. Targets that a
+// killed process had finished are not processed again.
 //
-// In the bucket mesh-admin stand: under batches those that are not finished, in the order in which they are worked on; under
-// job.<id> each with its progress; under job.<id>.chunk.<n> what is to be done, and later what became of it. The first release has its own
-// list, under jobs, since it knows neither all kinds nor pauses: what stands there is worked off, too, and nothing is added.
+// In the bucket mesh-admin, batches lists the unfinished jobs in order, job.<id> holds a job and its progress, and
+// job.<id>.chunk.<n> holds targets and later their results. The first release has its own list, under jobs, since it knows neither
+// all kinds nor pauses: that list is processed too, but never added to.
 type Jobs struct {
 	bucket   bucket
 	log      zerolog.Logger
@@ -40,7 +40,7 @@ type Jobs struct {
 
 	mu   sync.Mutex
 	seen map[string]sign // the signs of life of others' jobs
-	busy map[string]bool // jobs at work here
+	busy map[string]bool // jobs running in this process
 }
 
 // A sign is a revision of a job and when it was first seen, by this process's clock.
@@ -58,7 +58,7 @@ const (
 	jobChunk      = 1000      // events of one message; each is some 60 bytes
 	jobRefusals   = 1000      // that an answer names
 	jobKept       = 7 * 24 * time.Hour
-	jobMost       = 30 * 24 * time.Hour // of a job's life: what was never finished is forgotten then
+	jobMost       = 30 * 24 * time.Hour // an unfinished job expires after this
 	jobLongest    = 20 * 24 * time.Hour // that a pace may make of a job
 	jobAbandoned  = 10 * time.Minute    // then a job whose set was never complete is dropped
 	jobPoll       = time.Second
@@ -80,7 +80,7 @@ func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, 
 	}
 }
 
-// A job is what stands under job.<id>.
+// A job is the document under job.<id>.
 type job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
@@ -90,7 +90,7 @@ type job struct {
 	Tenant       string    `json:"tenant,omitempty"`  // of that token
 	Reason       string    `json:"reason,omitempty"`
 	ResetRetries bool      `json:"resetRetries,omitempty"`
-	ErrorCode    string    `json:"errorCode,omitempty"` // of what is marked failed
+	ErrorCode    string    `json:"errorCode,omitempty"` // for targets that the job marks failed
 	ErrorMessage string    `json:"errorMessage,omitempty"`
 	PerSecond    int       `json:"perSecond,omitempty"`
 	Ready        bool      `json:"ready,omitempty"` // its set is complete
@@ -104,7 +104,7 @@ type job struct {
 	Replayed     int       `json:"replayed"`
 	Refused      int       `json:"refused"`
 	RefusedIn    []int     `json:"refusedIn,omitempty"` // chunks, as many as an answer needs
-	Partly       int       `json:"partly,omitempty"`    // done of the chunk at work
+	Partly       int       `json:"partly,omitempty"`    // targets done in the current chunk
 	Holder       string    `json:"holder,omitempty"`
 	CreatedAt    time.Time `json:"createdAt"`
 	UpdatedAt    time.Time `json:"updatedAt"`
@@ -113,7 +113,7 @@ type job struct {
 
 func (j *job) finished() bool { return !j.FinishedAt.IsZero() }
 
-// A jobChunkDoc is what stands under job.<id>.chunk.<n>.
+// A jobChunkDoc is the document under job.<id>.chunk.<n>.
 type jobChunkDoc struct {
 	Targets []target  `json:"targets,omitempty"`
 	Ended   bool      `json:"ended,omitempty"`
@@ -131,7 +131,7 @@ type target struct {
 	Withheld     string `json:"no,omitempty"` // the permission that the job's token lacks for it
 }
 
-// A refusal is a reason and what was refused for it; in the detail $id stands for each.
+// A refusal is a reason and the targets refused for it. In the detail, $id stands for a target's id.
 type refusal struct {
 	Code   string   `json:"code"`
 	Status string   `json:"status,omitempty"`
@@ -190,7 +190,7 @@ func (j *Jobs) lookSoon() {
 	}
 }
 
-// storeSet stores what choose puts out, in chunks under a key.
+// storeSet stores the targets that choose yields, in chunks under a key.
 func (j *Jobs) storeSet(ctx context.Context, under string, ttl time.Duration, choose choice) (total, chunks int, err error) {
 	writing, writeCtx := errgroup.WithContext(ctx)
 	writing.SetLimit(chunksAtOnce)
@@ -221,7 +221,7 @@ func (j *Jobs) storeSet(ctx context.Context, under string, ttl time.Duration, ch
 	return total, chunks, err
 }
 
-// forget removes what stands under a key, and the chunks of its set, which may be many megabytes.
+// forget removes a document and the chunks of its set, which may be many megabytes.
 func (j *Jobs) forget(ctx context.Context, under string, chunks int) {
 	remove := func(key string) error {
 		_, revision, found, err := j.bucket.Get(ctx, key)
@@ -259,7 +259,7 @@ func (j *Jobs) get(ctx context.Context, key string, value any) (revision uint64,
 	return revision, found, err
 }
 
-// changeQueue stores what change makes of a list of jobs or previews.
+// changeQueue applies change to a stored list of jobs or previews.
 func (j *Jobs) changeQueue(ctx context.Context, key string, change func([]queued) ([]queued, error)) error {
 	for range 20 {
 		var list []queued

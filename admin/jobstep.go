@@ -4,12 +4,12 @@ import (
 	"context"
 )
 
-// jobTries are the attempts at a step whose fault is none of the servers': after them each target is tried alone, and those
-// that fail again are refused.
+// jobTries bounds the attempts at a step that fails for another reason than an outage. Then each target is tried alone, and refused
+// if it fails again.
 const jobTries = 5
 
-// step works on some targets, and again on those of which a fault has kept the fate from being known. It returns what it has left, since the
-// job was cancelled or paused.
+// step processes targets, and retries those whose result is unknown after an error. It returns the remaining targets if the job was
+// cancelled or paused.
 func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (rest []target, err error) {
 	tries, asked := 0, false
 	err = w.persist(ctx, "work on targets", func() error {
@@ -57,7 +57,7 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 	return rest, err
 }
 
-// lasting tells what waiting does not mend from servers that are away, or busy with others.
+// lasting reports whether err is permanent, unlike the errors of an unreachable or busy server.
 func lasting(err error) bool {
 	switch problemOf(err).Code {
 	case codeUnavailable, codeTimeout, codeConflict:

@@ -33,7 +33,7 @@ func (j *Jobs) Run(ctx context.Context) error {
 	}
 }
 
-// look takes on those of the first jobs that nobody works on.
+// look claims the free jobs at the head of the queue.
 func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
 	list, err := j.queue(ctx)
 	if err != nil {
@@ -90,8 +90,7 @@ func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
 	return nil
 }
 
-// free reports whether a job may be taken: nobody has it, or who has it gave no sign of life for a lease, as this process
-// has seen it; no clocks are compared.
+// free reports whether a job has no holder, or this process has seen no update from its holder for a lease. No clocks are compared.
 func (j *Jobs) free(doc job, revision uint64) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -140,7 +139,7 @@ func (w *worker) run(ctx context.Context) {
 	case errors.Is(err, errJobLost):
 		log.Info().Msg("job was taken over by another process")
 		return
-	case err != nil: // it is paused, or this process ends: whoever goes on may do so at once
+	case err != nil: // paused or shutting down: release the job, so that another process need not wait
 		free, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucketTimeout)
 		defer cancel()
 		if err := w.save(free, func(doc *job) { doc.Holder = "" }); err != nil {
@@ -164,7 +163,7 @@ func (w *worker) beat(ctx context.Context, stop context.CancelCauseFunc) {
 	}
 }
 
-// save stores what change makes of the job. Only that it is to be cancelled or paused may have been written by others.
+// save applies change to the job and stores it. Other processes may only have requested a cancel or a pause meanwhile.
 func (w *worker) save(ctx context.Context, change func(*job)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -195,7 +194,7 @@ func (w *worker) save(ctx context.Context, change func(*job)) error {
 	}
 }
 
-// canceled reports whether somebody has cancelled the job, or revoked the token that asked for it.
+// canceled reports whether the job was cancelled, or its token revoked.
 func (w *worker) canceled() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -277,7 +276,7 @@ func (w *worker) work(ctx context.Context) error {
 	return w.persist(ctx, "leave the list", func() error { return w.dequeue(ctx, w.doc.ID) })
 }
 
-// chunk does a chunk, unless that was done before, and stores what became of it.
+// chunk processes a chunk, unless it is done already, and stores its result.
 func (w *worker) chunk(ctx context.Context, n int) (chunk jobChunkDoc, err error) {
 	key := chunkKey(jobKey(w.doc.ID), n)
 	var revision uint64
@@ -296,7 +295,7 @@ func (w *worker) chunk(ctx context.Context, n int) (chunk jobChunkDoc, err error
 	}
 	todo := chunk.Targets
 	for len(todo) > 0 && !w.canceled() {
-		if w.paused() { // what is left is done later
+		if w.paused() { // the remaining targets are processed after the pause
 			ended.Ended, ended.Targets = false, todo
 			break
 		}

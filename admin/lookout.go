@@ -18,10 +18,10 @@ const (
 	lookOften = 2 * time.Second  // while somebody reads the overview,
 	lookRare  = 20 * time.Second // and else
 	lookTime  = 3 * time.Second  // that a server has for its answers
-	askedFor  = 30 * time.Second // somebody who asked will ask again
+	askedFor  = 30 * time.Second // a recent reader is likely to return
 )
 
-// A lookout keeps what the overview shows, so that it answers at once whatever its servers do. Many who read it cost as much as one.
+// A lookout caches the overview's data, so that the overview answers at once even if servers hang. More readers add no load.
 type lookout struct {
 	s    *service
 	log  zerolog.Logger
@@ -34,14 +34,14 @@ type lookout struct {
 	wake  chan struct{}
 }
 
-// A sight is what the servers said last. What a server that is away had said stays.
+// A sight is the servers' last reported state. The data of an unreachable server is kept.
 type sight struct {
 	at   time.Time
 	away map[string]time.Time // servers that did not answer, since when
 
 	relay    client.Relay
 	own      []string                 // source ids of this outbox
-	waiting  []outbox.WaitingConsumer // consumers that nobody owns, or whose owner lags
+	waiting  []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	dead     saga.Page                // sagas
 	failures []outbox.FailureGroup    // of this outbox
 
@@ -79,7 +79,7 @@ func (l *lookout) run(ctx context.Context) error {
 	}
 }
 
-// now is the latest sight. Whoever asks after a time without anybody waits for a new one.
+// now returns the latest sight. The first caller after an idle period waits for a fresh one.
 func (l *lookout) now(ctx context.Context) sight {
 	l.mu.Lock()
 	idle := time.Since(l.asked) > askedFor
@@ -102,7 +102,7 @@ func (l *lookout) now(ctx context.Context) sight {
 	return l.seen
 }
 
-// glance is the latest sight as it is, at most lookRare old while servers answer. Whoever glances again soon finds a newer one.
+// glance returns the latest sight without waiting, at most lookRare old while servers answer. A call soon after gets a newer one.
 func (l *lookout) glance() sight {
 	l.mu.Lock()
 	defer l.mu.Unlock()

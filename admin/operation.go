@@ -10,7 +10,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 )
 
-// in is what an operation is asked. It was authorised and agrees with the spec.
+// in is an operation's input, already authorised and validated.
 type in[Params, Body any] struct {
 	Id     string // Id, Seq and Name stand in the path
 	Seq    int64

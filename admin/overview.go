@@ -15,7 +15,7 @@ import (
 
 const mostCauses = 100
 
-// getOverview answers the operation. Each part asks for the permission of those who read it whole.
+// getOverview answers the operation. Each part requires the permission to view its records.
 func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error) {
 	seen := s.lookout.now(ctx)
 	o := client.Overview{AsOf: seen.at, Outboxes: slices.Clone(seen.outboxes), Causes: []client.Cause{}}
@@ -53,7 +53,7 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 	return out{Body: o}, nil
 }
 
-// rank is the place of a cause: servers that are away, what needs a person, all else.
+// rank orders causes: unreachable servers, then causes that need an operator, then the rest.
 func rank(c client.Cause) int {
 	switch {
 	case c.Kind == "server":
@@ -108,7 +108,8 @@ func (s *service) relayCauses(o *client.Overview, seen *sight) {
 	}
 }
 
-// eventCauses are the failure groups of events that fail now. What merely waits for an endpoint is told once, by the endpoint.
+// eventCauses are the failure groups of events that fail now. Events that only wait for an endpoint are reported once, under the
+// endpoint.
 func (s *service) eventCauses(o *client.Overview, seen *sight) {
 	groups, _ := s.recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
 	away := map[string]bool{}

@@ -11,8 +11,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// A compensation command that was written in a transaction is an event of [command.BridgeConsumer] on its way. What is done about that event is
-// done about the command, and takes the permission for both.
+// A compensation command that was written in a transaction is an event of [command.BridgeConsumer] on its way. An action on that
+// event also affects the command, and needs the permission for both.
 
 const (
 	viewEvents      = "outbox:event:view"
@@ -24,13 +24,13 @@ const (
 	viewAudit       = "outbox:audit:view"
 )
 
-// lacks refuses what a token has no permission for.
+// lacks is the problem for a missing permission.
 func lacks(permission string) *problem {
 	return problemf(403, codeDenied, "the token lacks the permission "+permission).
 		header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh", error="insufficient_scope", scope="`+permission+`"`)
 }
 
-// mayDecide returns what tells the permission that the token lacks for an event of a consumer, "" where it lacks none.
+// mayDecide returns a function that names the permission the token lacks for a consumer's events, or "".
 func mayDecide(ctx context.Context) func(consumer string) (lacking string) {
 	actor := actorOf(ctx)
 	verb := actor.needs[strings.LastIndex(actor.needs, ":")+1:]
@@ -55,7 +55,7 @@ func decides(ctx context.Context, consumer string) error {
 	return nil
 }
 
-// sends refuses endpoints that would send commands to whoever may not view them.
+// sends refuses endpoints that would send commands to a caller that may not view them.
 func sends(ctx context.Context, consumers []string) error {
 	if slices.Contains(consumers, command.BridgeConsumer) && !actorOf(ctx).may(viewCommands) {
 		return lacks(viewCommands)
@@ -74,7 +74,7 @@ func (a Actor) hidden(view, consumer string) string {
 	return ""
 }
 
-// shown is an answer without what its token may not view: an action answers with the record that it was about.
+// shown strips the fields that the token may not view, since an action responds with its record.
 func (a Actor) shown(body any) any {
 	switch b := body.(type) {
 	case client.EventDetail:

@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A preview says what a job would do, and keeps its set: under preview.<id> what it is, under preview.<id>.chunk.<n> the targets. A job that is
-// asked for by the preview takes just these.
+// A preview is the result of a dry run, stored under preview.<id> with its targets under preview.<id>.chunk.<n>. A job started from
+// the preview takes exactly these targets.
 type preview struct {
 	Kind    string `json:"kind"`
 	TokenID string `json:"tokenId,omitempty"`
@@ -32,7 +32,7 @@ const (
 
 func previewKey(id string) string { return "preview." + id }
 
-// preview counts what a job would do, and says what of it would be refused now.
+// preview counts a job's targets, and reports which would be refused now.
 func (s *service) preview(ctx context.Context, doc job, choose choice) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Jobs.bucket.Mesh.Now().UTC()
 	var first []target
@@ -132,7 +132,7 @@ func (j *Jobs) previewed(ctx context.Context, id string, doc job) (choice, error
 	}, nil
 }
 
-// asked is how a bulk request names what it means, beside its list and filter.
+// asked holds a bulk request's selection fields other than its list and filter.
 type asked struct {
 	dryRun  bool
 	preview string

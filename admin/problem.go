@@ -84,8 +84,8 @@ func (p *problem) header(name, value string) *problem {
 	return p
 }
 
-// problemOf is the one place that says what is answered to which error. What is not known here is an internal error, of
-// which the caller learns no more than that.
+// problemOf is the only place that maps errors to responses. An unknown error becomes an internal error, without details for the
+// caller.
 func problemOf(err error) *problem {
 	if p := (*problem)(nil); errors.As(err, &p) {
 		return p
@@ -247,7 +247,7 @@ func timedOut(err error) *problem {
 	return p
 }
 
-// ofFiber is about what the HTTP server and the generated code refuse.
+// ofFiber converts the errors of the HTTP server and the generated code.
 func ofFiber(f *fiber.Error) *problem {
 	switch f.Code {
 	case 400, 422:

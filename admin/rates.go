@@ -24,7 +24,8 @@ const (
 	mostRates = int(rateTTL / time.Minute)
 )
 
-// rates are what subscriptions did in each minute of the last hours. One admin server of a mesh writes each minute, all remember them.
+// rates are the subscriptions' counts for each minute of the last hours. One admin server of a mesh writes each minute, all remember
+// them.
 type rates struct {
 	s   *service
 	log zerolog.Logger
@@ -44,7 +45,7 @@ type minute struct {
 // counters of a subscription: messages answered since its durable was made, events that have failed, messages that wait.
 type counters [3]int64
 
-// take writes the minute that has ended, unless somebody else was faster.
+// take writes the minute that has ended, unless another server was faster.
 func (r *rates) take(ctx context.Context, seen *sight) {
 	at := seen.at.Unix() / 60
 	if at == r.written || len(seen.away) > 0 {
@@ -72,7 +73,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	r.written = at
 }
 
-// run remembers what is written until ctx ends.
+// run keeps the stored rates in memory until ctx ends.
 func (r *rates) run(ctx context.Context) error {
 	r.s.bucket.follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)

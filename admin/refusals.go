@@ -10,14 +10,15 @@ import (
 	"jetmesh/admin/client"
 )
 
-// refusals keeps those who are not known from filling the audit log. It has the first refusal of an address at once, and the number of those
-// that follow in one entry a minute. When many addresses go on for long there is one entry a minute for all: a year of that takes half of the log.
+// refusals keeps unauthenticated callers from filling the audit log. It logs the first refusal of an address at once, and the number
+// of those that follow in one entry a minute. When many addresses go on for long there is one entry a minute for all: a year of that
+// takes half of the log.
 type refusals struct {
 	audit *Audit
 	pace  *rate.Limiter // of entries
 
 	mu sync.Mutex
-	by map[string]*unknownCaller // by address; "" is for those that find no room
+	by map[string]*unknownCaller // by address; "" collects the overflow
 }
 
 type unknownCaller struct {
@@ -57,7 +58,7 @@ func (r *refusals) note(ctx context.Context, e client.AuditEntry) error {
 	return r.tell(ctx, of)
 }
 
-// tell writes an entry about what the log was not told of an address.
+// tell writes an entry for an address's refusals that are not logged yet.
 func (r *refusals) tell(ctx context.Context, of *unknownCaller) error {
 	r.mu.Lock()
 	e, n := of.latest, of.untold
@@ -90,7 +91,7 @@ func (r *refusals) run(ctx context.Context) error {
 	}
 }
 
-// summarize tells of the addresses that went on, in any order, and forgets the others.
+// summarize logs the addresses with new refusals, in any order, and forgets the others.
 func (r *refusals) summarize(ctx context.Context) {
 	var waiting []*unknownCaller
 	r.mu.Lock()
@@ -108,7 +109,7 @@ func (r *refusals) summarize(ctx context.Context) {
 			return
 		}
 		if err := r.tell(ctx, of); err != nil {
-			return // they are told of in a minute
+			return // logged in a minute instead
 		}
 	}
 }

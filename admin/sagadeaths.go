@@ -20,8 +20,8 @@ import (
 	"jetmesh/saga"
 )
 
-// sagaDeaths tells the notifier of sagas that have died. Their table tells it, whichever process gave them up. The admin servers of an
-// outbox share the place up to which that was done; what two of them tell of at once is told once, by its dedupe key.
+// sagaDeaths reports dead sagas to the notifier. It reads them from the table, whichever process gave them up. The admin servers of
+// an outbox share a checkpoint, and the dedupe key merges concurrent reports.
 type sagaDeaths struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
@@ -36,7 +36,7 @@ const (
 	deathsEvery = 5 * time.Second
 	// deathsOverlap is how long a transaction may take that gives a saga up. It is below every dedupe window.
 	deathsOverlap = 30 * time.Second
-	// deathsMostAge is how old a death may be that is told of, when no admin server ran for long.
+	// deathsMostAge is the age of the oldest death still reported after a long time without an admin server.
 	deathsMostAge = 24 * time.Hour
 	deathsAtOnce  = 1000
 )
@@ -57,7 +57,7 @@ func (d *sagaDeaths) run(ctx context.Context) error {
 	return nil
 }
 
-// look tells of all that have died since the place that is stored. What died before anybody looked is not told of.
+// look reports the sagas that died since the checkpoint. Deaths before the very first look are not reported.
 func (d *sagaDeaths) look(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*deathsEvery)
 	defer cancel()
@@ -102,7 +102,7 @@ func (d *sagaDeaths) load(ctx context.Context, key string) (at time.Time, revisi
 	return at, revision, nil
 }
 
-// tell returns how far it came: past the last death, or that would be told of again when its dedupe window ends.
+// tell returns the new checkpoint. It lies past the last death, which would otherwise be reported again after its dedupe window.
 func (d *sagaDeaths) tell(ctx context.Context, told, now time.Time) (time.Time, error) {
 	from := told.Add(-deathsOverlap)
 	if oldest := now.Add(-deathsMostAge); from.Before(oldest) {
@@ -143,7 +143,7 @@ func (d *sagaDeaths) store(ctx context.Context, key string, at time.Time, revisi
 	return err
 }
 
-// A saga that was replayed and died again is told of again.
+// A saga that was replayed and died again is reported again.
 func deathOf(s *saga.Saga) notify.Notification {
 	return notify.Notification{
 		Source: notify.SourceSagaDead, Key: fmt.Sprintf("%s:%s:%s:%d", notify.SourceSagaDead, s.Name, s.ID, s.Epoch), At: s.SettledAt.UTC(),

@@ -30,7 +30,7 @@ func (s *service) getSaga(ctx context.Context, r in[none, none]) (out, error) {
 	return out{ETag: etag(d.Version()), Body: sagaDetailOf(&d)}, nil
 }
 
-// sagaDecision is what an operator decides about a saga that is still at the version that If-Match names.
+// sagaDecision builds an operator's decision, if the saga is still at the version in If-Match.
 func (s *service) sagaDecision(ctx context.Context, id, ifMatch, reason string) (saga.Decision, error) {
 	d := saga.Decision{By: actorOf(ctx).Name, Reason: reason}
 	if ifMatch == "" {

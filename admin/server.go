@@ -25,15 +25,15 @@ const maxActionBody = 1 << 20
 type exchange struct {
 	a         *Admin
 	c         *fiber.Ctx
-	op        *operation // nil: there is none, or it is no part of the API
+	op        *operation // nil if the request matches no API operation
 	values    map[string]string
 	requestID string
 	actor     Actor
-	known     bool // who asks
+	known     bool // the caller is authenticated
 	body      []byte
 }
 
-// serve is what every request passes.
+// serve handles every request.
 func (a *Admin) serve(c *fiber.Ctx) (err error) {
 	began := time.Now()
 	x := &exchange{a: a, c: c, requestID: secure(c)}
@@ -111,7 +111,7 @@ func (x *exchange) run(ctx context.Context) error {
 	return x.act(ctx)
 }
 
-// refuse says what keeps a request from being done, if anything does.
+// refuse returns the reason to refuse a request, or nil.
 func (x *exchange) refuse(ctx context.Context) *problem {
 	if !x.a.hostAllowed(string(x.c.Context().Host())) {
 		return strangeHost()
@@ -188,7 +188,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem {
 	if token.May(x.op.permission) {
 		return nil
 	}
-	if x.op.own { // whoever began a job may see to it
+	if x.op.own { // the token that started a job may control it
 		own, err := x.a.Service.Jobs.begunBy(ctx, x.values["id"], token.ID)
 		if err != nil {
 			return problemOf(err)
@@ -210,7 +210,7 @@ func (x *exchange) perform(ctx context.Context) error {
 	return x.write(done)
 }
 
-// act does what changes something: not twice for one Idempotency-Key, and not without an entry in the audit log.
+// act runs a mutating operation: once per Idempotency-Key, and only after an audit entry.
 func (x *exchange) act(ctx context.Context) error {
 	var mark string
 	var revision uint64
@@ -259,7 +259,7 @@ func (x *exchange) act(ctx context.Context) error {
 	return nil
 }
 
-// outcome reads from the answer what the audit log is told.
+// outcome extracts the audit entry's fields from the response.
 func (x *exchange) outcome() (status int, code, target, event string) {
 	status = x.c.Response().StatusCode()
 	var said struct {
@@ -279,7 +279,7 @@ func (x *exchange) outcome() (status int, code, target, event string) {
 	return status, said.Code, said.ID, said.EventID
 }
 
-// finish keeps the answer for a repeat. What cannot be kept is answered all the same; a repeat then finds what was done.
+// finish stores the response for repeats. If storing fails the response is still sent, and a repeat finds the action done.
 func (x *exchange) finish(ctx context.Context, mark string, revision uint64, status int, code string) {
 	if mark == "" {
 		return
@@ -324,7 +324,7 @@ func unquoted(key string) string {
 	return key
 }
 
-// traced lets what a request creates take its trace over. Where traceparent is none, it changes nothing.
+// traced passes the request's trace on to the records that it creates. An invalid traceparent is ignored.
 func traced(ctx context.Context, parent, state string) context.Context {
 	e := mesh.Event{TraceParent: parent, TraceState: state}
 	span, ok := e.SpanContext()
@@ -358,7 +358,7 @@ func (a *Admin) writeProblem(c *fiber.Ctx, requestID string, p *problem) error {
 	return c.Status(p.Status).Send(text)
 }
 
-// answerError answers what never came as far as serve: requests too large or too slow.
+// answerError answers requests that never reached serve: too large or too slow.
 func (a *Admin) answerError(c *fiber.Ctx, err error) error {
 	requestID := c.GetRespHeader(headerRequestID)
 	if requestID == "" {

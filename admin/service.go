@@ -15,7 +15,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Service is what the operations work with.
+// A Service holds the operations' dependencies.
 type Service struct {
 	DB          *pgxpool.Pool
 	Schema      outbox.Schema
@@ -29,7 +29,7 @@ type Service struct {
 	Notifier    *notify.Notifier
 	Audit       *Audit
 	Tokens      *Tokens
-	Backup      *backup.Backup // of what people configure; may be nil
+	Backup      *backup.Backup // of tokens, rules and webhook endpoints; may be nil
 	Now         func() time.Time
 
 	Endpoints      endpoints.Registry
@@ -37,19 +37,19 @@ type Service struct {
 	WebhookClient  webhook.ClientConfig // for tests of endpoints
 }
 
-// service has a method for each operation of openapi.yaml. They return plain errors, which problemOf turns into answers; who asks is [actorOf]
-// their context, and that context ends with the request's time. They are safe for concurrent use.
+// service has a method for each operation of openapi.yaml. They return plain errors, which problemOf turns into answers; the caller
+// is [actorOf] their context, and that context ends with the request's time. They are safe for concurrent use.
 type service struct {
 	*Service
 
-	// What follows is nil for those who call an operation without the API.
+	// The following fields are unset when an operation is called without HTTP.
 	console consoleSettings
 	bucket  bucket
 	lookout *lookout
 	rates   *rates
 }
 
-// consoleSettings are what a console must know of its server.
+// consoleSettings are the server's settings that the console needs.
 type consoleSettings struct {
 	URL, TraceURL, RunbookURL string
 	HiddenFields              []string

@@ -17,7 +17,7 @@ import (
 //go:embed openapi.yaml
 var openapiYAML []byte
 
-// A spec is openapi.yaml as the server uses it: who may ask for what, and what a request may hold.
+// A spec is the parsed openapi.yaml: each operation's permission and request schemas.
 type spec struct {
 	json       []byte // as /openapi.json answers it
 	operations []*operation
@@ -128,7 +128,7 @@ func loadSpec() (*spec, error) {
 			s.operations = append(s.operations, op)
 		}
 	}
-	// What is spelled out goes before what is not.
+	// Literal path segments take precedence over parameters.
 	slices.SortFunc(s.operations, func(a, b *operation) int {
 		if n := strings.Count(a.path, "{") - strings.Count(b.path, "{"); n != 0 {
 			return n

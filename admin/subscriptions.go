@@ -92,7 +92,7 @@ func (s *service) resumeSubscription(ctx context.Context, r in[client.ResumeSubs
 	return out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
 }
 
-// runBy adds what the processes of a subscription say about it.
+// runBy adds the details that a subscription's processes report.
 func runBy(to client.Subscription, runs map[string][]client.Subscription) client.Subscription {
 	for _, p := range runs[to.Name] {
 		to.Processes++

@@ -75,7 +75,7 @@ func (t *Tenant) sees(e *endpoints.Endpoint) bool {
 	return t == nil || e.Tenant == t.Name && !slices.ContainsFunc(e.Consumers, func(c string) bool { return !slices.Contains(t.Consumers, c) })
 }
 
-// What one customer may take of the resources that all share.
+// Limits per tenant on shared resources.
 const (
 	tenantEndpoints   = 20
 	tenantConcurrency = 16
@@ -83,7 +83,7 @@ const (
 	tenantReplay      = 5000 // events of one job
 )
 
-// admitEndpoint checks what the caller asks for. old is the zero endpoint for a new one.
+// admitEndpoint checks that the caller may set e. old is the zero endpoint for a new one.
 func (s *service) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint) error {
 	if e.Owner && slices.Contains(e.Consumers, command.BridgeConsumer) {
 		return &mesh.FieldError{Field: "owner", Reason: "is jetmesh's own consumer for commands: name one of yours"}
@@ -130,7 +130,7 @@ func (s *service) limitToTenant(ctx context.Context, t *Tenant, e, old *endpoint
 	return err
 }
 
-// visibleEndpoints are those that the caller may see, the oldest first. They must not be modified.
+// visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.
 func (s *service) visibleEndpoints(ctx context.Context) ([]*endpoints.Endpoint, error) {
 	list, err := s.Endpoints.Current(ctx)
 	t := tenantOf(ctx)

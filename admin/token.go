@@ -24,8 +24,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Token lets whoever holds its secret use the API. What is stored holds no secret: it has 130 random bits, so that its
-// SHA-256 gives nothing away.
+// A Token grants access to the API. Only the SHA-256 of its secret is stored, which is safe because the secret has 130 random bits.
 type Token struct {
 	ID          string    `json:"id"`
 	Name        string    `json:"name"`
@@ -59,9 +58,9 @@ func (t *Token) valid(now time.Time) bool {
 	return t.RevokedAt.IsZero() && (t.ExpiresAt.IsZero() || now.Before(t.ExpiresAt))
 }
 
-// Tokens are who may use the API, in the bucket mesh-admin. [Tokens.Run] keeps them in memory and hears of changes at once;
-// while NATS is away those that are known stay good, so that an operator is not locked out of what still works, and a
-// token that is revoked meanwhile, which takes NATS, is refused as soon as it is back. Methods are safe for concurrent use.
+// Tokens stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
+// unreachable, cached tokens stay valid, so that operators are not locked out. A token revoked meanwhile is refused as soon as NATS
+// is back. Methods are safe for concurrent use.
 type Tokens struct {
 	Backup *backup.Backup // has a copy of each token; nil: none is made. Set it before use
 
@@ -83,7 +82,7 @@ type use struct {
 	at time.Time
 }
 
-// NewTokens makes the store; without Run it knows only what it looks up.
+// NewTokens creates the store. Without Run it knows only the tokens that it looks up.
 func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
 	return &Tokens{bucket: newBucket(m), log: log, now: time.Now, known: map[string]*Token{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
@@ -148,7 +147,7 @@ func hashSecret(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// List reads all tokens, without what their secrets are known by, oldest first.
+// List reads all tokens, oldest first, without their secrets' hashes.
 func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 	byID, used := map[string]*Token{}, map[string]time.Time{}
 	err := t.bucket.All(ctx, tokenKey+"*", func(key string, data []byte, _ uint64) { takeToken(byID, key, data) })
@@ -177,8 +176,8 @@ func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 	return list, nil
 }
 
-// Revoke makes a token useless for good. It stays in the list. The copy is revoked first, so that the token never comes back as a good one;
-// one that cannot be reached keeps nobody from revoking.
+// Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore cannot revive
+// it. An unreachable backup does not prevent the revocation.
 func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 	if !tokenID.MatchString(id) {
 		return Token{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
@@ -261,7 +260,7 @@ func (t *Tokens) ready() bool {
 	return t.loaded
 }
 
-// nobody is compared with where there is no token of an id, so that the answer takes the same time.
+// nobody stands in for an unknown id, so that the comparison takes the same time.
 var nobody = &Token{SecretHash: hashSecret("")}
 
 var errNoToken = errors.New("admin: the token is unknown, expired or revoked")
@@ -298,7 +297,7 @@ func (t *Tokens) revoked(id string) bool {
 	return token != nil && !token.RevokedAt.IsZero()
 }
 
-// find looks in memory, and for what is not there in the bucket: it may have been made a moment ago.
+// find looks in memory, then in the bucket: the token may have been created a moment ago.
 func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	t.mu.Lock()
 	token, loaded := t.known[id], t.loaded
@@ -306,7 +305,7 @@ func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	if token != nil {
 		return token, nil
 	}
-	leave, ok := t.lookups.enter() // whoever guesses must keep neither NATS busy nor others out
+	leave, ok := t.lookups.enter() // guessed tokens must neither overload NATS nor lock others out
 	switch {
 	case !ok && loaded:
 		return nil, nil
@@ -319,10 +318,10 @@ func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 	data, _, found, err := t.bucket.Get(ctx, tokenKey+id)
 	switch {
 	case err != nil && loaded:
-		return nil, nil // as far as is known, there is none
+		return nil, nil // treat the token as unknown
 	case err != nil:
 		t.log.Debug().Err(err).Msg("look up a token")
-		return nil, errTokensUnread // strangers are told no more
+		return nil, errTokensUnread // no details for unauthenticated callers
 	case !found:
 		return nil, nil
 	}

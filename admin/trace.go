@@ -20,7 +20,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// Bounds of one trace: what is beyond is named as incomplete.
+// Limits of one trace. A trace that exceeds them is marked incomplete.
 const (
 	traceEvents   = 200   // events, the latest
 	traceCommands = 200   // commands, the latest
@@ -29,7 +29,7 @@ const (
 	traceAtOnce   = 16    // events that are asked for at once
 )
 
-// A tracer gathers what is known under one id.
+// A tracer collects the history of one id.
 type tracer struct {
 	s  *service
 	id string
@@ -39,9 +39,9 @@ type tracer struct {
 	incomplete []string
 	withheld   []string // from this token
 
-	subjects map[string]string // what was found: event, command or saga, by id
+	subjects map[string]string // kind of each record found, by id: event, command or saga
 	jobs     map[string]bool   // that decided about any of it
-	failed   map[string]bool   // ids of what has ever failed
+	failed   map[string]bool   // ids of records that ever failed
 	writers  map[string]string // sagas by the event that they wrote
 	told     map[string]bool   // sagas that are in the trace
 	since    time.Time         // when the oldest of it began
@@ -59,12 +59,11 @@ type traceItem = struct {
 	Summary      string                 `json:"summary"`
 }
 
-// A tracedItem stands where its causes allow: what follows from another item of its event stands behind that, whatever the
-// clocks of the two say.
+// A tracedItem is ordered causally: it comes after the item of its event that caused it, even if their clocks disagree.
 type tracedItem struct {
 	traceItem
 	after time.Time
-	chain string // what happened at one subscription; "": at the owner and in the outbox
+	chain string // the item's subscription; "" for the owner and the outbox
 	place [3]int // generation, step and attempt
 }
 
@@ -78,7 +77,7 @@ const (
 	stepSettled
 )
 
-// trace answers the operation. What cannot be asked is named, and the rest is told.
+// trace answers the operation. It names unavailable sources, and returns the rest.
 func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
 	rows, err := t.rows(ctx)
@@ -131,7 +130,7 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 	return out{Body: answer}, nil
 }
 
-// around adds what happened to the things that were found, beside their own history.
+// around adds items related to the records found, beyond their own history.
 func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
 	t.since = t.items[0].At
 	for i := range t.items {
@@ -187,7 +186,7 @@ func (t *tracer) lack(what string) {
 	t.incomplete = append(t.incomplete, what)
 }
 
-// lacks notes what could not be asked since its server is away; other errors it returns.
+// lacks notes a part as missing if its server is unreachable. It returns other errors.
 func (t *tracer) lacks(err error, what string) error {
 	if err != nil && away(err) != nil {
 		t.lack(what)
@@ -225,7 +224,7 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 	return rows[:min(len(rows), traceEvents)], nil
 }
 
-// events adds what is known of each event.
+// events adds each event's history.
 func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
 	if _, fresh := t.s.Failures.Of(""); len(rows) > 0 && fresh.Stale {
 		t.lack("failure records and dead letters of the last moments")
@@ -313,7 +312,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	return t.lacks(err, "the events stream")
 }
 
-// chain is where what happened at a subscription stands: beside the row, unless it is a tap's.
+// chain returns the chain of a subscription's items: the row's chain, unless the subscription is a tap.
 func (t *tracer) chain(subscription string) string {
 	if t.s.Failures.IsTap(subscription) {
 		return subscription

@@ -8,7 +8,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// actions adds what operators did with anything that was found: the entries of the audit log about it, and those of jobs that decided about it.
+// actions adds the audit entries about the records found, and about the jobs that changed them.
 func (t *tracer) actions(ctx context.Context) error {
 	entries, whole, err := t.s.Audit.about(ctx, t.since, func(e *client.AuditEntry) bool {
 		return e.Outcome != outcomeRefused && (t.subjects[e.Target] != "" || t.subjects[e.EventId] != "" || t.jobs[e.Target])
@@ -39,7 +39,7 @@ func (t *tracer) actions(ctx context.Context) error {
 	return nil
 }
 
-// found notes what the trace is about, so that the rest can be looked up. decision is of the job that decided about it last.
+// found notes a record of the trace for further lookups. decision identifies the last job that changed it.
 func (t *tracer) found(id, kind, decision string, failed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -47,7 +47,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 	return t.lacks(err, "webhook deliveries")
 }
 
-// notifications adds who was told of failures of what was found.
+// notifications adds the notifications about failures of the records found.
 func (t *tracer) notifications(ctx context.Context) error {
 	if len(t.failed) == 0 {
 		return nil
@@ -71,7 +71,7 @@ func (t *tracer) notifications(ctx context.Context) error {
 	return t.lacks(err, "notifications")
 }
 
-// attempts adds what one log holds about some ids.
+// attempts adds one log's entries for the ids.
 func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, tell func(*endpoints.Attempt, *traceItem)) error {
 	var items []tracedItem
 	err := endpoints.Attempts{Mesh: t.s.Mesh}.Of(ctx, log, ids, func(a endpoints.Attempt) {

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/text/message"
 )
 
-// A complaint names what is wrong with a request.
+// complaints collects a request's validation errors.
 type complaints struct {
-	fields  [][2]string // field, what is wrong with it
+	fields  [][2]string // field and reason
 	unknown bool        // all of them are fields that there are not
 }
 
@@ -51,7 +51,7 @@ func (c *complaints) problem() *problem {
 	return p
 }
 
-// clip bounds what is told or kept of a text.
+// clip truncates a text for messages and storage.
 func clip(s string, most int) string {
 	s = strings.ToValidUTF8(s, "\ufffd")
 	if len(s) <= most {
@@ -60,7 +60,7 @@ func clip(s string, most int) string {
 	return strings.ToValidUTF8(s[:most], "") + "…"
 }
 
-// A request is what is checked of one.
+// A request holds the parts of an HTTP request that are validated.
 type request struct {
 	path    map[string]string // still percent-encoded
 	query   string
@@ -70,7 +70,7 @@ type request struct {
 	coding  string // Content-Encoding
 }
 
-// check compares a request with the spec. What passes, the generated code decodes into the same.
+// check validates a request against the spec. The generated code decodes a valid request to the same values.
 func (o *operation) check(r request) *problem {
 	var c complaints
 	query, err := url.ParseQuery(r.query)
@@ -140,7 +140,7 @@ func (p parameter) check(c *complaints, values []string) {
 	}
 }
 
-// value is what a text means; wrong says what it must be.
+// value parses text. If it is invalid, wrong describes the expected form.
 func (p parameter) value(text string) (value any, wrong string) {
 	switch {
 	case p.kind == "integer" && !wholeNumber.MatchString(text):
@@ -238,7 +238,7 @@ type bodyError struct{ field, reason string }
 
 func (e *bodyError) Error() string { return e.field + " " + e.reason }
 
-// maxDepth of what a body may hold, raw fields apart.
+// maxDepth bounds a body's nesting, except in raw fields.
 const maxDepth = 16
 
 // decodeStrictly reads one JSON object and nothing after it, in which no key stands twice, no text holds NUL, and numbers are

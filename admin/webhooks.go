@@ -64,7 +64,7 @@ func (s *service) endpointAt(ctx context.Context, id, ifMatch string) (endpoints
 	return e, st, err
 }
 
-// madeAt is endpointAt of one that an operator made.
+// madeAt is endpointAt for endpoints that an operator created.
 func (s *service) madeAt(ctx context.Context, id, ifMatch string) (endpoints.Endpoint, webhook.State, error) {
 	if _, _, configured := stateOf(id); configured {
 		return endpoints.Endpoint{}, webhook.State{}, fmt.Errorf("%w: %.80q; this endpoint can only be changed in its process's settings", endpoints.ErrNotFound, id)

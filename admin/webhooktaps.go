@@ -14,14 +14,14 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// endpointTaps looks after the taps of webhook endpoints that operators made, which nobody else does: what the stream was trimmed of while an
-// endpoint was disabled or away comes again from the outbox, also if it never ran; and the tap of an endpoint that was removed goes.
+// endpointTaps maintains the taps of webhook endpoints that operators created. It refills from the outbox the events that were
+// trimmed while an endpoint was disabled, unreachable or never served. It also deletes the taps of removed endpoints.
 type endpointTaps struct {
 	s   *service
 	log zerolog.Logger
 }
 
-// tapsEvery is how long an endpoint waits at most, once it is enabled, for what the stream does not hold any more.
+// tapsEvery bounds how long an enabled endpoint waits for a refill.
 const tapsEvery = 15 * time.Second
 
 // clockSkew is how far the clocks of Postgres and NATS may be apart. Events that are that close to a gap are sent again.
@@ -50,7 +50,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list, err := t.s.Endpoints.Current(ctx) // after the taps: one that is made meanwhile is not taken for a removed one's
+	list, err := t.s.Endpoints.Current(ctx) // read after the taps, so that a new endpoint's tap does not look orphaned
 	if err != nil {
 		return err
 	}

@@ -1,2 +1,2 @@
-// Package internal holds what only tests and the command share.
+// Package internal holds the repository-wide tests. Its subpackages are not public API.
 package internal

@@ -1,4 +1,5 @@
-// Package api is the wire of the first release's admin API. It stays as it is, for programs that use it: it knows nothing of later operations and fields.
+// Package api holds the types and client of the first release's admin API. It is frozen for existing programs, and lacks later
+// operations and fields.
 //
 // Deprecated: use package client.
 package api

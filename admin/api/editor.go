@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// LeaveOutEmpty takes away what a [Client] writes of parameters that are not given, which the server refuses as values. Every client needs it:
+// LeaveOutEmpty removes the empty values that a [Client] sends for unset parameters, which the server refuses. Every client needs
+// it:
 //
 //	api.NewClient(url, api.WithRequestEditorFn(api.LeaveOutEmpty))
 func LeaveOutEmpty(_ context.Context, r *http.Request) error {

@@ -24,8 +24,8 @@ type Config struct {
 	Logger zerolog.Logger
 }
 
-// A Backup copies documents to Postgres, and brings them back. Methods are safe for concurrent use if the DB is; those that copy do nothing
-// where the Backup is nil.
+// A Backup copies documents to Postgres and restores them. Methods are safe for concurrent use if the DB is. The copying methods do
+// nothing on a nil Backup.
 type Backup struct {
 	cfg  Config
 	key  *key
@@ -33,7 +33,7 @@ type Backup struct {
 	told sync.Once   // that another key was in use
 }
 
-// New returns a [mesh.FieldError] for a key that is none. It starts nothing.
+// New returns a [mesh.FieldError] for an invalid key. It starts nothing.
 func New(cfg Config) (*Backup, error) {
 	k, err := parseKey(cfg.Key)
 	if err != nil {
@@ -50,7 +50,8 @@ const (
 	restFactor  = 20               // comparisons take 5 % of the time at most
 )
 
-// Save copies what stands under an id, in the request that has changed it. It returns no error: what it misses [Backup.Run] copies.
+// Save copies one document, during the request that changed it. It returns no error: after a failure [Backup.Run] copies the
+// document later.
 func (b *Backup) Save(ctx context.Context, k *Kind, id string) {
 	if b == nil || b.bad.Load() {
 		return
@@ -76,8 +77,7 @@ func (b *Backup) Revoke(ctx context.Context, id string, document []byte) error {
 	return b.store(ctx, r)
 }
 
-// Run compares the copies with NATS at first, after each change, whoever made it, and now and then, until ctx ends. Faults of the servers it
-// waits out.
+// Run compares the copies with NATS at the start, after any change, and periodically, until ctx ends. It waits out server outages.
 func (b *Backup) Run(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	tell := func() {

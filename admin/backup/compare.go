@@ -37,12 +37,12 @@ func (b *Backup) stream(ctx context.Context, k *Kind) (jetstream.Stream, error) 
 	return s, nil
 }
 
-// storeOf tells a stream from one that was made in its place.
+// storeOf identifies a stream by its creation time, to detect a recreated stream.
 func storeOf(s jetstream.Stream) int64 { return s.CachedInfo().Created.UnixNano() }
 
 // look compares a kind. It changes nothing.
 func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
-	copies, err := b.rows(ctx, k) // before the bucket: what has a copy by now is found there
+	copies, err := b.rows(ctx, k) // read first, so that the bucket's listing is no older than the copies
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (b *Backup) compare(ctx context.Context, k *Kind) (lost int, err error) {
 	return len(d.lost), errors.Join(errs...)
 }
 
-// copy takes what stands under a key now.
+// copy backs up a key's current value.
 func (b *Backup) copy(ctx context.Context, k *Kind, key string) error {
 	s, err := b.stream(ctx, k)
 	if err != nil {
@@ -161,7 +161,7 @@ func (b *Backup) revokeAgain(ctx context.Context, key string) error {
 		return err
 	}
 	if _, err = documents.Put(ctx, key, r.document, revision, 0); errors.Is(err, mesh.ErrConflict) {
-		return nil // whoever was faster is looked at again
+		return nil // a concurrent writer won; the next comparison checks its copy
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func parseKey(text string) (*key, error) {
 	return &key{aead, hex.EncodeToString(sum[:8])}, nil
 }
 
-// place binds a text to its row: one that was moved to another does not open.
+// place binds a ciphertext to its row, so that it cannot be decrypted in another row.
 func place(bucket, key string) []byte { return []byte(bucket + " " + key) }
 
 func (k *key) seal(bucket, key string, data []byte) []byte {
@@ -52,7 +52,7 @@ var (
 	errSpoilt   = errors.New("its encrypted copy was changed and cannot be read")
 )
 
-// open decrypts what a row holds.
+// open decrypts a row's document.
 func (k *key) open(r *row) ([]byte, error) {
 	switch {
 	case k == nil:

@@ -51,7 +51,7 @@ func isRevoked(data []byte) bool {
 	return json.Unmarshal(data, &token) == nil && token.RevokedAt != ""
 }
 
-// Chats put their secret into the path of the URL. Without it the rule can tell nobody.
+// Chats put their secret into the path of the URL. Without it the rule can send nothing.
 func stripRule(data []byte) (string, any, error) {
 	var r notify.Rule
 	if err := json.Unmarshal(data, &r); err != nil {

@@ -12,7 +12,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Restored says what became of one document that NATS had lost.
+// A Restored is the result of restoring one lost document.
 type Restored struct {
 	Kind    *Kind
 	ID      string
@@ -24,8 +24,8 @@ type Restored struct {
 // withoutSecrets is why an endpoint is disabled.
 const withoutSecrets = "restored without its secrets: give URL, headers and secret again, then enable it"
 
-// Restore brings back what the NATS store has lost, and tells of each document. What stands in NATS, or was deleted there, stays as it is: so
-// it can be repeated. Of documents whose secrets cannot be decrypted it brings back the rest if partial is set; else they stay lost.
+// Restore restores the documents that NATS has lost, and calls tell for each. Documents that exist or were deleted in NATS are left
+// alone, so Restore can be repeated. A document that cannot be decrypted is restored, without its secrets, only if partial is set.
 func (b *Backup) Restore(ctx context.Context, partial bool, tell func(Restored)) error {
 	lost := map[*Kind][]string{}
 	for _, k := range kinds {

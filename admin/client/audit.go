@@ -7,7 +7,7 @@ import (
 
 const audit = "audit"
 
-// ListAudit returns a page of who did what, when, and with which outcome, the newest first.
+// ListAudit returns a page of the audit log, the newest first.
 func (c *Client) ListAudit(ctx context.Context, p ...ListAuditParams) (AuditPage, error) {
 	return get[AuditPage](ctx, c, p, audit)
 }

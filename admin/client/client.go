@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Config says where the admin API is, and who asks.
+// Config holds the admin API's address and the caller's token.
 type Config struct {
 	URL       string            // http or https, without a password; required
 	Token     string            // as `jetmesh token create` prints it; none if the server asks for none
@@ -42,7 +42,7 @@ func New(cfg Config) (*Client, error) {
 	if c.http.Transport = cfg.Transport; cfg.Transport == nil {
 		c.http.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute}
 	}
-	// Whoever redirects is not the admin API, and must not get the token.
+	// The admin API never redirects, and a redirect's target must not get the token.
 	c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return c, nil
 }
@@ -53,7 +53,7 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // A Response is an answer as it came.
 type Response struct {
 	Status int
-	Header http.Header // ETag is what IfMatch of a later request takes
+	Header http.Header // its ETag is the IfMatch of a later request
 	Body   []byte      // JSON
 }
 
@@ -77,7 +77,7 @@ func post[T any](ctx context.Context, c *Client, body, params any, path ...strin
 	return call[T](ctx, c, http.MethodPost, body, params, path)
 }
 
-// call does an operation. path is what follows the API's own, in parts; params is one struct of parameters, or a slice of them.
+// call does an operation. path holds the segments after the API's base path; params is one struct of parameters, or a slice of them.
 func call[T any](ctx context.Context, c *Client, method string, body, params any, path []string) (value T, err error) {
 	r, err := c.request(method, body, params, path)
 	if err != nil {

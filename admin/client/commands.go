@@ -37,7 +37,7 @@ func (c *Client) ReplayCommand(ctx context.Context, id string, a ReplayAction, p
 	return post[CommandDetail](ctx, c, a, p, commands, id, "replay")
 }
 
-// SkipCommand skips a command; one that runs or has succeeded cannot be skipped.
+// SkipCommand skips a command, unless it is running or has succeeded.
 func (c *Client) SkipCommand(ctx context.Context, id string, a Action, p ...SkipCommandParams) (CommandDetail, error) {
 	return post[CommandDetail](ctx, c, a, p, commands, id, "skip")
 }
@@ -47,7 +47,7 @@ func (c *Client) FailCommand(ctx context.Context, id string, a FailAction, p ...
 	return post[CommandDetail](ctx, c, a, p, commands, id, "fail")
 }
 
-// RunCommand marks a command running: somebody does it by hand.
+// RunCommand marks a command running while an operator executes it by hand.
 func (c *Client) RunCommand(ctx context.Context, id string, a Action, p ...RunCommandParams) (CommandDetail, error) {
 	return post[CommandDetail](ctx, c, a, p, commands, id, "running")
 }

@@ -36,10 +36,10 @@ var ErrForeign = errors.New("not the admin API")
 //	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeNotFound {
 type Error struct {
 	Problem       // as the API said it: Code, Status, Errors by field, RequestId
-	Err     error // what went wrong where the API gave no answer, else nil
+	Err     error // the cause if the API did not answer, else nil
 }
 
-// Error says what happened, with the fields that are wrong, the code and the request's id.
+// Error returns the problem with its invalid fields, code and request id.
 func (e *Error) Error() string {
 	text := "client: " + cmp.Or(e.Detail, e.Title)
 	for _, f := range e.Errors {
@@ -63,7 +63,7 @@ func failed(code, title, detail string, cause error) *Error {
 	return &Error{Problem{Type: "about:blank", Code: code, Title: title, Detail: detail}, cause}
 }
 
-// invalid is about what this package is given.
+// invalid is the error for a bad argument to this package.
 func invalid(field, detail string) *Error {
 	e := failed(CodeInvalid, "Invalid", field+" "+detail, nil)
 	e.Errors = append(e.Errors, struct {

@@ -27,7 +27,7 @@ func (c *Client) SummarizeEvents(ctx context.Context, p ...SummarizeEventsParams
 	return get[EventSummary](ctx, c, p, events, "failure-summary")
 }
 
-// ListFailureGroups returns what fails for the same reason, with taps and what disabled webhook endpoints hold back.
+// ListFailureGroups returns failures grouped by cause, including taps' failures and events waiting for disabled webhook endpoints.
 func (c *Client) ListFailureGroups(ctx context.Context, p ...ListFailureGroupsParams) (FailureGroupList, error) {
 	return get[FailureGroupList](ctx, c, p, "failure-groups")
 }
@@ -52,7 +52,7 @@ func (c *Client) FailEvent(ctx context.Context, id string, a FailAction, p ...Fa
 	return post[EventDetail](ctx, c, a, p, events, id, "fail")
 }
 
-// DispatchEvent marks an event dispatched: what it stands for was done by other means.
+// DispatchEvent marks an event dispatched: its work was done by other means.
 func (c *Client) DispatchEvent(ctx context.Context, id string, a Action, p ...DispatchEventParams) (EventDetail, error) {
 	return post[EventDetail](ctx, c, a, p, events, id, "dispatch")
 }

@@ -23,12 +23,12 @@ func (c *Client) Jobs(ctx context.Context, p ...ListJobsParams) iter.Seq2[Job, e
 	return pages[Job](ctx, c, p, jobs)
 }
 
-// GetJob returns a job with its progress and what was refused.
+// GetJob returns a job with its progress and its refused records.
 func (c *Client) GetJob(ctx context.Context, id string) (Job, error) {
 	return get[Job](ctx, c, nil, jobs, id)
 }
 
-// CancelJob ends a job after what it is just doing; what is replayed stays so.
+// CancelJob ends a job after its current step. Finished work is not undone.
 func (c *Client) CancelJob(ctx context.Context, id string, a Action, p ...CancelJobParams) (Job, error) {
 	return post[Job](ctx, c, a, p, jobs, id, "cancel")
 }
@@ -53,7 +53,7 @@ func (c *Client) Wait(ctx context.Context, id string, progress func(Job)) (Job, 
 	}
 }
 
-// PauseJob lets a job stand after what it is just doing, until [Client.ResumeJob].
+// PauseJob pauses a job after its current step, until [Client.ResumeJob].
 func (c *Client) PauseJob(ctx context.Context, id string, a Action, p ...PauseJobParams) (Job, error) {
 	return post[Job](ctx, c, a, p, jobs, id, "pause")
 }
@@ -63,7 +63,7 @@ func (c *Client) ResumeJob(ctx context.Context, id string, a Action, p ...Resume
 	return post[Job](ctx, c, a, p, jobs, id, "resume")
 }
 
-// batch starts a job. It does not do what was meant as a trial.
+// batch starts a job. It refuses a dry run.
 func batch(ctx context.Context, c *Client, b any, dryRun bool, params any, path ...string) (Job, error) {
 	if dryRun {
 		return Job{}, invalid("DryRun", "starts no job: call the Preview method")

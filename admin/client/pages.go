@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// page is what all lists of the API have.
+// page holds the fields common to all lists of the API.
 type page[T any] struct {
 	Items      []T    `json:"items"`
 	NextCursor string `json:"nextCursor"`

@@ -52,7 +52,7 @@ func (c *Client) request(method string, body, params any, path []string) (r requ
 
 const headerKey = "Idempotency-Key"
 
-// put writes what is given of parameters to where the tags of their struct say: form is the query's, json alone a header's.
+// put encodes the parameters that are set: fields with a form tag into the query, fields with only a json tag into headers.
 func put(params any, query url.Values, header http.Header) {
 	v := reflect.ValueOf(params)
 	if v.Kind() == reflect.Slice {

@@ -7,7 +7,7 @@ import (
 
 const rules = "notification-rules"
 
-// ListNotificationRules returns every rule by which people are told of failures, the oldest first.
+// ListNotificationRules returns all notification rules, the oldest first.
 func (c *Client) ListNotificationRules(ctx context.Context) (NotificationRuleList, error) {
 	return get[NotificationRuleList](ctx, c, nil, rules)
 }
@@ -22,13 +22,12 @@ func (c *Client) CreateNotificationRule(ctx context.Context, r NotificationRuleI
 	return post[NotificationRule](ctx, c, r, p, rules)
 }
 
-// UpdateNotificationRule puts another rule in the place of one. The target of a webhook that is given as it is shown stays
-// what it was.
+// UpdateNotificationRule replaces a rule. A webhook target that is sent back in its masked form keeps its stored value.
 func (c *Client) UpdateNotificationRule(ctx context.Context, id string, r NotificationRuleInput, p ...UpdateNotificationRuleParams) (NotificationRule, error) {
 	return call[NotificationRule](ctx, c, http.MethodPut, r, p, []string{rules, id})
 }
 
-// DeleteNotificationRule removes a rule; what of it waits is not sent.
+// DeleteNotificationRule removes a rule, and drops its unsent notifications.
 func (c *Client) DeleteNotificationRule(ctx context.Context, id string, p ...DeleteNotificationRuleParams) (NotificationRule, error) {
 	return call[NotificationRule](ctx, c, http.MethodDelete, nil, p, []string{rules, id})
 }

@@ -7,7 +7,7 @@ import (
 
 const sagas = "sagas"
 
-// ListSagas returns a page of sagas, those that began last first.
+// ListSagas returns a page of sagas, the newest first.
 func (c *Client) ListSagas(ctx context.Context, p ...ListSagasParams) (SagaPage, error) {
 	return get[SagaPage](ctx, c, p, sagas)
 }
@@ -22,7 +22,7 @@ func (c *Client) GetSaga(ctx context.Context, id string) (SagaDetail, error) {
 	return get[SagaDetail](ctx, c, nil, sagas, id)
 }
 
-// ReplaySaga has a dead saga compensated again, and one that waits for its next pass at once.
+// ReplaySaga retries the compensation of a dead or waiting saga now.
 func (c *Client) ReplaySaga(ctx context.Context, id string, a Action, p ...ReplaySagaParams) (SagaDetail, error) {
 	return post[SagaDetail](ctx, c, a, p, sagas, id, "replay")
 }

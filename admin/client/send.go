@@ -18,12 +18,12 @@ import (
 const (
 	mostBytes   = 64 << 20 // of an answer
 	repetitions = 4
-	firstPause  = 200 * time.Millisecond // then 0.4, 0.8 and 1.6 seconds, or what the server says
+	firstPause  = 200 * time.Millisecond // then 0.4, 0.8 and 1.6 seconds, or the server's Retry-After
 )
 
 var errTooLong = fmt.Errorf("the answer is longer than %d MiB", mostBytes>>20)
 
-// send repeats a request that got no answer, or one that says later.
+// send retries a request after no response or a retryable status.
 func (c *Client) send(ctx context.Context, r request) (Response, error) {
 	asking, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -45,7 +45,7 @@ func (c *Client) send(ctx context.Context, r request) (Response, error) {
 	}
 }
 
-// once reads the whole answer: one that breaks off counts as none.
+// once sends a request and reads the whole response. A truncated response counts as no response.
 func (c *Client) once(ctx context.Context, r request) (answer Response, err error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, r.url, bytes.NewReader(r.body))
 	if err != nil {

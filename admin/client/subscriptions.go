@@ -24,7 +24,7 @@ func (c *Client) ResumeSubscription(ctx context.Context, name string, a Action, 
 	return post[Subscription](ctx, c, a, p, subscriptions, name, "resume")
 }
 
-// ListRelays returns who relays the outbox, with its lease and its backlog.
+// ListRelays returns the outbox's relay, with its lease and backlog.
 func (c *Client) ListRelays(ctx context.Context) (RelayList, error) {
 	return get[RelayList](ctx, c, nil, "relays")
 }

@@ -2,7 +2,8 @@ package client
 
 import "encoding/json"
 
-// Values are what a filter takes of a field: any of them matches. JSON has a single one as a string, which servers of the first release know.
+// Values are a filter's alternatives for one field. A single value is encoded as a JSON string, which servers of the first release
+// accept.
 type Values []string
 
 // MarshalJSON encodes a single value as a string, and several as an array.

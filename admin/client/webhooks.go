@@ -19,23 +19,23 @@ func (c *Client) GetWebhookEndpoint(ctx context.Context, id string) (WebhookEndp
 	return get[WebhookEndpoint](ctx, c, nil, endpoints, id)
 }
 
-// CreateWebhookEndpoint makes an endpoint. It is sent what is published from now on.
+// CreateWebhookEndpoint creates an endpoint for events published from now on.
 func (c *Client) CreateWebhookEndpoint(ctx context.Context, e WebhookEndpointInput, p ...CreateWebhookEndpointParams) (WebhookEndpoint, error) {
 	return post[WebhookEndpoint](ctx, c, e, p, endpoints)
 }
 
-// UpdateWebhookEndpoint puts other settings in the place of an endpoint's. What is given as it is shown stays what it was,
-// and so does the secret if none is given.
+// UpdateWebhookEndpoint replaces an endpoint's settings. Values sent back in their masked form are kept, and so is the secret if it
+// is omitted.
 func (c *Client) UpdateWebhookEndpoint(ctx context.Context, id string, e WebhookEndpointInput, p ...UpdateWebhookEndpointParams) (WebhookEndpoint, error) {
 	return call[WebhookEndpoint](ctx, c, http.MethodPut, e, p, []string{endpoints, id})
 }
 
-// DeleteWebhookEndpoint removes an endpoint; what of it waits is not sent.
+// DeleteWebhookEndpoint removes an endpoint, and drops its unsent events.
 func (c *Client) DeleteWebhookEndpoint(ctx context.Context, id string, p ...DeleteWebhookEndpointParams) (WebhookEndpoint, error) {
 	return call[WebhookEndpoint](ctx, c, http.MethodDelete, nil, p, []string{endpoints, id})
 }
 
-// EnableWebhookEndpoint lets an endpoint take events again, those that have waited first.
+// EnableWebhookEndpoint resumes deliveries to an endpoint, starting with its waiting events.
 func (c *Client) EnableWebhookEndpoint(ctx context.Context, id string, a Action, p ...EnableWebhookEndpointParams) (WebhookEndpoint, error) {
 	return post[WebhookEndpoint](ctx, c, a, p, endpoints, id, "enable")
 }
@@ -50,7 +50,7 @@ func (c *Client) RotateWebhookSecret(ctx context.Context, id string, r WebhookRo
 	return post[WebhookEndpoint](ctx, c, r, p, endpoints, id, "rotate")
 }
 
-// PingWebhookEndpoint sends an endpoint an event of type webhook.ping, also if it is disabled, and returns what came of it.
+// PingWebhookEndpoint sends an endpoint an event of type webhook.ping, also if it is disabled, and returns the result.
 func (c *Client) PingWebhookEndpoint(ctx context.Context, id string, a Action, p ...PingWebhookEndpointParams) (WebhookAttempt, error) {
 	return post[WebhookAttempt](ctx, c, a, p, endpoints, id, "ping")
 }
@@ -65,7 +65,7 @@ func (c *Client) WebhookDeliveries(ctx context.Context, id string, p ...ListWebh
 	return pages[WebhookAttempt](ctx, c, p, endpoints, id, "deliveries")
 }
 
-// RedeliverToWebhookEndpoint sends an endpoint an event once more, whatever became of it there. Nobody else is sent it.
+// RedeliverToWebhookEndpoint sends an event again to this endpoint only, whatever its earlier outcome.
 func (c *Client) RedeliverToWebhookEndpoint(ctx context.Context, id string, r WebhookRedelivery, p ...RedeliverToWebhookEndpointParams) (WebhookRedelivered, error) {
 	return post[WebhookRedelivered](ctx, c, r, p, endpoints, id, "redeliver")
 }

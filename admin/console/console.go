@@ -1,7 +1,7 @@
 // Package console is the web console of the admin API.
 //
-// It is written in TypeScript, in src; make console makes dist of it, which the program embeds. A page asks the API of
-// the server that it came from, and nobody else.
+// It is written in TypeScript, in src; make console builds dist, which the program embeds. A page calls only the server that served
+// it.
 package console
 
 import (

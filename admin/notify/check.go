@@ -15,7 +15,7 @@ import (
 
 const testTimeout = 5 * time.Second
 
-// A TestResult says what became of a test at one receiver.
+// A TestResult is the outcome of a test at one receiver.
 type TestResult struct {
 	Receiver Receiver // as it may be shown
 	Err      error    // nil: it was sent

@@ -154,7 +154,7 @@ func (c *endingConn) Close() error {
 	return c.Conn.Close()
 }
 
-// refused tells what the server will refuse the next time, too.
+// refused marks the mail server's permanent errors.
 func refused(err error) error {
 	if send := (*mail.SendError)(nil); errors.As(err, &send) && !send.IsTemp() && send.ErrorCode() >= 500 {
 		return mesh.Permanent(fmt.Errorf("the mail server answered %d", send.ErrorCode()))

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// feedLookBack is how far a durable that is made looks back: no further than any dedupe window does, so that what another
-	// durable in its place told of is not told again.
+	// feedLookBack is how far back a new durable starts. It is within every dedupe window, so failures that a previous durable reported
+	// are not reported again.
 	feedLookBack = leastWindow
-	// feedMostAge is how old a failure may be that is told of, when no notifier ran for long.
+	// feedMostAge is the age of the oldest failure still reported after a long time without a notifier.
 	feedMostAge = 24 * time.Hour
 
 	feedAckWait    = 15 * time.Second
@@ -98,7 +98,7 @@ func (f feed) follow(ctx context.Context) error {
 	}
 }
 
-// take acks a message when what is to be told of it is stored.
+// take acks a message once its notices are stored.
 func (f feed) take(ctx context.Context, msg jetstream.Msg) {
 	if ctx.Err() != nil {
 		_ = msg.Nak() // another has it
@@ -143,7 +143,7 @@ func firstFailure(attempts []mesh.Attempt, retries int) (first, last mesh.Attemp
 	return first, last, failed > 0 && failed >= retries
 }
 
-// What an operator marked failed is known to one, and told nobody.
+// Failures that an operator set by hand are not reported.
 
 func ofRecord(_ string, data []byte) (about Notification, mended time.Time, ok bool) {
 	var r mesh.Record
@@ -177,7 +177,7 @@ func ofCommand(_ string, data []byte) (about Notification, mended time.Time, ok 
 	return about.of(c.Status == command.StatusFailed, c.Attempts)
 }
 
-// ofEndpoint tells of a webhook endpoint that is disabled, by whomever, and each time anew.
+// ofEndpoint reports a webhook endpoint each time it is disabled, automatically or by an operator.
 func ofEndpoint(key string, data []byte) (about Notification, mended time.Time, ok bool) {
 	var st webhook.State
 	if json.Unmarshal(data, &st) != nil || !st.Disabled {
@@ -198,7 +198,7 @@ func ofEndpoint(key string, data []byte) (about Notification, mended time.Time, 
 	}, mended, true
 }
 
-// of is what a document tells of: its failure, or one that was mended since, whose document this one has replaced.
+// of extracts a document's current failure, or an earlier failure that was resolved since.
 func (n Notification) of(failed bool, attempts []mesh.Attempt) (about Notification, mended time.Time, ok bool) {
 	if !failed {
 		first, last, known := firstFailure(attempts, n.RetryCount)

@@ -23,7 +23,7 @@ const (
 	mostGroups      = 300 // of failed events: the document must fit a NATS message
 
 	relayAfter      = time.Minute     // without a relay
-	relayStuckAfter = 5 * time.Minute // with one that publishes too little
+	relayStuckAfter = 5 * time.Minute // for a relay that publishes too little
 )
 
 // findings are the problems in one outbox's tables. Notifiers share them through the bucket, so that a consumer that fails for

@@ -19,7 +19,7 @@ const (
 	overAfterEarly = 15 * time.Minute // with early problems only, such as replayed events that fail again
 )
 
-// An incident is what people were last told about one thing that is broken.
+// An incident is the state of one problem, as last reported to people.
 type incident struct {
 	Name      string   `json:"name"`
 	Alert     *Alert   `json:"alert"`               // the latest

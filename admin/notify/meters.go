@@ -2,14 +2,14 @@ package notify
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// What becomes of a notification, in metrics.
+// Outcomes of a notification, as metric labels.
 const (
 	outcomeSent      = "sent"
 	outcomeRetried   = "retried"   // an attempt failed, another is to come
 	outcomeOverdue   = "overdue"   // still not sent after some minutes
-	outcomeFailed    = "failed"    // for good
+	outcomeFailed    = "failed"    // permanently
 	outcomeDropped   = "dropped"   // too many, or the rule was disabled or removed
-	outcomeDuplicate = "duplicate" // it was told already
+	outcomeDuplicate = "duplicate" // already reported
 )
 
 // meters of notifications. Their names are stable.

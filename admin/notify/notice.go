@@ -63,7 +63,7 @@ type notice struct {
 	revision uint64
 }
 
-// noticeOf is the key of what a receiver of a rule is told under a dedupe key. The target is in it as a digest.
+// noticeOf returns the key of the notice for a rule, receiver and dedupe key. It holds only a digest of the target.
 func noticeOf(r *Rule, to Receiver, dedupe string) string {
 	if to.forPeople() {
 		return alertKey + digest(r.ID, to.id(), dedupe)
@@ -96,7 +96,7 @@ func (n *notice) expired(now time.Time) bool {
 	return age > giveUpAfter || n.isTest() && age > testTimeout
 }
 
-// due is when somebody has to look at it next; zero: never.
+// due returns when the notice must next be processed; zero means never.
 func (n *notice) due() time.Time {
 	switch n.State {
 	case stateWaiting:
@@ -107,7 +107,7 @@ func (n *notice) due() time.Time {
 	return time.Time{}
 }
 
-// lane is what must not be delayed by another lane.
+// lane identifies the notice's send queue. Lanes do not delay each other.
 func (n *notice) lane() string { return n.Receiver.id() }
 
 // ttl is how long the server keeps it: while it is on its way longer than that may take.

@@ -40,7 +40,7 @@ const (
 	consolePath = "/outbox"
 )
 
-// complete fills in what is left open, and bounds what is kept.
+// complete fills in defaults, and truncates long fields.
 func (n *Notification) complete(now time.Time) {
 	if n.Key == "" {
 		n.Key = strings.Join([]string{n.Source, n.Consumer, n.Type, n.BusinessID, n.ErrorCode}, ":")

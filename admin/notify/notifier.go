@@ -35,8 +35,8 @@ type Config struct {
 	Failures *mesh.View
 	Commands *command.View
 
-	// HTTP sends to webhooks. It decides which addresses may be reached: a rule's target is an operator's, or whoever
-	// stole an operator's token. Without it webhooks are left to other notifiers.
+	// HTTP sends to webhooks. It decides which addresses may be reached: a rule's target may have been set with a stolen token. Without
+	// it webhooks are left to other notifiers.
 	HTTP HTTPClient
 	SMTP SMTP // without an address mail is left to other notifiers
 
@@ -68,17 +68,17 @@ type Notifier struct {
 	surveyClock func() time.Time
 
 	mu     sync.Mutex
-	busy   map[string]bool      // lanes at work
+	busy   map[string]bool      // lanes that are sending
 	warned map[string]time.Time // see rarely
 }
 
 const (
 	leaseRoom   = 20 * time.Second // of a lease beyond the attempt's timeout
-	endTime     = 5 * time.Second  // for noting what was sent, at the end of Run
+	endTime     = 5 * time.Second  // for recording sent notices at the end of Run
 	giveUpAfter = 24 * time.Hour   // a notification that old is not sent any more
 	mostOnWay   = 1000             // notifications that wait in a lane
-	mostTold    = 50_000           // notices, with those that only remember what was told
-	mostLanes   = 64               // at work at once
+	mostTold    = 50_000           // notices, including sent ones kept for deduplication
+	mostLanes   = 64               // sending concurrently
 
 	// givenUpReserve is room beyond mostOnWay and mostTold, for all lanes together: first failures must not crowd out final ones.
 	givenUpReserve = 10_000
@@ -87,7 +87,7 @@ const (
 	unclaimedAfter  = time.Minute
 )
 
-// New makes a notifier. It starts nothing. Everything wrong with its settings is told by [mesh.FieldError]s, joined.
+// New creates a notifier and starts nothing. It reports invalid settings as joined [mesh.FieldError]s.
 func New(cfg Config) (*Notifier, error) {
 	var errs []error
 	wrong := func(field, format string, args ...any) {
@@ -132,7 +132,7 @@ func New(cfg Config) (*Notifier, error) {
 // Collector has the notifier's metrics.
 func (n *Notifier) Collector() prometheus.Collector { return n.meter }
 
-// Run notifies until ctx ends; what is being sent then is sent first. Faults of NATS it waits out.
+// Run notifies until ctx ends, then finishes the sends in progress. It waits out NATS outages.
 func (n *Notifier) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -164,9 +164,9 @@ func (n *Notifier) keep(ctx context.Context, what string, round func(context.Con
 	}
 }
 
-// Notify tells whoever a rule names of something that has failed, once within the rule's dedupe window: it returns when
-// that is stored, so that it will be sent even if this process ends. Source is needed, and whatever is known; see
-// [Notification] for what is made up. It works while [Notifier.Run] does, else it returns an error after some seconds.
+// Notify reports a failure to the receivers of matching rules, once per dedupe window. It returns when the notices are stored, so
+// they will be sent even if this process ends. Source is required; see [Notification] for the defaults of other fields. It works
+// while [Notifier.Run] does, else it returns an error after some seconds.
 //
 // People get a message for each call, too: give failures that belong together the same Key.
 func (n *Notifier) Notify(ctx context.Context, about Notification) error {
@@ -188,8 +188,8 @@ func (n *Notifier) notifyNow(ctx context.Context, about Notification, people boo
 	return n.notify(ctx, about, time.Time{}, people)
 }
 
-// notify stores a notice for each receiver. mended is when something that is in order by now had failed first; then only
-// rules whose dedupe window holds that moment tell of it, since they remember whether they told of it then.
+// notify stores a notice for each receiver. For a failure that is already resolved, mended is when it first occurred. Only rules
+// whose dedupe window covers that time report it, since only they remember whether they did so before.
 func (n *Notifier) notify(ctx context.Context, about Notification, mended time.Time, people bool) error {
 	now := n.m.Now()
 	about.complete(now.UTC())

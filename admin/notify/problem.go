@@ -22,7 +22,7 @@ type problem struct {
 	// Early means that it may still pass by itself. It opens no incident, but delays the end of an open one.
 	Early bool `json:"early,omitempty"`
 
-	stale  bool          // nobody could check it lately: it opens no incident, and an open one stays open
+	stale  bool          // not checked lately: it opens no incident, and an open one stays open
 	sample func() string // looks up Sample where that is too costly for every survey
 }
 

@@ -83,7 +83,7 @@ func (to *Receiver) complete() (field, reason string) {
 	return "", ""
 }
 
-// completeWebhook never quotes what was given: it may be a secret.
+// completeWebhook never quotes a value: it may be a secret.
 func (to *Receiver) completeWebhook() (field, reason string) {
 	if to.Format = cmp.Or(to.Format, FormatJSON); to.Format == FormatPagerDuty {
 		to.Target = cmp.Or(to.Target, pagerDutyURL)

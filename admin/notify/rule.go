@@ -11,7 +11,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Rule says who is told of what. What it does not name it does not choose by.
+// A Rule selects failures and names their receivers. An empty filter field matches everything.
 type Rule struct {
 	ID           string        `json:"id"` // made by [Rules.Create]
 	Name         string        `json:"name"`
@@ -19,7 +19,7 @@ type Rule struct {
 	Source       string        `json:"source"` // one of [Sources]
 	Consumer     string        `json:"consumer,omitempty"`
 	Type         string        `json:"type,omitempty"`
-	Receivers    []Receiver    `json:"receivers"`    // at most 10; nobody is told if there are none
+	Receivers    []Receiver    `json:"receivers"`    // at most 10; without receivers nothing is sent
 	DedupeWindow time.Duration `json:"dedupeWindow"` // least time between repeats of a notification, or updates of an alert; default 1h, 1m to 168h
 	CreatedAt    time.Time     `json:"createdAt"`
 	UpdatedAt    time.Time     `json:"updatedAt"`
@@ -40,7 +40,7 @@ var (
 	typeName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
 )
 
-// complete fills in defaults and says what is wrong, by field.
+// complete fills in defaults and reports invalid fields.
 func (r *Rule) complete() error {
 	var errs []error
 	wrong := func(field, format string, args ...any) {

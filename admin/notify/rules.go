@@ -16,7 +16,7 @@ import (
 // ErrNotFound: there is no such rule.
 var ErrNotFound = errors.New("notify: there is no such rule")
 
-// mostRules bounds what each failure is compared with.
+// mostRules bounds the number of rules that each failure is matched against.
 const mostRules = 100
 
 const ruleKey = "rule."
@@ -70,8 +70,8 @@ func (s Rules) Get(ctx context.Context, id string) (Rule, error) {
 	return r, nil
 }
 
-// Create stores a new rule with an id of its own. What is wrong with it is told by [mesh.FieldError]s, joined. There are at
-// most 100 rules, or some more if many are made at once.
+// Create stores a new rule with an id of its own. It reports invalid fields as joined [mesh.FieldError]s. There are at most 100
+// rules, or some more if many are made at once.
 func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	if err := r.complete(); err != nil {
 		return Rule{}, err
@@ -92,8 +92,8 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	return s.put(ctx, r, 0)
 }
 
-// Update puts a rule in the place of the one of its id, at the revision that was read, 0 for whatever there is. A webhook's
-// target that is given as [Receiver.Shown] shows it stays what it was.
+// Update replaces the rule with r's id if its revision matches; revision 0 matches any. A webhook target in the masked form of
+// [Receiver.Shown] keeps its stored value.
 func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	old, err := s.Get(ctx, r.ID)
 	if err != nil {
@@ -110,8 +110,7 @@ func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	return s.put(ctx, r, old.Revision)
 }
 
-// Remove deletes a rule at the revision that was read, 0 for whatever there is, and returns what it was. What of it waits to
-// be sent is not sent any more.
+// Remove deletes and returns a rule if its revision matches; revision 0 matches any. The rule's unsent notices are dropped.
 func (s Rules) Remove(ctx context.Context, id string, revision uint64) (Rule, error) {
 	old, err := s.Get(ctx, id)
 	if err != nil {

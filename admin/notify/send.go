@@ -56,8 +56,7 @@ func (n *Notifier) end(lane string) {
 	delete(n.busy, lane)
 }
 
-// work sends what is due in a lane, one after the other. A lane in which something fails stands back, so that there is room
-// for others.
+// work sends a lane's due notices one by one. After a failure the lane yields its slot to other lanes.
 func (n *Notifier) work(ctx context.Context, lane string) {
 	for ctx.Err() == nil {
 		due := n.view.next(lane, n.m.Now())
@@ -140,7 +139,7 @@ func receiverOf(r *Rule, it *notice) *Receiver {
 
 func (n *Notifier) spent(it *notice) bool { return n.cfg.Attempts > 0 && it.Attempts >= n.cfg.Attempts }
 
-// lost waits a moment for the watch to tell what another has done with a notice.
+// lost waits briefly for the watch to deliver another notifier's change to a notice.
 func (n *Notifier) lost(ctx context.Context) bool {
 	return n.view.agree(ctx, always) == nil
 }
@@ -162,7 +161,7 @@ func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) er
 // event, command or saga as EventID, the source as EventType and the receiver as Answer.
 func LogOf(ruleID string) string { return "notify_" + ruleID }
 
-// keepLog notes what a notification came to at last, for people to look at.
+// keepLog records a notification's final outcome for operators.
 func (n *Notifier) keepLog(it *notice, err error) {
 	if it.Notification == nil {
 		return // an alert belongs to no single event

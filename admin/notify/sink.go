@@ -29,7 +29,7 @@ func (n *Notifier) missing(kind string) error {
 	return fmt.Errorf("this server does not know receivers of the kind %q", kind)
 }
 
-// subjectSink publishes to the stream MESH_NOTIFICATIONS, which drops what it has seen within the hour.
+// subjectSink publishes to the stream MESH_NOTIFICATIONS, which drops duplicates within an hour.
 type subjectSink struct{ m *mesh.Mesh }
 
 func (subjectSink) missing() error { return nil }

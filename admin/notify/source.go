@@ -28,8 +28,8 @@ var sources = struct {
 
 var sourceName = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
 
-// AddSource makes a further source known to rules: words of a-z 0-9 joined by dots and dashes, at most 64 bytes. A process
-// adds it before it makes a [Notifier]. One that is known already is no error.
+// AddSource makes a further source known to rules: words of a-z 0-9 joined by dots and dashes, at most 64 bytes. A process adds it
+// before it makes a [Notifier]. Adding a known source is no error.
 func AddSource(name string) error {
 	if len(name) > 64 || !sourceName.MatchString(name) {
 		return &mesh.FieldError{Field: "source", Reason: fmt.Sprintf("must be words of a-z 0-9 joined by . or -, at most 64 bytes, not %.80q", name)}

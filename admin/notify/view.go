@@ -13,10 +13,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// agreeTimeout bounds the wait until the view has what was stored before.
+// agreeTimeout bounds the wait for the view to catch up.
 const agreeTimeout = 3 * time.Second
 
-// A view keeps the bucket in memory: rules, what waits to be sent, and the keys of what was told.
+// A view keeps the bucket in memory: rules, unsent notices, and the keys of sent notices.
 type view struct {
 	bucket mesh.Documents
 
@@ -34,7 +34,7 @@ type view struct {
 type told struct {
 	revision uint64
 	until    time.Time
-	lane     string // of one that waits
+	lane     string // of a waiting notice
 	sent     bool
 	givenUp  string
 }
@@ -157,7 +157,7 @@ func (v *view) dropLocked(key string) {
 	delete(v.told, key)
 }
 
-// expire forgets what the server has forgotten.
+// expire drops the entries that have expired on the server.
 func (v *view) expire(now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -171,8 +171,8 @@ func (v *view) expire(now time.Time) {
 
 var errNotRead = errors.New("notify: the rules were not read yet")
 
-// agree waits until the view holds everything that was stored before it was called, unless it is known to hold what was stored
-// up to a moment, by the server's clock.
+// agree waits until the view holds all earlier writes. It returns at once if the view is known to be current up to moment, by the
+// server's clock.
 func (v *view) agree(ctx context.Context, moment time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*agreeTimeout)
 	defer cancel()
@@ -192,7 +192,7 @@ func (v *view) agree(ctx context.Context, moment time.Time) error {
 	}
 }
 
-// always is a moment of which no view is known to hold what was stored up to it: agree asks the server.
+// always is a moment in the far future, which forces agree to ask the server.
 var always = time.Unix(1<<40, 0)
 
 // matching are the rules that pass a test, the oldest first.
@@ -303,7 +303,7 @@ func (v *view) next(lane string, now time.Time) (first *notice) {
 	return first
 }
 
-// waits counts what is not sent yet.
+// waits counts the unsent notices.
 func (v *view) waits() (n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

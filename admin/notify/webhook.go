@@ -16,7 +16,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// An HTTPClient sends requests, as *[http.Client] does. It follows no redirect, and reaches only what it should.
+// An HTTPClient sends requests, as *[http.Client] does. It follows no redirect, and reaches only permitted addresses.
 type HTTPClient interface {
 	Do(*http.Request) (*http.Response, error)
 }

@@ -31,7 +31,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 			},
 			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON"},
 			row: func(e client.AuditEntry) []any {
-				if e.Count > 1 { // of somebody who is not known, and whose reasons are not kept
+				if e.Count > 1 { // refusals of an unauthenticated caller; their reasons are not kept
 					e.Reason = operate.Number(e.Count) + " requests"
 				}
 				return []any{e.At, e.Actor, e.Action, e.Target, e.Outcome, e.Code, e.Remote, e.Reason}

@@ -17,7 +17,7 @@ func (f *recordFilter) commands(r *bulkRequest) *client.CommandFilter {
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time}
 }
 
-// commandBatch is the body of what takes nothing but a reason.
+// commandBatch builds the body of an operation that takes only a reason.
 func (f *recordFilter) commandBatch(r *bulkRequest) client.CommandBatch {
 	return client.CommandBatch{Ids: r.ids, Filter: f.commands(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 }

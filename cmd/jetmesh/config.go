@@ -17,7 +17,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// A setting is what `jetmesh config` tells of one; the JSON names are stable.
+// A setting is one entry of `jetmesh config`. The JSON names are stable.
 type setting struct {
 	Name     string   `json:"name"`     // of the flag, and the key in the file
 	Value    string   `json:"value"`    // in force; secrets are masked
@@ -41,7 +41,7 @@ One file serves all commands. A key that no command knows is an error, and so is
 two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. Flags
 for a single call, such as --yes or --force, are taken from the command line only.`,
 		Args: usage(cobra.NoArgs),
-		// Not that of the root: what is wrong is said after what is in force.
+		// Skip the root's check: this command prints the settings first, then their errors.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list, unknown, wrong := settingsInForce(cmd)

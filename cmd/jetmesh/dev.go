@@ -85,7 +85,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 	return cmd
 }
 
-// dev is `jetmesh dev`: what it was told and what it started.
+// dev holds the settings and running components of `jetmesh dev`.
 type dev struct {
 	settings // with the URLs of the servers that were started
 	data     string
@@ -123,7 +123,7 @@ type dev struct {
 	passwords                                      map[string]string // of its users, by variable
 	relayConn, handlerConn, webhookConn, adminConn *nats.Conn
 
-	stops []func() error // of what was started, in that order
+	stops []func() error // in start order
 }
 
 // run starts everything, works until ctx ends or a part fails, and stops everything in the

@@ -62,7 +62,7 @@ func (p platformDemo) line(_ context.Context, f figures) (string, error) {
 	return fmt.Sprintf("customers' actions %d  published %d  pending %s  failed %s", p.Actions(), f.published, f.pending, f.failed), nil
 }
 
-// check prints whether what the handlers did is what the platform's tables say.
+// check prints whether the handlers' effects match the platform's tables.
 func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -74,7 +74,7 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 	return report.Err()
 }
 
-// printDemo tells what is there to be seen, and by which command.
+// printDemo lists the demo's states, and the command that shows each.
 func printDemo(w io.Writer) {
 	fmt.Fprintf(w, "A shop and a community platform live on this mesh. Within two minutes it shows:\n\n")
 	const column, width = 44, 100

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// figures are what every line shows: what the relay published since it started, and how the outbox stands.
+// figures are the status line's numbers: events published since the start, and the outbox's backlog.
 type figures struct {
 	published       int64
 	pending, failed rowCount

@@ -73,7 +73,7 @@ func (o *bookedOrders) live(ctx context.Context) error {
 	return nil
 }
 
-// placeEvery waits out a database that is away.
+// placeEvery keeps trying while the database is unreachable.
 func (o *bookedOrders) placeEvery(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -83,7 +83,7 @@ func (o *bookedOrders) placeEvery(ctx context.Context, interval time.Duration) {
 			return
 		case <-tick.C:
 		}
-		// What has begun is not cut off by the end: it takes milliseconds, or its time-out.
+		// Shutdown does not cancel a started order: it takes milliseconds, or times out.
 		placing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		err := o.Place(placing, randomOrder())
 		cancel()

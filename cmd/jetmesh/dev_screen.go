@@ -17,8 +17,8 @@ type screen struct {
 	terminal bool
 
 	mu   sync.Mutex
-	line string    // on a terminal: what stands in the last row
-	last string    // elsewhere: what was written last,
+	line string    // on a terminal: the text of the last row
+	last string    // elsewhere: the last line written,
 	at   time.Time // and when
 }
 

@@ -160,7 +160,7 @@ func (d *dev) migrate(ctx context.Context) error {
 	return outbox.Schema(d.schema).Migrate(ctx, conn.Conn())
 }
 
-// assemble makes what is going to run.
+// assemble builds the components without starting them.
 func (d *dev) assemble(ctx context.Context) (err error) {
 	if d.relay, d.relayMesh, err = d.settings.relay(ctx, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err

@@ -82,8 +82,7 @@ func detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(context.WithoutCancel(ctx))
 }
 
-// watchPostgres reports a private Postgres that ends by itself. One that is the user's may
-// go away and come back.
+// watchPostgres reports an unexpected exit of the private Postgres. The user's own server may restart freely.
 func (d *dev) watchPostgres(ctx context.Context) error {
 	if d.postgres == nil {
 		return nil
@@ -108,7 +107,7 @@ func (d *dev) awaitBound(ctx context.Context) error {
 	})
 }
 
-// awaitRelay waits until the relay works: in a database of the user's, another may be at work.
+// awaitRelay waits until the relay is active. In the user's own database, another relay may hold the lease.
 func (d *dev) awaitRelay(ctx context.Context) error {
 	return await(ctx, func() (bool, error) { return d.relay.Stats().Active, nil })
 }

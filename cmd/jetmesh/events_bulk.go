@@ -23,7 +23,7 @@ func newEventsReplay(s *settings) *cobra.Command {
 	return cmd
 }
 
-// batch is the body of what takes nothing but a reason.
+// batch builds the body of an operation that takes only a reason.
 func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
 	return client.EventBatch{Ids: r.ids, Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 }

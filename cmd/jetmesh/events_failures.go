@@ -82,7 +82,7 @@ func several[T ~string](flag string) (values []T) {
 	return values
 }
 
-// showFailureGroups prints what fails for the same reason.
+// showFailureGroups prints failures grouped by cause.
 func (c *adminCall) showFailureGroups(f *recordFilter) error {
 	var list client.FailureGroupList
 	err := one(c, func(ctx context.Context) (client.FailureGroupList, error) {

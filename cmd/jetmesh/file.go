@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// file is the YAML file of settings: one mapping from the names of flags to values or lists.
-// One file serves all commands; each takes what it knows.
+// file is the YAML file of settings: one mapping from the names of flags to values or lists. One file serves all commands; each
+// takes its own keys.
 type file struct {
 	path    string
 	entries map[string]entry
@@ -106,7 +106,7 @@ func (f file) add(key, value *yaml.Node) error {
 	return nil
 }
 
-// checkKeys refuses what is no setting of any command.
+// checkKeys refuses keys that no command knows.
 func (f file) checkKeys(known map[string]bool) error {
 	var errs []error
 	for key, e := range f.entries {

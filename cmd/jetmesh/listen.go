@@ -21,8 +21,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// monitor answers, over HTTP, what an operator's tools ask a process: GET /metrics, /livez and /readyz. It asks nobody who
-// they are: whoever reaches its address may read it.
+// monitor serves GET /metrics, /livez and /readyz, without authentication.
 type monitor struct {
 	log      zerolog.Logger
 	registry *prometheus.Registry
@@ -64,7 +63,7 @@ func (m *monitor) problems() (reasons []string) {
 	return reasons
 }
 
-// conn is nil while there is none.
+// conn returns nil while there is no connection.
 func (m *monitor) conn() *nats.Conn {
 	if on := m.mesh.Load(); on != nil {
 		return on.Conn()
@@ -112,7 +111,7 @@ func (m *monitor) meshes() (list []*mesh.Mesh) {
 	return list
 }
 
-// watch shows a mesh, with its connection and streams, and what works on it, until done is called.
+// watch monitors a mesh's connection and streams, and exports the collectors, until done is called.
 func (m *monitor) watch(on *mesh.Mesh, works ...prometheus.Collector) (done func(), err error) {
 	m.mesh.Store(on)
 	gone, err := m.show(works...)

@@ -72,7 +72,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 done in part, 7 not reachable, 
 		if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
 			err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
 		}
-		// What else is wrong is said along with it.
+		// Report errors in the settings at the same time.
 		if more := (usageError{}); errors.As(s.complete(cmd), &more) {
 			err = errors.Join(err, more.error)
 		}
@@ -86,7 +86,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 done in part, 7 not reachable, 
 	return root
 }
 
-// usage makes what an argument check finds a usage error.
+// usage turns the errors of an argument check into usage errors.
 func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)

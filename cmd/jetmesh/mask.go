@@ -10,18 +10,18 @@ import (
 const masked = "xxxxx" // as net/url's Redacted
 
 var (
-	// secretNames are words in the name of a setting, or of a parameter in a URL, whose value is shown to nobody.
+	// secretNames are words in the name of a setting, or of a parameter in a URL, whose value is masked.
 	secretNames = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|token|credential|^pass$|^jwt$|^(key|sig|signature|auth)$|api[-_]?key|backup-key`)
 	// dsnPair is a parameter of a connection string of the form host=… password=…
 	dsnPair = regexp.MustCompile(`(\w+)(\s*=\s*)('(?:[^'\\]|\\.)*'|[^\s']+)`)
-	// nkeySeed is what a file should hold, and not its name.
+	// nkeySeed matches a seed that was given in place of its file's name.
 	nkeySeed = regexp.MustCompile(`^S[A-Z2-7]{57}$`)
 	// nextURL is where another server begins in a list of NATS URLs.
 	nextURL = regexp.MustCompile(`,\s*[a-z]+://`)
 )
 
-// mask is a setting's value as it may be shown: without passwords, tokens and seeds. Names of files are no
-// secrets. What cannot be taken apart is not shown at all.
+// mask hides passwords, tokens and seeds in a setting's value. File names stay visible. A value that cannot be parsed is hidden
+// completely.
 func mask(name, value string) string {
 	switch {
 	case value == "":

@@ -21,8 +21,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// natsSettings say how to prove to NATS who we are, and who it is. A user and a password can stand in
-// the URL instead.
+// natsSettings hold the credentials and TLS settings for NATS. A user and password can be in the URL instead.
 type natsSettings struct {
 	keys, ca, cert, key, nkey, creds, inbox string
 
@@ -107,12 +106,10 @@ func (n *natsSettings) read() ([]nats.Option, error) {
 	return opts, nil
 }
 
-// refusedFor is how long a server that refuses us may do so before we give up: while it starts, or its
-// configuration is loaded anew, that passes.
+// refusedFor is how long refused logins are retried: a server may refuse briefly while it starts or reloads.
 const refusedFor = 3 * time.Second
 
-// connectNATS opens a connection and waits until it stands. A server that is away is waited for; one that
-// goes on refusing us is not.
+// connectNATS waits for a connection. It waits for an unreachable server, but gives up if the server keeps refusing the login.
 func (s *settings) connectNATS(ctx context.Context, log zerolog.Logger) (*nats.Conn, error) {
 	nc, await, err := s.openNATS(log)
 	if err != nil {
@@ -141,7 +138,7 @@ func (s *settings) openNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 				log.Warn().Err(err).Msg("NATS")
 			}
 		}),
-		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // told below
+		nats.ReconnectErrHandler(func(nc *nats.Conn, err error) { // reported below
 			unreached.Store(&err)
 			nc.Status() // by its lock: the client writes the variable that it gave us as err again for its next attempt
 		}),
@@ -186,7 +183,7 @@ func unanswered(why, ended error) error {
 	return &toldError{fmt.Sprintf("connect to NATS: %v; is it running there? Check host and port in JETMESH_NATS_URL", why), errors.Join(ended, why)}
 }
 
-// isRefusal tells a server that does not accept us, or that we do not trust, from one that is away.
+// isRefusal distinguishes login and certificate errors from an unreachable server.
 func isRefusal(err error) bool {
 	var verify *tls.CertificateVerificationError
 	var alert tls.AlertError
@@ -202,7 +199,7 @@ func closedAfterHandshake(err error) bool {
 	return errors.Is(err, nats.ErrTLS) && strings.Contains(err.Error(), "after TLS handshake")
 }
 
-// refused says what to look at. The client's errors hold no secrets.
+// refused names the setting to check. The client's errors hold no secrets.
 func refused(err error) error {
 	var verify *tls.CertificateVerificationError
 	switch {

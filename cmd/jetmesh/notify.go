@@ -27,7 +27,7 @@ func (n *notifySettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.passwordFile, "smtp-password-file", "", "file that holds the SMTP password")
 }
 
-// config reads what is in a file. Webhooks are sent by a client.
+// config builds the notifier's settings and reads the password file. client sends the webhooks.
 func (n *notifySettings) config(client notify.HTTPClient) (notify.Config, error) {
 	cfg := notify.Config{SMTP: n.smtp, HTTP: client}
 	if n.passwordFile == "" {

@@ -18,7 +18,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// askSettings say where the admin API is, and who asks.
+// askSettings hold the admin API's address and token.
 type askSettings struct {
 	url, token, tokenFile string
 	timeout               time.Duration
@@ -35,7 +35,7 @@ func (a *askSettings) register(flags *pflag.FlagSet) {
 	a.output.registerFlag(flags)
 }
 
-// exitCodes is told by the help of every command of the admin API.
+// exitCodes is part of the help of every command that calls the admin API.
 const exitCodes = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
 permission, 5 the record is in the wrong state or has changed, 6 done in part, 7 not reachable or no answer in time,
 130 interrupted.`
@@ -49,7 +49,7 @@ type adminCall struct {
 	json      bool
 }
 
-// note tells a person what belongs to an answer. Programs read it from the answer.
+// note prints a remark for people. Programs find the same fact in the response.
 func (c *adminCall) note(format string, args ...any) {
 	if !c.json {
 		fmt.Fprintf(c.errs, format+"\n", args...)
@@ -114,7 +114,7 @@ func (s *settings) adminClient(transport http.RoundTripper) (*client.Client, err
 
 const mostOfToken = 4096
 
-// adminToken is the token's text. What the command line names goes before what it leaves to variables and the file.
+// adminToken returns the token. Flags override variables and the file.
 func (s *settings) adminToken() (string, error) {
 	a := s.admin
 	switch {
@@ -139,8 +139,7 @@ func (s *settings) adminToken() (string, error) {
 	return token, nil
 }
 
-// printError says on stderr what went wrong, and is the process's exit code. With -o json, commands of the admin API
-// say it as the API does.
+// printError prints err to stderr and returns the exit code. With -o json, commands of the admin API use the API's error format.
 func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) int {
 	usage := errors.As(err, &usageError{})
 	code := exitFailure

@@ -23,7 +23,7 @@ const mostIDs = 10_000
 type kind struct {
 	noun     string // "event"; of several: with an s
 	command  string // "events"
-	id       string // what help calls it
+	id       string // the id's name in help
 	numbered bool   // its ids are numbers
 }
 
@@ -76,7 +76,7 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	return distinct(ids), nil
 }
 
-// distinct leaves out what is said again.
+// distinct removes duplicates.
 func distinct(ids []string) []string {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(ids, func(id string) bool {
@@ -114,7 +114,7 @@ func (a *actFlags) register(cmd *cobra.Command) {
 	}
 }
 
-// prepare checks the flags for a number of records, and makes up what is not given.
+// prepare checks the flags for n records, and fills in defaults.
 func (a *actFlags) prepare(n int) error {
 	if a.ifMatch != "" {
 		if n > 1 {

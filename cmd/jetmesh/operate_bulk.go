@@ -18,7 +18,7 @@ import (
 // asJob is how many ids are more than a person names: a job replays them.
 const asJob = 100
 
-// A verb is what is done to many: do and done as people say it.
+// A verb holds the word forms of a bulk action, for messages.
 type verb struct{ do, done, many string }
 
 var (
@@ -30,7 +30,7 @@ var (
 	toDiscard  = verb{"remove", "removed", "removing"}
 )
 
-// bulkFlags are those of what is done to many.
+// bulkFlags are the flags of bulk actions.
 type bulkFlags struct {
 	yes, dryRun, detach bool
 	perSecond           int
@@ -149,7 +149,7 @@ func question(k kind, v verb, preview client.BatchPreview) string {
 	return text + "?"
 }
 
-// asksPerson tells whether somebody can answer a question.
+// asksPerson reports whether the command can prompt for confirmation.
 func (c *adminCall) asksPerson() bool {
 	f, ok := c.cmd.InOrStdin().(*os.File)
 	return ok && isTerminal(f)
@@ -185,7 +185,7 @@ func (c *adminCall) ask(question string) error {
 	}
 }
 
-// follow waits for a job, and prints what became of it.
+// follow waits for a job, and prints its result.
 func (c *adminCall) follow(id string) error {
 	f, ok := c.errs.(*os.File)
 	onTerminal, errs := ok && isTerminal(f), c.errs

@@ -13,7 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// completeWithin bounds what a shell waits for the admin server.
+// completeWithin bounds how long shell completion waits for the admin server.
 const completeWithin = 2 * time.Second
 
 // oneOf is a, b or c.
@@ -71,7 +71,7 @@ func completeJobs(s *settings) cobra.CompletionFunc {
 	})
 }
 
-// completeFrom completes from what the admin server lists. One that does not answer completes nothing, and says nothing.
+// completeFrom completes from a list of the admin server. If the server does not answer, it silently offers nothing.
 func completeFrom(s *settings, list func(context.Context, *client.Client) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		const nothing = cobra.ShellCompDirectiveNoFileComp

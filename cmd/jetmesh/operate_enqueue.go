@@ -145,7 +145,7 @@ If one with the same --key exists, that one is shown and nothing is written.`}
 	return cmd
 }
 
-// enqueued is what answers about new events and commands have in common.
+// enqueued holds the fields common to the responses for new events and commands.
 type enqueued struct {
 	existing, differs bool
 	id, standing      string

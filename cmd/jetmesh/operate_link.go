@@ -12,10 +12,10 @@ import (
 	"jetmesh/internal/consoleurl"
 )
 
-// linkWithin bounds what a person waits for the address of the console.
+// linkWithin bounds the lookup of the console's address.
 const linkWithin = 2 * time.Second
 
-// reads notes what the admin API was asked for, apart from changes.
+// reads records the read requests sent to the admin API.
 type reads struct {
 	*http.Transport
 	mu   sync.Mutex
@@ -36,7 +36,7 @@ func (r *reads) RoundTrip(req *http.Request) (*http.Response, error) {
 	return r.Transport.RoundTrip(req)
 }
 
-// page is the console's page that shows what was read, "" if no one page does.
+// page returns the console page for the recorded reads, or "" if no single page shows them.
 func (r *reads) page(console string) (page string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -35,7 +35,7 @@ type listing[Row any] struct {
 	row    func(Row) []any
 }
 
-// page is what all of the API's pages have.
+// page holds the fields common to all pages of the API.
 type page[Row any] struct {
 	Items      []Row             `json:"items"`
 	NextCursor string            `json:"nextCursor"`

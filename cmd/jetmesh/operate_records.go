@@ -19,7 +19,7 @@ type recordFilter struct {
 	since, until                                                     operate.Moment
 }
 
-// registerGroup registers what also chooses groups of a summary. kind is the API's name of the type: "eventType".
+// registerGroup registers the filter flags that also apply to summaries. kind is the API's name of the type: "eventType".
 func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
@@ -46,15 +46,15 @@ func (f *recordFilter) given() bool {
 	return cmp.Or(f.status, f.consumer, f.kind, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
 }
 
-// An action is one that the API has for one record.
+// An action is an API operation on one record.
 type action struct {
 	name, short string
 	flags       actFlags
 	do          func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error)
-	told        func(answer any) string // what has become of it; nil: its status
+	told        func(answer any) string // describes the result; nil prints the record's status
 }
 
-// standingOf says what has become of an event or a command.
+// standingOf describes the state of an event or a command.
 func standingOf(record any) string {
 	switch r := record.(type) {
 	case client.EventDetail:
@@ -123,7 +123,7 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 	})
 }
 
-// advice is what to do about a refusal that says nothing itself.
+// advice is the fallback for a refusal without advice of its own.
 func (k kind) advice(id string) string {
 	return "jetmesh " + k.command + " show " + id + " shows its state."
 }
@@ -166,7 +166,7 @@ func outOf(count int, of string, most int) string {
 	return fmt.Sprint(count, of, most)
 }
 
-// failure is what went wrong, in a cell.
+// failure formats an error for a table cell.
 func failure(code, message string) string {
 	if code == "" || message == "" { // of a success there may be a note
 		return operate.Clip(code+message, 60)

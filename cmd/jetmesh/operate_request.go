@@ -6,7 +6,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// matched are the parameters of what is done to one record. The API's operations have a type each, all alike.
+// matched are the parameters of actions on one record. Each operation has its own, identical type.
 type matched interface {
 	~struct {
 		IfMatch        client.IfMatch              `json:"If-Match,omitempty,omitzero"`
@@ -14,7 +14,7 @@ type matched interface {
 	}
 }
 
-// onOne makes what an action does to one record of a method of the client. body is one of those below.
+// onOne adapts a client method to an action on one record. body is one of the functions below.
 func onOne[Body, Record any, Params matched](method func(*client.Client, context.Context, string, Body, ...Params) (Record, error), body func(*actFlags) Body) func(context.Context, *client.Client, string, *actFlags) (any, error) {
 	return func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 		return method(c, ctx, id, body(a), Params{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
@@ -31,7 +31,7 @@ func (a *actFlags) fail() client.FailAction {
 	return client.FailAction{Reason: a.reason, ErrorCode: a.errorCode, ErrorMessage: a.errorMessage}
 }
 
-// A bulkRequest asks for what is done to many: of ids, of a preview, or else of the filter.
+// A bulkRequest selects the records of a bulk action: by ids, by a preview, or else by the filter.
 type bulkRequest struct {
 	*actFlags
 	ids       []string

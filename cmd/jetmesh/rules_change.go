@@ -33,7 +33,7 @@ Sources (--source):
   all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead,
   webhook.endpoint-disabled, subscription.unserved, relay.stalled`
 
-// ruleFlags are what a rule is made of.
+// ruleFlags are the flags for a rule's fields.
 type ruleFlags struct {
 	name, source, consumer, kind string
 	secretFile, keyFile          string
@@ -63,7 +63,7 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	f.act.register(cmd)
 }
 
-// apply changes what flags of the command were given. A list of receivers takes the place of the one before.
+// apply sets the fields whose flags were given. A list of receivers replaces the old list.
 func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) error {
 	given := cmd.Flags().Changed
 	for name, field := range map[string]struct{ from, to *string }{
@@ -134,7 +134,7 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 		if kind == "pagerduty" && !strings.Contains(target, "://") {
 			r.Target, r.Secret = "", target
 		}
-	default: // what was given may hold a secret
+	default: // the value may hold a secret
 		return r, errors.New("--to must be email:ADDRESS, slack:URL, teams:URL, chat:URL, pagerduty:KEY, alert:URL, webhook:URL or subject[:NAME]")
 	}
 	return r, nil

@@ -107,7 +107,7 @@ is left to undo, the saga becomes compensated. STEP is the number that show prin
 	return cmd
 }
 
-// toldOutcome is what has become of a saga.
+// toldOutcome describes a saga's outcome.
 func toldOutcome(answer any) string {
 	d := answer.(client.SagaDetail)
 	open := 0

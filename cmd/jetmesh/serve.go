@@ -66,7 +66,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			openPool := s.pool
-			if roles.has[serveAdmin] { // somebody will ask it what is wrong
+			if roles.has[serveAdmin] { // operators need the admin API during an outage
 				openPool = func(ctx context.Context, least int32) (*pgxpool.Pool, error) { return s.patientPool(ctx, least, log) }
 			}
 			pool, err := openPool(ctx, 8)
@@ -131,7 +131,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	return cmd
 }
 
-// outboxFlags begins the names of those settings of the relay that alone would not tell what they are about.
+// outboxFlags prefixes the relay's settings whose names would be ambiguous alone.
 const outboxFlags = "outbox-"
 
 // relayEvents runs the role relay over the losses of its connection.
@@ -154,9 +154,8 @@ func (s *settings) relayEvents(ctx context.Context, pool *pgxpool.Pool, topology
 	})
 }
 
-// ballast is memory that is never touched, so that it takes no room, and counts in the garbage collector's
-// reckoning: a relay's own heap is some megabytes, at twice of which it would collect again and again, in a fifth of the
-// relay's time. Whoever sets GOGC or GOMEMLIMIT decides.
+// ballast is untouched memory: it is not resident, but raises the garbage collector's target. A relay's heap is only a few
+// megabytes, so collections would otherwise take a fifth of its time. GOGC or GOMEMLIMIT, if set, take precedence.
 func ballast() []byte {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil

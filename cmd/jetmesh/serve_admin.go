@@ -79,7 +79,7 @@ func (s *settings) administer(ctx context.Context, r *serveRoles, pool *pgxpool.
 		nc, await, err = own.openNATS(log)
 		return nc, err
 	}
-	// It answers before NATS does: whoever looks for what is wrong is told.
+	// The API starts before NATS is connected, so that it can report the outage.
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleAdmin, Logger: log})
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// serveRoles are what a process of jetmesh serve does.
+// serveRoles are the roles of one jetmesh serve process.
 type serveRoles struct {
 	names       []string
 	commandsURL string
@@ -24,7 +24,7 @@ type serveRoles struct {
 	webhook     webhookSettings
 
 	has     map[string]bool // the names, checked
-	applied func()          // called when the role admin has created what streams were missing
+	applied func()          // called once the role admin has created the missing streams
 }
 
 const (
@@ -69,7 +69,7 @@ func (r *serveRoles) needNATS() bool {
 	return r.has[serveRelay] || r.has[serveCommands] || r.has[serveWebhook] || r.has[serveAdmin]
 }
 
-// isRelay reports whether the NATS user is, or may be, a relay's, who may not do what handlers do.
+// isRelay reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
 func isRelay(s *settings) bool {
 	if s.nats.keys != "" {
 		return false // each role has a key of its own
@@ -89,9 +89,8 @@ func isRelay(s *settings) bool {
 // A role is a part of jetmesh serve: it works until ctx ends or it fails, and says when it has begun.
 type role func(ctx context.Context, started func()) error
 
-// serve runs the process's roles of the given ones until ctx ends or one of them fails. ready is called when all of them work. Others
-// begin when the relay has, so that what is wrong with the servers is said once. The relay begins when the role admin, which may do so, has created
-// the streams that are missing.
+// serve runs the enabled roles until ctx ends or one fails, and calls ready once all are running. The role admin first creates
+// missing streams. The relay starts next and the other roles after it, so that a server problem is reported once.
 func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]role) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()

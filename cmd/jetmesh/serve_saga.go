@@ -15,7 +15,7 @@ import (
 // sagaSettings are those of the role saga.
 type sagaSettings struct{ orphanAfter, retention time.Duration }
 
-// defaultOrphanAfter is longer than a service's own relay waits: its next deployment may be what knows the action.
+// defaultOrphanAfter is longer than a service's own relay waits: the service's next deployment may bring the missing action.
 const defaultOrphanAfter = time.Hour
 
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
@@ -23,7 +23,7 @@ func (c *sagaSettings) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: for ever")
 }
 
-// sagaRelay runs the role saga. It knows no action: a saga of a service that is no more is given up by it, and told of.
+// sagaRelay runs the role saga. It has no actions: it only gives up and reports the sagas of services that are gone.
 func (s *settings) sagaRelay(ctx context.Context, c sagaSettings, pool *pgxpool.Pool, monitor *monitor, log zerolog.Logger, started func()) error {
 	relay, err := saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: outbox.Schema(s.schema), OrphanAfter: c.orphanAfter, Retention: c.retention, Logger: log})
 	if err != nil {

@@ -77,7 +77,7 @@ func (s *settings) complete(cmd *cobra.Command) error {
 	return nil
 }
 
-// origin names a setting for a message about its value: by what has set it.
+// origin names the flag, variable or file entry that gave a setting its value.
 func (s *settings) origin(name string) string {
 	switch from := s.from[name]; {
 	case from == "" || from == "--"+name:
@@ -89,7 +89,7 @@ func (s *settings) origin(name string) string {
 	}
 }
 
-// explain names, in errors about single fields, what has set them: such an error is one of a setting.
+// explain turns field errors into errors of settings, and names each value's origin.
 func (s *settings) explain(err error) error {
 	field := (*mesh.FieldError)(nil)
 	if !errors.As(err, &field) {
@@ -161,7 +161,7 @@ func (s *settings) pool(ctx context.Context, least int32) (*pgxpool.Pool, error)
 	return openPool(ctx, cfg, least)
 }
 
-// What Postgres answers when it will accept us later.
+// Postgres errors after which a later connection may succeed.
 const (
 	startingUp         = "57P03"
 	tooManyConnections = "53300"

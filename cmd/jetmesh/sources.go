@@ -12,10 +12,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Every flag of every command is a setting: where it is not given, its variable counts
-// (JETMESH_MAX_LAG for --max-lag), then the key of its name in the file that --config or JETMESH_CONFIG
-// names. An empty variable counts as none. What is meant for one call alone, as --yes, is no
-// setting: see argument.
+// Every flag of every command is a setting: where it is not given, its variable counts (JETMESH_MAX_LAG for --max-lag), then the key
+// of its name in the file that --config or JETMESH_CONFIG names. An empty variable counts as none. Flags for a single call, such as
+// --yes, are not settings: see argument.
 
 const variablePrefix = "JETMESH_"
 
@@ -25,8 +24,7 @@ var aliases = map[string]string{"database-url": "DATABASE_URL"}
 // annotationArgument marks flags that are no settings.
 const annotationArgument = "jetmesh_argument"
 
-// argument declares flags to be no settings: they say what one call is to do, and must not come from
-// a variable or a file that somebody has forgotten.
+// argument marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
 func argument(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		if err := cmd.Flags().SetAnnotation(name, annotationArgument, []string{"true"}); err != nil {
@@ -68,8 +66,7 @@ func commandsOf(cmd *cobra.Command) []*cobra.Command {
 	return list
 }
 
-// takesSettings is false for what cobra brings along, and for child processes, whose parent tells
-// them everything.
+// takesSettings is false for cobra's built-in commands, and for child processes, which their parent configures.
 func takesSettings(cmd *cobra.Command) bool {
 	return !cmd.DisableFlagParsing && cmd.Name() != "help" && cmd.Name() != "completion" && (!cmd.HasParent() || cmd.Parent().Name() != "completion")
 }
@@ -91,8 +88,8 @@ type sources struct {
 	file file
 }
 
-// readSources reads the file, if one is named, and checks the names of variables and keys. With an
-// error, what could be read is valid.
+// readSources reads the file, if one is named, and checks the names of variables and keys. The partial result is usable after an
+// error.
 func readSources(root *cobra.Command) (sources, error) {
 	src := sources{env: map[string]string{}}
 	for _, v := range os.Environ() {
@@ -112,7 +109,7 @@ func readSources(root *cobra.Command) (sources, error) {
 
 const configFlag = "config"
 
-// configPath is the file to read. No file is read that nobody has named.
+// configPath returns the file to read. There is no default file.
 func configPath(root *cobra.Command, env map[string]string) string {
 	if f := root.PersistentFlags().Lookup(configFlag); f != nil && f.Changed {
 		return f.Value.String()
@@ -131,9 +128,8 @@ func ofOthers(name, value string) bool {
 	return false
 }
 
-// checkVariables refuses a variable that is a setting's name misspelt. One that resembles none may belong to
-// somebody else (Kubernetes invents some for a service named jetmesh), and must not keep a process
-// from starting; `jetmesh config` lists those.
+// checkVariables refuses a variable that is a setting's name misspelt. Other unknown variables may belong to other software
+// (Kubernetes invents some for a service named jetmesh), and must not keep a process from starting; `jetmesh config` lists those.
 func checkVariables(env map[string]string, known map[string]bool) error {
 	var errs []error
 	for _, name := range unknownVariables(env, known) {
@@ -159,7 +155,7 @@ func settingOf(variable string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, variablePrefix), "_", "-"))
 }
 
-// A given value is one that the command line does not give.
+// A given is a value from a variable or the file.
 type given struct {
 	from   string // "JETMESH_MAX_LAG", "jetmesh.yaml:3"
 	text   string
@@ -179,7 +175,7 @@ func (src sources) lookUp(name string) (given, bool) {
 	return given{from: fmt.Sprintf("%s:%d", src.file.path, e.line), text: e.text, values: e.values, list: e.list}, ok
 }
 
-// set gives a flag its value. It does not count as changed: that is what the command line gives.
+// set gives a flag its value without marking it changed: changed means given on the command line.
 func (g given) set(f *pflag.Flag) error {
 	var err error
 	slice, isList := f.Value.(pflag.SliceValue)
@@ -220,8 +216,7 @@ func clip(text string) string {
 	return text
 }
 
-// apply gives a command's flags what the command line leaves to variables and the file, and returns
-// where each came from. Everything that is wrong is reported at once.
+// apply fills unset flags from variables and the file, and returns each value's origin. It reports all errors together.
 func (src sources) apply(cmd *cobra.Command) (from map[string]string, err error) {
 	from = map[string]string{}
 	flags := flagsOf(cmd)

@@ -29,7 +29,7 @@ func newSubs(s *settings) *cobra.Command {
 	return cmd
 }
 
-// connectWithin bounds the wait for a server: whoever types a command watches.
+// connectWithin bounds an interactive command's wait for a server.
 const connectWithin = 10 * time.Second
 
 // withMesh runs a command on a mesh.
@@ -116,7 +116,7 @@ func oldestGap(f *mesh.Checkpoint) *mesh.Gap {
 	return &f.Gaps[i]
 }
 
-// stateOf says in a word what becomes of a subscription.
+// stateOf names a subscription's state in one word.
 func stateOf(s mesh.SubscriptionState) string {
 	switch {
 	case s.Queue != nil && s.Queue.PausedUntil.After(time.Now()):

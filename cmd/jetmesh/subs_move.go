@@ -32,7 +32,7 @@ type databases struct {
 	err   error
 }
 
-// open takes URL, URL#SCHEMA or #SCHEMA. What is left out stays zero.
+// open takes URL, URL#SCHEMA or #SCHEMA. Omitted parts stay zero.
 func (all *databases) open(ctx context.Context, s *settings, flag, value string) (d outbox.Database) {
 	other := *s
 	other.databaseURL = value

@@ -16,8 +16,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// subsRead makes a command that reads subscriptions: from NATS where its URL is given, which also knows gaps and former names and
-// works while no admin server does, else by the admin API, for whoever has a token alone.
+// subsRead builds a command that reads subscriptions. With a NATS URL it reads from NATS, which also has gaps and former names, and
+// needs no admin server. Otherwise it uses the admin API, which needs only a token.
 func (s *settings) subsRead(cmd *cobra.Command, asked func(*adminCall, []string) error, read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
@@ -34,7 +34,7 @@ admin API, which reports neither gaps nor former names.`
 	return cmd
 }
 
-// withSubscriptions is withMesh with the exit codes of the admin API, so that scripts need not know who was asked.
+// withSubscriptions is withMesh with the exit codes of the admin API, so that scripts need not know which server answered.
 func (s *settings) withSubscriptions(cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
 	return asTheAPI(s.withMesh(cmd, do))
 }

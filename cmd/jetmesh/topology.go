@@ -107,7 +107,7 @@ func summary(states []mesh.StreamState, err error) error {
 	return &toldError{fmt.Sprintf("%d of %d streams and buckets are not as they should be, see above", wrong, len(states)), err}
 }
 
-// reason is what a line can say: of a stream that differs, in what.
+// reason shortens an error to one line. For a stream that differs, it names the difference.
 func reason(err error) string {
 	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !differs.Missing {
 		return strings.Join(differs.Fields, "; ")

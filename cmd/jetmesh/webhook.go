@@ -50,7 +50,7 @@ func (w *webhookSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&w.cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY does not count)")
 }
 
-// config reads what is in a file, and checks everything.
+// config reads the files that the settings name, and validates the result.
 func (w *webhookSettings) config() (webhook.Config, error) {
 	cfg := w.cfg
 	cfg.Client = w.reach()
@@ -73,12 +73,12 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	return cfg, nil
 }
 
-// reach is what notifications, and endpoints that operators make, may reach.
+// reach limits the addresses that notifications and operators' endpoints may use.
 func (w *webhookSettings) reach() webhook.ClientConfig {
 	cfg := w.cfg.Client
 	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.block, w.cfg.Endpoint.ConnectTimeout
 	for _, text := range w.denied {
-		network, _ := netip.ParsePrefix(strings.TrimSpace(text)) // what is none is told by name
+		network, _ := netip.ParsePrefix(strings.TrimSpace(text)) // validation reports an invalid prefix
 		cfg.DeniedNetworks = append(cfg.DeniedNetworks, network)
 	}
 	for _, text := range w.nat64 {
@@ -88,7 +88,7 @@ func (w *webhookSettings) reach() webhook.ClientConfig {
 	return cfg
 }
 
-// client is what notifications are sent by.
+// client returns the HTTP client for notifications.
 func (w *webhookSettings) client() (*webhook.Client, error) {
 	client, err := webhook.NewClient(w.reach())
 	if err != nil {
@@ -123,7 +123,7 @@ type endpointEntry struct {
 	DisableAfter   time.Duration     `yaml:"disable-after"`
 }
 
-// readEndpoints never shows what stands in the file: there are secrets in it.
+// readEndpoints never quotes the file in errors, because it holds secrets.
 func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
 	text, err := readYAML(path)
 	if err != nil {

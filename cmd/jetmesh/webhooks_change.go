@@ -18,7 +18,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// hookFlags are what an endpoint is made of. Each of the names is also that of a flag.
+// hookFlags are the flags for an endpoint's fields, under the same names.
 type hookFlags struct {
 	input                        client.WebhookEndpointInput
 	method, scheme               string
@@ -55,7 +55,7 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	f.act.register(cmd)
 }
 
-// apply changes what flags of the command were given. Headers are added; other lists replace the old ones.
+// apply sets the fields whose flags were given. Headers are added; other lists replace the old ones.
 func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
 	errs := []error{f.options.apply(cmd, to)}
 	for _, name := range f.removeHeaders {
@@ -90,7 +90,7 @@ func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) e
 				name, value, ok := strings.Cut(text, "=")
 				removeHeader(to.Headers, name)
 				if to.Headers[name] = value; !ok || name == "" {
-					errs = append(errs, errors.New("--header must be NAME=VALUE")) // what was given may be a secret
+					errs = append(errs, errors.New("--header must be NAME=VALUE")) // the value may be a secret
 				}
 			}
 		},
@@ -146,7 +146,7 @@ func (f *secretFlag) read() (secret string, made bool, err error) {
 	return "whsec_" + base64.StdEncoding.EncodeToString(key), true, nil
 }
 
-// toldWebhook prints an endpoint that was made or changed, and its secret if nobody knows it yet: the API never tells one.
+// toldWebhook prints a created or changed endpoint, and a newly generated secret: the API never returns secrets.
 func (c *adminCall) toldWebhook(what, made string, change func(context.Context) (client.WebhookEndpoint, error)) error {
 	answer, err := operate.Ask(c.ctx, change)
 	if err != nil {
@@ -265,7 +265,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 	return cmd
 }
 
-// inputOf is what leaves an endpoint as it is: what is given as it is shown does not change.
+// inputOf returns an input that leaves e unchanged. Masked values that are sent back keep their stored values.
 func inputOf(e client.WebhookEndpoint) client.WebhookEndpointInput {
 	return client.WebhookEndpointInput{
 		Name: e.Name, Url: e.Url, Consumers: e.Consumers, EventTypes: e.EventTypes, SigningEnabled: &e.SigningEnabled,

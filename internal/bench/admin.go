@@ -49,7 +49,7 @@ type AdminRequest struct {
 	P99     float64 `json:"p99_ms"`
 }
 
-// AdminRound is one round: what may come out in two ways shows in no median.
+// AdminRound is one round. Rounds are kept because a median hides bimodal results.
 type AdminRound struct {
 	Round   int     `json:"round"`
 	Without float64 `json:"end_to_end_per_s"`
@@ -125,7 +125,7 @@ func (b *bench) admin(ctx context.Context, p *phase, r *Admin) error {
 	return b.replays(ctx, p, api, r)
 }
 
-// replays has one half of the failed events replayed while nobody works, the other while all do.
+// replays replays half of the failed events with relay and handlers stopped, and half with them running.
 func (b *bench) replays(ctx context.Context, p *phase, api *adminClient, r *Admin) error {
 	var err error
 	if r.Replay, err = b.replayBatch(ctx, api, failedTypes[0]); err != nil {

@@ -98,7 +98,7 @@ func (a *adminClient) call(ctx context.Context, method, path string, body, answe
 	return json.Unmarshal(text, answer)
 }
 
-// A request is one kind of them, and where its figure goes: the largest of those that go there.
+// A request is a kind of request and the figure it feeds. A figure is the maximum over its kinds.
 type request struct {
 	name   string
 	path   func(i int) string

@@ -23,8 +23,8 @@ const (
 	failedBy  = 10     // attempts that a failed event or command has had
 )
 
-// fillStored stores what a mesh keeps that has worked for long: settled events, failed ones spread among them with their log,
-// records and dead letters, and failed commands.
+// fillStored stores the data of a long-running mesh: settled events, failed ones spread among them with their log, records and dead
+// letters, and failed commands.
 func (b *bench) fillStored(ctx context.Context) error {
 	every := b.Stored / b.Failures
 	for from := 0; from < b.Stored; from += storeStep {

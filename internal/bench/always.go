@@ -20,8 +20,8 @@ type Always struct {
 	Conditions
 }
 
-// RunAlways measures what a relay reaches with a NATS server that flushes to disk before it acks (sync_interval:
-// always). It needs Events.
+// RunAlways measures the relay's throughput with a NATS server that flushes to disk before it acks (sync_interval: always). It needs
+// Events.
 func RunAlways(ctx context.Context, cfg Config) (Always, error) {
 	b := newBench(cfg)
 	b.syncAlways = true

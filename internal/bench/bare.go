@@ -24,8 +24,7 @@ type Bare struct {
 	Conditions
 }
 
-// RunBare measures what loops reach that do the mesh's work without its guarantees, next to the mesh itself. It needs
-// Events.
+// RunBare measures the throughput of loops that do the mesh's work without its guarantees, next to the mesh itself. It needs Events.
 func RunBare(ctx context.Context, cfg Config) (Bare, error) {
 	b := newBench(cfg)
 	r := Bare{Events: cfg.Events, Concurrency: handlerConcurrency}

@@ -16,7 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// The ways of a bare relay: what becomes of a row that was published.
+// Modes of a bare relay: how it updates a published row.
 const (
 	bareMarks   = "marks"   // it is marked by its ack
 	bareBatches = "batches" // the same, published in atomic batches
@@ -32,7 +32,7 @@ const (
 // what the mesh's guarantees cost.
 type BareRelay struct {
 	DatabaseURL, NATSURL string
-	Output               io.Writer // is told when it is ready
+	Output               io.Writer // gets a line when the relay is ready
 
 	way    string
 	schema outbox.Schema

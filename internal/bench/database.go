@@ -85,7 +85,7 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 	return d.check()
 }
 
-// errUnreadableURL hides what the parser says: it may hold a password.
+// errUnreadableURL hides the parser's error: it may hold a password.
 var errUnreadableURL = errors.New("the database URL cannot be parsed")
 
 // withDatabase is a URL, or a list of keywords, for another database of the same server.
@@ -105,8 +105,7 @@ func withDatabase(server, name string) (string, error) {
 	return u.String(), nil
 }
 
-// execute runs a statement on a connection of its own. Once it was sent, its end is waited for:
-// of a statement that is cut off nobody knows what came of it.
+// execute runs a statement on its own connection, and waits for it once it is sent: a cancelled statement has an unknown outcome.
 func execute(ctx context.Context, server, statement string) error {
 	conn, err := pgx.Connect(ctx, server)
 	if parse := (*pgconn.ParseConfigError)(nil); errors.As(err, &parse) {

@@ -14,8 +14,8 @@ type Memory struct {
 	Conditions
 }
 
-// RunMemory measures whether a relay's memory grows with what waits for it: a backlog of Events rows against a tenth of them. It
-// needs Events, at least 10. Nobody handles what is published.
+// RunMemory measures whether a relay's memory grows with its backlog: a backlog of Events rows against a tenth of them. It needs
+// Events, at least 10. No handlers run.
 func RunMemory(ctx context.Context, cfg Config) (Memory, error) {
 	const small, large = "small_backlog", "large_backlog"
 	b := newBench(cfg)

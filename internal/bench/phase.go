@@ -36,7 +36,7 @@ func (b *bench) phase(ctx context.Context, name string, run func(context.Context
 		err = errors.Join(run(ctx, p), stopProfile())
 	}
 	if ctx.Err() != nil {
-		err = context.Cause(ctx) // what broke, not what noticed it
+		err = context.Cause(ctx) // the root cause, not the cancellation
 	}
 	return errors.Join(err, p.end())
 }
@@ -49,7 +49,7 @@ func (b *bench) reset(ctx context.Context) error {
 	if err := b.resetStreams(ctx); err != nil {
 		return err
 	}
-	runtime.GC() // what the phase before left is not to be collected in this one
+	runtime.GC() // keep the previous phase's garbage out of this measurement
 	return nil
 }
 

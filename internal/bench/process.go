@@ -103,7 +103,7 @@ func (p *process) stop() error {
 	return nil
 }
 
-// failure says how the process ended and what it said last.
+// failure reports the process's exit and last output.
 func (p *process) failure() error {
 	how := "exit status 0"
 	if p.err != nil {

@@ -84,7 +84,7 @@ func (b *bench) checkHeaders(ctx context.Context) error {
 	}
 	names := func(h nats.Header) []string {
 		all := slices.Sorted(maps.Keys(h))
-		return slices.DeleteFunc(all, func(name string) bool { return strings.HasPrefix(name, "Nats-Batch-") }) // how it came, not what it is
+		return slices.DeleteFunc(all, func(name string) bool { return strings.HasPrefix(name, "Nats-Batch-") }) // transport headers are not part of the event
 	}
 	if r, w := names(relayed.Header), names(raw.Header); !slices.Equal(r, w) {
 		return fmt.Errorf("the relay publishes headers %q, the raw loop %q", r, w)

@@ -24,7 +24,7 @@ type receiver struct {
 	turn   atomic.Pointer[receiverTurn]
 }
 
-// receiverTurn is what came in one measurement.
+// receiverTurn holds the requests of one measurement.
 type receiverTurn struct {
 	hangs bool // requests to tenthPath get no answer until it is over
 	over  chan struct{}
@@ -63,7 +63,7 @@ func (r *receiver) stop() error {
 	return err
 }
 
-// begin ends the turn before, and answers what hangs in it.
+// begin ends the previous turn, and answers its hanging requests.
 func (r *receiver) begin(hangs bool) *receiverTurn {
 	t := &receiverTurn{hangs: hangs, over: make(chan struct{})}
 	if before := r.turn.Swap(t); before != nil {

@@ -35,7 +35,7 @@ type Result struct {
 	Conditions
 }
 
-// Conditions are those that every run is under.
+// Conditions describe the environment of every run.
 type Conditions struct {
 	Payload         int    `json:"payload" about:"bytes of each event, without headers"`
 	CPUs            int    `json:"cpus" about:"of this machine"`

@@ -35,7 +35,7 @@ type bench struct {
 	source       string     // of the raw loops' events
 	payload      []byte
 	syncAlways   bool        // NATS flushes before it acks
-	monitor      int         // port on which NATS tells of itself; 0: it does not
+	monitor      int         // NATS monitoring port; 0 turns it off
 	restarts     atomic.Bool // NATS may end, and begin again
 	published    []float64   // rates of the raw loops, one per round
 	consumed     []float64

@@ -29,7 +29,7 @@ type Saga struct {
 	Each []SagaRound `json:"each"`
 }
 
-// SagaRound is one round: what may come out in two ways shows in no median.
+// SagaRound is one round. Rounds are kept because a median hides bimodal results.
 type SagaRound struct {
 	Round    int     `json:"round"`
 	Durable  float64 `json:"durable_per_s"`
@@ -69,7 +69,7 @@ func RunSaga(ctx context.Context, cfg Config) (Saga, error) {
 	return r, nil
 }
 
-// sagaTurn is how long one way is measured before it is the next one's turn: what else the machine does then falls upon all alike.
+// sagaTurn is how long each variant runs in turn. Short turns spread other load evenly over the variants.
 const sagaTurn = 250 * time.Millisecond
 
 // sagaRound measures the ways by turns, each for Duration; the first turn of each prepares its statements, and does not count.

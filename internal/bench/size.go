@@ -153,7 +153,7 @@ func (p *phase) startHost(ctx context.Context, who string, args ...string) (*pro
 	return host, err
 }
 
-// A sizeSample is what was used up to a moment.
+// A sizeSample is the resource usage up to a moment.
 type sizeSample struct {
 	at                                time.Time
 	processes, relays, nats, postgres time.Duration // of the processor

@@ -24,7 +24,7 @@ const sizeReady = "jetmesh size-host: ready"
 // A SizeHost is a process of the system in which many meshes run, or many relays, each on connections of its own as if it were alone.
 type SizeHost struct {
 	DatabaseURL, NATSURL string
-	Output               io.Writer // is told when all have begun
+	Output               io.Writer // gets a line when all have started
 	Logger               zerolog.Logger
 
 	schema, prefix           string

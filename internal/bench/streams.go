@@ -23,7 +23,7 @@ func (b *bench) startNATS(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	// The users are dropped: what the raw limits are measured with no role may do.
+	// Drop the users: no role has the permissions that the raw loops need.
 	text := natsd.Define(b.NATSConf, natsroles.NewPasswords(names))
 	if b.monitor != 0 {
 		text = fmt.Appendf(text, "\nhttp: \"127.0.0.1:%d\"\n", b.monitor)

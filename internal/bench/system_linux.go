@@ -30,7 +30,7 @@ func livePeak(pid int) int64 {
 // forked.
 func endedPeak(*os.ProcessState) int64 { return 0 }
 
-// processorTime is what a running process has used of the processor, with its children's.
+// processorTime returns the CPU time of a running process and its children.
 func processorTime(pid int) (time.Duration, error) {
 	const tick = time.Second / 100 // of /proc, on every machine that Go knows
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")

@@ -21,7 +21,7 @@ type Webhook struct {
 	Each []WebhookRound `json:"each"`
 }
 
-// WebhookRound is one round: what may come out in two ways shows in no median.
+// WebhookRound is one round. Rounds are kept because a median hides bimodal results.
 type WebhookRound struct {
 	Round     int     `json:"round"`
 	Delivered float64 `json:"webhook_per_s"`

@@ -170,7 +170,7 @@ func (w *webhooks) deliver(ctx context.Context, cfg webhook.Config, stuck int) (
 		}
 		return max(info.NumAckPending+int(info.NumPending)-stuck, 0), nil
 	})
-	w.to.begin(false) // lets go what hangs
+	w.to.begin(false) // releases hanging requests
 	if err := errors.Join(err, stop()); err != nil {
 		return nil, err
 	}

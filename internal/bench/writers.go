@@ -32,7 +32,7 @@ type Writers struct {
 	Each []WritersRound `json:"each"`
 }
 
-// WritersRound is one round: what may come out in two ways shows in no median.
+// WritersRound is one round. Rounds are kept because a median hides bimodal results.
 type WritersRound struct {
 	Round  int     `json:"round"`
 	Alone  float64 `json:"alone_per_s"`
@@ -88,8 +88,7 @@ type writers struct {
 	looks, raised int // at the flag that writers read, while they notify as they do
 }
 
-// losses are, for each round, what one way loses against another, in percent: what they were a moment ago, not on
-// average, since the machine changes too.
+// losses compares two variants in each round, in percent. It does not compare averages, because the machine's speed drifts.
 func (w *writers) losses(against, of wakeUp) []float64 {
 	var all []float64
 	for i, rate := range w.rates[of] {

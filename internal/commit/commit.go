@@ -1,7 +1,7 @@
 // Package commit ends the transactions that the mesh opens for a caller.
 //
 // A caller that goes away while COMMIT is under way cannot know whether it committed. So COMMIT does not end with the caller's
-// context, but has a time of its own.
+// context, but has its own timeout.
 package commit
 
 import (

@@ -33,7 +33,7 @@ var pages = map[string]string{
 func OfAnswer(console string, asked *url.URL) string {
 	_, path, ok := strings.Cut(asked.EscapedPath(), "/api/v1/admin/outbox/")
 	list, id, one := strings.Cut(path, "/")
-	id, _, _ = strings.Cut(id, "/") // what is below a record is on its page
+	id, _, _ = strings.Cut(id, "/") // sub-resources are shown on their record's page
 	id, err := url.PathUnescape(id)
 	page, known := pages[list]
 	if !ok || !known || err != nil {

@@ -1,8 +1,7 @@
-// Package doctor examines a mesh: its servers, schema, streams, rights, and what waits in it. It changes nothing.
+// Package doctor examines a mesh: its servers, schema, streams, permissions and backlogs. It changes nothing.
 //
-// Each check ends in one or more findings. None keeps another from running: where a server does not answer, that
-// is one finding, and what needs it is left out. A read-only user of Postgres suffices; a right that is missing
-// is named.
+// Each check ends in one or more findings. An unreachable server is one finding, and only the checks that need it are skipped. A
+// read-only user of Postgres suffices; findings name any missing grant.
 package doctor
 
 import (
@@ -65,8 +64,8 @@ type check struct {
 	run  func(ctx context.Context, e *examination) ([]Finding, error)
 }
 
-// examination is what the checks share. Postgres and NATS are examined side by side; either side's checks run one after
-// the other, and only they use its fields.
+// examination is the checks' shared state. Postgres and NATS are examined side by side; either side's checks run one after the
+// other, and only they use its fields.
 type examination struct {
 	Config
 	db      *pgxpool.Pool
@@ -157,7 +156,7 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 	return findings
 }
 
-// read runs do in a transaction that can change nothing and outlives nobody.
+// read runs do in a short-lived, read-only transaction.
 func (e *examination) read(ctx context.Context, do func(tx pgx.Tx) error) error {
 	return pgx.BeginTxFunc(ctx, e.db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		// Statistics may be wrong; no statement may read a whole table.

@@ -62,7 +62,7 @@ var checkNATSClock = check{"clock.nats", func(ctx context.Context, e *examinatio
 	return []Finding{e.clock("NATS", info.Server.Time, began, time.Now())}, nil
 }}
 
-// userInfo is what a NATS server tells a user of itself.
+// userInfo is the NATS server's description of the connected user.
 type userInfo natsrights.Info
 
 func askUserInfo(ctx context.Context, nc *nats.Conn) (info userInfo, err error) {

@@ -51,7 +51,7 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	return findings, nil
 }}
 
-// copied tells of an outbox that is a copy, until its relay works or somebody says that the original is gone.
+// copied reports that the outbox is a copy, until its relay runs or an operator adopts it.
 func copied(st outbox.State, is outbox.Sources) (Finding, bool) {
 	const beware = "if both databases are in use, the copy's unsettled events are published too, under the same keys; the relay gives the copy a new source id"
 	var f Finding
@@ -174,7 +174,7 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	return []Finding{f}, nil
 }}
 
-// sagaOverdue is more than any relay that works leaves a saga waiting: the lease of one that died, and some.
+// sagaOverdue exceeds the longest wait under a healthy relay: a dead relay's lease, plus a margin.
 const sagaOverdue = 5 * time.Minute
 
 const (

@@ -48,7 +48,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	return []Finding{f.level(Error, "grant the missing permissions: `jetmesh topology permissions` prints them")}, nil
 }}
 
-// lacks lists what of a role's permissions a user does not have. Its answers it receives under a prefix of its own.
+// lacks lists the role's permissions that the user does not have. The user may have its own inbox prefix.
 func (i userInfo) lacks(p mesh.Permissions) []string {
 	var missing []string
 	for _, subject := range p.Publish {

@@ -87,7 +87,7 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 	if pid == conn.Conn().PgConn().PID() {
 		return []Finding{ok("none: connected directly to Postgres").fact("proxy", false)}, nil
 	}
-	// A proxy gives its client another number. Whether it lends out sessions, or only transactions, shows when somebody listens.
+	// A proxy reports another backend PID. LISTEN shows whether it pools sessions or transactions.
 	hears, err := hears(ctx, e)
 	if err != nil {
 		return nil, fmt.Errorf("listen through a proxy: %w", err)
@@ -192,7 +192,7 @@ var checkPostgresClock = check{"clock.postgres", func(ctx context.Context, e *ex
 	return []Finding{e.clock("Postgres", said, began, time.Now())}, nil
 }}
 
-// clock compares a server's clock with this machine's, knowing that the server told it between two times.
+// clock compares a server's time, read between began and ended, with this machine's.
 func (e *examination) clock(whose string, said, began, ended time.Time) Finding {
 	half := ended.Sub(began) / 2
 	off := said.Sub(began.Add(half))

@@ -19,7 +19,7 @@ import (
 // Levels of a finding. They stand in JSON: renaming one breaks scripts.
 const (
 	OK      = "ok"
-	Warning = "warning" // it works, and somebody should look
+	Warning = "warning" // working, but needs attention
 	Error   = "error"   // something does not work, or soon will not
 )
 
@@ -33,7 +33,7 @@ type Finding struct {
 	Facts   map[string]any `json:"facts,omitempty"`  // the numbers behind it
 }
 
-// A Report is what an examination found, in the order of the checks.
+// A Report holds the findings, in the order of the checks.
 type Report struct {
 	Findings []Finding `json:"findings"`
 	Errors   int       `json:"errors"`

@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// checkStreams compares what exists with what a mesh needs; sizes are whatever an operator has chosen.
+// checkStreams compares the existing streams with the required ones. It accepts any size.
 var checkStreams = check{"streams.configuration", func(ctx context.Context, e *examination) ([]Finding, error) {
 	err := e.m.VerifyTopology(ctx, mesh.Topology{})
 	if err == nil {
@@ -53,7 +53,7 @@ func parts(err error) []error {
 }
 
 const (
-	fullWarning = 0.8              // of its size: above it the relay trims at once what late taps might still want
+	fullWarning = 0.8              // share of the size limit; above it the relay trims events that it would keep for late taps
 	fullError   = 0.9              // new commands are refused
 	replicaLag  = 30 * time.Second // since a replica was heard of
 )
@@ -121,7 +121,7 @@ func fullIn(share float64, since time.Duration) time.Duration {
 	return time.Duration(float64(since) * (1 - share) / share)
 }
 
-// replicas adds what is wrong with the servers that hold a stream.
+// replicas adds the problems of a stream's replicas to f.
 func replicas(f Finding, info *jetstream.StreamInfo) Finding {
 	if info.Cluster == nil || info.Config.Replicas <= 1 {
 		return f

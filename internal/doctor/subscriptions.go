@@ -12,7 +12,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A process asks for messages again and again; between two requests nobody seems to. Looks are spaced by lookEvery.
+// Between two pull requests a durable looks unserved, so the check samples it several times, lookEvery apart.
 const (
 	looks     = 6
 	lookEvery = 60 * time.Millisecond
@@ -48,7 +48,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	return findings, nil
 }}
 
-// served looks several times which durables somebody asks for messages, or takes them from.
+// served samples the durables to find those that a process fetches from.
 func (e *examination) served(ctx context.Context, first []mesh.SubscriptionState) (map[string]bool, error) {
 	served, before := map[string]bool{}, map[string]mesh.Durable{}
 	idle := 0
@@ -125,7 +125,7 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	return f.level(f.Level, "%s", advice)
 }
 
-// gaps tells what a tap has missed and nobody has brought back.
+// gaps reports a tap's gaps that were not refilled.
 func gaps(s mesh.SubscriptionState) (Finding, bool) {
 	if s.Floor == nil {
 		return Finding{}, false
@@ -164,7 +164,7 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 	return []Finding{f}, nil
 }}
 
-// checkOutboxes looks who reads the outcomes of which outbox.
+// checkOutboxes checks that each outbox's outcomes have a reader.
 var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	readers := map[string]mesh.OutcomeReader{}
 	read := map[string]bool{}

@@ -8,8 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// What keeps Postgres from removing dead rows: the outbox's table is changed all the time, and grows as long as somebody
-// can still see its old versions.
+// These checks find obstacles to vacuum. The outbox is updated constantly, and grows while any snapshot can see its dead rows.
 
 const bloats = "until then vacuum cannot remove the outbox's dead rows, so the table grows and reads slow down"
 
@@ -80,7 +79,7 @@ var checkPrepared = check{"postgres.prepared_transactions", func(ctx context.Con
 
 const (
 	slotWAL = 4 << 30     // bytes kept for a slot that are worth a warning
-	slotXID = 100_000_000 // transactions since the oldest that a slot keeps; half of what autovacuum begins to fear
+	slotXID = 100_000_000 // age of a slot's oldest transaction; half the default autovacuum_freeze_max_age
 )
 
 // checkSlots reads one row per replication slot.

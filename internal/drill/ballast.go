@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// ballast is the consumer of nobody. Nothing reads its subject, and no event has it.
+// ballast is a consumer without subscriptions or events.
 const ballast = "drill-ballast"
 
 // keepFull fills the events stream, and fills it again when the relay makes room by trimming.

@@ -20,7 +20,7 @@ import (
 // wall clock is off.
 const clockVariable = "JETMESH_DRILL_CLOCK"
 
-// clockSource joins package time. Whoever changes the file changes the clock of a running process.
+// clockSource is added to package time. Writing to the mapped file steps the clock of a running process.
 const clockSource = `package time
 
 import (

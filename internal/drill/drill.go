@@ -34,7 +34,7 @@ type Config struct {
 }
 
 const (
-	claimTimeout     = 30 * time.Second // of the relays: what is lost in it must come back while we wait
+	claimTimeout     = 30 * time.Second // of the relays; short, so that lost events are redelivered during the drill
 	progressEvery    = 10 * time.Second
 	settlePatience   = 3 * time.Minute  // without any row that settles
 	truncatePatience = 2 * time.Minute  // the same, while writers wait
@@ -65,7 +65,7 @@ type drill struct {
 // A span of the machine's wall clock, which is Postgres's too.
 type span struct{ from, to time.Time }
 
-// Run drills once. An error says that the drill could not be held; what it found is in the report.
+// Run runs one drill. An error means that the drill could not run. Findings are in the report.
 func Run(ctx context.Context, cfg Config) (Report, error) {
 	cfg.Duration = cmp.Or(cfg.Duration, 2*time.Minute)
 	cfg.Rate = cmp.Or(cfg.Rate, 80)

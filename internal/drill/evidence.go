@@ -23,7 +23,7 @@ type Evidence struct {
 	Journal []workload.Entry // what writers and handlers noted, in the order of the monotonic clock within each process
 	Wipes   []span           // when the stream store was lost
 
-	Failovers []span // when Postgres lost what became of events
+	Failovers []span // when Postgres lost outcomes of events
 
 	Commands []Command // what the business committed
 }

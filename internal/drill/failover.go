@@ -18,8 +18,7 @@ import (
 	"jetmesh/internal/postgres"
 )
 
-// failOver puts a standby in Postgres's place that lacks what was done for a while. Nothing is written meanwhile, so that no event is lost
-// by intent: only what became of events is.
+// failOver promotes a lagging standby. Writers pause meanwhile, so the standby lacks only outcomes, not events.
 func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	// The platform's customers know no lock.
 	away := slices.Concat(customers, platforms)

@@ -34,7 +34,7 @@ func (d *drill) strike(ctx context.Context, f Fault) error {
 		if f.Hard {
 			end = "rollback"
 		}
-		_ = p.tell(fmt.Sprintf("%s %s", f.For, end)) // one that just ends hears nothing
+		_ = p.tell(fmt.Sprintf("%s %s", f.For, end)) // an exiting process may miss it
 		return nil
 	}
 	p.faults.Lock()

@@ -89,7 +89,7 @@ func Judge(e Evidence) []Finding {
 	return o.findings
 }
 
-// runs are what handlers noted about one event.
+// runs are the handlers' journal entries for one event.
 type runs struct {
 	begun     int
 	succeeded int

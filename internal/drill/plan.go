@@ -18,8 +18,8 @@ const (
 	Stop    Kind = "stop"    // SIGSTOP for For, then SIGCONT
 	Restart Kind = "restart" // SIGTERM; the process starts again when it has ended
 	Cut     Kind = "cut"     // connections end and new ones are refused for For
-	Hang    Kind = "hang"    // what is sent vanishes for For, and then the connections end
-	Slow    Kind = "slow"    // what is sent arrives after Size, with jitter, for For
+	Hang    Kind = "hang"    // traffic is dropped for For, then the connections close
+	Slow    Kind = "slow"    // traffic is delayed by Size, with jitter, for For
 	Full    Kind = "full"    // ballast fills the events stream to the brim for For
 	Wipe    Kind = "wipe"    // NATS ends, its store is removed, it starts again after For
 	Hold    Kind = "hold"    // a transaction that wrote events stays open for For
@@ -117,7 +117,7 @@ func natsServers(cluster int) []string {
 	return names
 }
 
-// slot is what has one fault at a time: a target, or all servers of a cluster, which stands still without two of them.
+// slot names the unit that has one fault at a time: a target, or all servers of a cluster, which stands still without two of them.
 func slot(target string) string {
 	if strings.HasPrefix(target, natsServer) {
 		return natsServer

@@ -39,16 +39,16 @@ type process struct {
 type life struct {
 	cmd   *exec.Cmd
 	input io.WriteCloser
-	asked bool          // whoever ended it meant to
+	asked bool          // the drill ended the process on purpose
 	done  chan struct{} // closed when it has ended
 }
 
-// An exit is an end that nobody asked for.
+// An exit is an unexpected end of a process.
 type exit struct {
 	at    time.Time
 	how   string
 	panic bool
-	last  string // what it said last
+	last  string // its last output
 }
 
 // lastLine is why it ended, if it could tell.
@@ -164,7 +164,7 @@ func (p *process) tell(line string) error {
 	return err
 }
 
-// unasked are the ends that nobody asked for.
+// unasked returns the unexpected exits.
 func (p *process) unasked() []exit {
 	p.mu.Lock()
 	defer p.mu.Unlock()

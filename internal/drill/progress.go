@@ -42,7 +42,7 @@ func (d *drill) sayProgress(ctx context.Context) (stop func()) {
 	return func() { cancel(); all.Wait() }
 }
 
-// awaitEvents waits until the mesh works: a drill of one that never did would be clean for nothing.
+// awaitEvents waits until events flow. A drill of an idle mesh would pass without proving anything.
 func (d *drill) awaitEvents(ctx context.Context) error {
 	deadline := time.Now().Add(beginWithin)
 	for {

@@ -43,12 +43,12 @@ func (l *link) address() string { return l.proxy.Listen }
 // cut ends the connections and refuses new ones until mend.
 func (l *link) cut() { l.proxy.Stop() }
 
-// hang lets what is sent vanish until mend.
+// hang drops traffic until mend.
 func (l *link) hang() error {
 	return l.toxic(`{"type": "timeout", "stream": "%s", "attributes": {"timeout": 0}}`)
 }
 
-// slow delays what is sent until mend.
+// slow delays traffic until mend.
 func (l *link) slow(by time.Duration) error {
 	ms := by.Milliseconds()
 	return l.toxic(`{"type": "latency", "stream": "%s", "attributes": {` + fmt.Sprintf(`"latency": %d, "jitter": %d}}`, ms/2, ms/4))
@@ -78,7 +78,7 @@ func (l *link) mend() error {
 		l.proxy.Stop()
 		<-removed
 	}
-	// A program that is being started has a copy of what was open here for a moment: the port is taken until then.
+	// A forked child briefly holds copies of our sockets, and so keeps the port in use.
 	for began := time.Now(); ; time.Sleep(time.Millisecond) {
 		err := l.proxy.Start()
 		if err == nil || err == toxiproxy.ErrProxyAlreadyStarted {

@@ -81,8 +81,8 @@ func (l list) complete(ctx context.Context) (entries map[string]bool, err error)
 	}
 }
 
-// replace loses the store of one server of a cluster. Until it has caught up, whatever was listed before must be listed. A list
-// that fails is none that lacks something.
+// replace loses the store of one server of a cluster. Until it has caught up, whatever was listed before must be listed. A failed
+// listing does not count as incomplete.
 func (d *drill) replace(ctx context.Context, node *natscluster.Node, f Fault) error {
 	s := d.servers
 	before := map[string]map[string]bool{}

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/drill/workload"
 )
 
-// A Report is what came of a drill.
+// A Report is the result of a drill.
 type Report struct {
 	Seed     uint64
 	Events   int // committed
@@ -23,7 +23,7 @@ type Report struct {
 	Faults         map[Kind]int
 	Exits          []string  // processes that ended by themselves, and were started again
 	Findings       []Finding // what is wrong
-	Details        []string  // what is known about the first events among those
+	Details        []string  // history of the first events with findings
 	Dir            string    // logs, journals and databases, if they were kept
 }
 
@@ -69,7 +69,7 @@ func (r Report) Write(w io.Writer) {
 	fmt.Fprintf(w, "soak: %d events, %d faults, %d things wrong: %s\n", r.Events, faults, len(r.Findings), strings.Join(rules, ", "))
 }
 
-// details gathers what is known about the first events that something is wrong with.
+// details collects the history of the first events with findings.
 func (r *Report) details(e Evidence) {
 	const most = 10
 	seen := map[string]bool{}

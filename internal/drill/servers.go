@@ -34,7 +34,7 @@ var topology = mesh.Topology{MaxBytes: 192 << 20, MaxDeadBytes: 64 << 20, MaxLed
 
 var postgresSettings = map[string]string{"max_connections": "200"}
 
-// servers are what the mesh stands on. The conductor's own connections go past the proxies.
+// servers are the drill's Postgres and NATS. The conductor's own connections bypass the proxies.
 type servers struct {
 	natsFaults, postgresFaults sync.Mutex // one fault at a time
 

@@ -1,5 +1,5 @@
-// Package errorgroup says which failures have the same reason. The functions error_pattern and error_fingerprint of the outbox's schema
-// say the same of its rows.
+// Package errorgroup groups failures by cause. The SQL functions error_pattern and error_fingerprint group the outbox's rows in the
+// same way.
 package errorgroup
 
 import (
@@ -27,7 +27,8 @@ func longest(pattern string) *regexp.Regexp {
 	return re
 }
 
-// Pattern is an error's text without what differs from event to event: quoted values, mail addresses, and words with a digit in them, which are numbers and ids.
+// Pattern is an error's text without the parts that differ from event to event: quoted values, mail addresses, and words with a
+// digit in them, which are numbers and ids.
 func Pattern(message string) string {
 	n := 0
 	for i := range message {

@@ -11,8 +11,7 @@ import (
 // They lie below the ranges from which systems choose ports for outgoing connections.
 const from, to = 20000, 32000
 
-// reserved are UDP sockets on the ports that this process has taken: nobody receives there, but who asks for one is refused, for as
-// long as the process lives.
+// reserved are UDP sockets that lock this process's ports against other callers of Take until it exits.
 var (
 	mu       sync.Mutex
 	reserved []net.PacketConn

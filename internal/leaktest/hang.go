@@ -52,10 +52,10 @@ func watch(ended <-chan struct{}) {
 	}
 }
 
-// A stack is what the runtime tells of a goroutine.
+// A stack is one goroutine's stack trace.
 type stack struct {
 	state string
-	text  string // without what changes while it stands still
+	text  string // without the parts that change while the goroutine is blocked
 }
 
 var (

@@ -18,8 +18,8 @@ var kept = []goleak.Option{
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
 }
 
-// Run runs tests. One that hangs ends the process within two minutes, and is named with the goroutines; when all have ended, none
-// of theirs may be left.
+// Run runs tests. A hanging test ends the process within two minutes, with its name and a goroutine dump. Leaked goroutines fail the
+// run.
 func Run(tests func() int, options ...goleak.Option) int {
 	ended, watched := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -32,8 +32,7 @@ func Run(tests func() int, options ...goleak.Option) int {
 	return check(code, options...)
 }
 
-// check waits until no goroutine is left of tests that ended with code, and returns what the process is to end with: code, or 1
-// if one stays.
+// check waits for the tests' goroutines to end. It returns code, or 1 if a goroutine remains.
 func check(code int, options ...goleak.Option) int {
 	if code != 0 {
 		return code

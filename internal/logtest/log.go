@@ -1,4 +1,4 @@
-// Package logtest keeps what is logged, for tests.
+// Package logtest captures logs in tests.
 package logtest
 
 import (
@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// A Log keeps what is written to it; it may be read meanwhile. The zero Log is empty.
+// A Log is a buffer that may be read during writes. The zero Log is empty.
 type Log struct {
 	mu   sync.Mutex
 	text strings.Builder

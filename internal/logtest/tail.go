@@ -26,7 +26,7 @@ func Tail(tb testing.TB) io.Writer {
 	return w
 }
 
-// Verbose reports whether whoever runs the tests wants to see all logs.
+// Verbose reports whether JETMESH_TEST_LOG asks for all logs.
 func Verbose() bool { return os.Getenv("JETMESH_TEST_LOG") != "" }
 
 type tail struct {

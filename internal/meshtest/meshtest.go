@@ -72,12 +72,12 @@ func onReplicas(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn, replicas int) 
 	return e
 }
 
-// WithPool is an outbox without a mesh, for what Postgres does alone.
+// WithPool returns an outbox without a mesh, for tests that need only Postgres.
 func WithPool(tb testing.TB, pool *pgxpool.Pool) *Env {
 	return &Env{tb: tb, Pool: pool, Log: Logger(tb)}
 }
 
-// Migrate is what a database for tests is prepared with.
+// Migrate prepares a test database.
 func Migrate(ctx context.Context, url string) error {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {

@@ -71,7 +71,7 @@ func (r *Roles) URL(role mesh.Role) string {
 	return u
 }
 
-// Connect connects as a role, until the test ends. What the server denies to it is noted.
+// Connect connects as a role, until the test ends. Permission violations are recorded.
 func (r *Roles) Connect(role mesh.Role) *nats.Conn {
 	r.tb.Helper()
 	nc, err := mesh.Connect(r.URL(role), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
@@ -87,7 +87,7 @@ func (r *Roles) Connect(role mesh.Role) *nats.Conn {
 	return nc
 }
 
-// Denied is what the server has denied so far.
+// Denied returns the permission violations so far.
 func (r *Roles) Denied() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -45,7 +45,7 @@ type Cluster struct {
 type Node struct {
 	*natsd.Child
 	Name  string
-	Store string // its folder: whoever removes it, while the node is down, makes it come back empty
+	Store string // the node's folder; remove it while the node is down to restart the node empty
 }
 
 // Start starts servers with empty stores in folders below dir. They may not have formed a cluster yet, see [Cluster.Behind].
@@ -123,8 +123,8 @@ func (c *Cluster) URL() string {
 	return strings.Join(urls, ",")
 }
 
-// Behind says what keeps the cluster from being current: then all nodes agree on the leader of JetStream, hold everything that
-// they should of every stream and durable, and the answer is "".
+// Behind says why the cluster is not current. It returns "" once all nodes agree on the JetStream leader and have caught up on every
+// stream and durable.
 func (c *Cluster) Behind(ctx context.Context) string {
 	state, err := c.ask(ctx, "JSZ", Size)
 	if err != nil {
@@ -147,7 +147,7 @@ func (c *Cluster) Behind(ctx context.Context) string {
 	return ""
 }
 
-// Meta is what one of the servers knows about the leader of JetStream; nil if it knows nothing.
+// Meta returns one server's view of the JetStream leader, or nil if it has none.
 func (c *Cluster) Meta(ctx context.Context) (*jetstream.ClusterInfo, error) {
 	all, err := c.ask(ctx, "JSZ", 1)
 	if err != nil || all[0].Data.Meta == nil {

@@ -8,8 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Cluster is what a server has to know of the cluster that it is a member of. JetStream
-// needs three servers for streams of three replicas.
+// Cluster configures a server's cluster membership. JetStream needs three servers for streams of three replicas.
 type Cluster struct {
 	Name   string   // the same for every member
 	Port   int      // on which the server listens for the others, on the host of its clients

@@ -7,8 +7,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// logger takes what the server says. The server's text is the message: nobody but
-// the server knows its parts.
+// logger forwards the server's log. Each line becomes the message, because it has no structured fields.
 type logger struct {
 	to zerolog.Logger
 

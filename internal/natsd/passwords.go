@@ -19,7 +19,7 @@ func Define(config []byte, variables map[string]string) []byte {
 	return append([]byte(b.String()), config...)
 }
 
-// checkPasswords refuses what the server takes for a password: nothing, from a variable that is set to nothing.
+// checkPasswords refuses empty passwords, which the server would accept from an empty variable.
 func checkPasswords(opts *server.Options) error {
 	var errs []error
 	for _, u := range opts.Users {

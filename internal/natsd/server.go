@@ -23,7 +23,7 @@ type Config struct {
 	// from the environment. Its store folder, log, signal and monitoring settings do not count.
 	// Default: no users, the server's own limits.
 	ConfigText []byte
-	// ConfigFile is read in place of ConfigText; what it includes lies beside it.
+	// ConfigFile is read in place of ConfigText; includes are relative to it.
 	ConfigFile string
 	// Open drops the users of the configuration: everybody may do everything. For measurements and tests.
 	Open bool

@@ -1,4 +1,4 @@
-// Package natsrights reads what a NATS server tells a user about its own permissions.
+// Package natsrights reads the connected user's permissions from a NATS server.
 package natsrights
 
 import (

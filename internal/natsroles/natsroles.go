@@ -35,7 +35,7 @@ func Shared(meshes []mesh.Names, roles []mesh.Role) string {
 	})
 }
 
-// KeyAuthorization is [Authorization] for users who prove who they are by NKEYs, of which these are the public ones.
+// KeyAuthorization is [Authorization] for users who log in with NKEYs, given their public keys.
 func KeyAuthorization(names mesh.Names, public map[mesh.Role]string) string {
 	return authorization([]mesh.Names{names}, mesh.Roles(), func(_ mesh.Names, role mesh.Role) string {
 		return fmt.Sprintf("nkey: %s # %s", public[role], names.User(role))

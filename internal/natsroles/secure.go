@@ -20,7 +20,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Secure server is reached by other machines: connections are encrypted, and each role proves by an NKEY who it is.
+// A Secure server is reached by other machines: connections are encrypted, and each role logs in with an NKEY.
 type Secure struct {
 	Names mesh.Names
 	Hosts []string // names and addresses by which clients reach it
@@ -63,7 +63,7 @@ func (s Secure) Write(dir string) error {
 		return errors.New("a host is needed: the name or address by which clients reach the server")
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err // one that exists has keys that are in use
+		return err // an existing folder holds keys that are in use
 	}
 	write := func(name string, data []byte) error { return os.WriteFile(filepath.Join(dir, name), data, 0o600) }
 	cert, key, ca, err := s.certificates()

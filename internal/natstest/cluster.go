@@ -134,7 +134,7 @@ func (n *Nodes) AwaitCurrent() {
 // clusterPatience is long since it runs out only in a test that fails.
 const clusterPatience = 100 * time.Second
 
-// await asks until the answer is "", which is what is still in the way.
+// await polls inTheWay, which names the remaining obstacle, until it returns "".
 func (n *Nodes) await(what string, inTheWay func(context.Context) string) {
 	n.tb.Helper()
 	for deadline := time.Now().Add(clusterPatience); ; time.Sleep(50 * time.Millisecond) {

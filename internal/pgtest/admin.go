@@ -58,7 +58,7 @@ func (a *admin) create(from string) (string, error) {
 	return name, a.exec("create database " + name + " template " + from + a.how)
 }
 
-// drop removes a database and cuts off who is connected. Removing it twice is fine.
+// drop removes a database and closes its connections. Removing it twice is fine.
 func (a *admin) drop(name string) error {
 	return a.exec("drop database if exists " + name + " with (force)")
 }

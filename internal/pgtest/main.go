@@ -41,7 +41,7 @@ type home struct {
 	sources map[uintptr]*source
 }
 
-// timeout bounds what a test waits for the server, on a busy machine.
+// timeout bounds a test's wait for the server, on a busy machine.
 const timeout = 100 * time.Second
 
 // open starts the server or finds the one that was named. The caller holds mu.
@@ -83,7 +83,7 @@ func (h *home) close() error {
 	defer h.mu.Unlock()
 	var errs []error
 	if h.admin != nil {
-		if h.server == nil { // somebody else's: leave nothing behind
+		if h.server == nil { // an external server: leave nothing behind
 			for _, s := range h.sources {
 				errs = append(errs, h.admin.drop(s.name))
 			}

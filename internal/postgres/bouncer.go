@@ -17,7 +17,7 @@ import (
 	"jetmesh/internal/freeport"
 )
 
-// BouncerConfig says where a pgbouncer runs and what it leads to. All but PoolSize is required.
+// BouncerConfig sets a pgbouncer's location and upstream server. All but PoolSize is required.
 type BouncerConfig struct {
 	Dir      string // its folder; made if it is missing, and only its own
 	Server   string // the URL of any database on the server behind it, with user and password

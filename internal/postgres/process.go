@@ -35,7 +35,7 @@ func (p *process) pid() int { return p.cmd.Process.Pid }
 
 func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) } // fails only once it is gone
 
-// failure says how the postmaster ended and what it wrote last.
+// failure reports the postmaster's exit and last log lines.
 func (p *process) failure() error {
 	how := "exit status 0"
 	if p.err != nil {

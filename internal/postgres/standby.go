@@ -45,7 +45,7 @@ func (s *Server) copyTo(ctx context.Context, dir string) error {
 	return nil
 }
 
-// Detach has a standby follow nobody any more: it keeps what it has got.
+// Detach stops a standby's replication. The standby keeps the data it has received.
 func (s *Server) Detach(ctx context.Context) error {
 	return s.ask(ctx, "detach the standby", `select count(*) = 0 from pg_stat_wal_receiver`,
 		`alter system set primary_conninfo = ''`, `select pg_reload_conf()`)

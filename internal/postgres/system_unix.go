@@ -26,8 +26,8 @@ func attributes(o *owner, death syscall.Signal) *syscall.SysProcAttr {
 // killFamily ends the postmaster and its children at once.
 // Signals fail only for processes that are gone.
 func killFamily(postmaster *os.Process) {
-	// Stopped, it buries no children: no id in the list can be another process's
-	// by now. One that it was just starting leaves when it finds itself alone.
+	// A stopped postmaster reaps no children, so no PID in the list can be reused. A child that was just starting exits when it finds
+	// the postmaster gone.
 	_ = postmaster.Signal(syscall.SIGSTOP)
 	family := children(postmaster.Pid)
 	_ = postmaster.Kill()

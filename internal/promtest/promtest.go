@@ -1,4 +1,4 @@
-// Package promtest reads what a Prometheus collector tells.
+// Package promtest reads a Prometheus collector's metrics in tests.
 package promtest
 
 import (
@@ -48,7 +48,7 @@ func Gather(tb testing.TB, c prometheus.Collector) map[string]float64 {
 // patience bounds a wait. It is long because it only ever runs out in a test that fails.
 const patience = 100 * time.Second
 
-// Await scrapes until it gets some values, and returns the scrape that told them.
+// Await scrapes until the metrics have the wanted values, and returns that scrape.
 func Await(tb testing.TB, c prometheus.Collector, want map[string]float64) map[string]float64 {
 	tb.Helper()
 	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {

@@ -81,7 +81,7 @@ type Alert struct {
 	State               string
 }
 
-// Alerts lists those that fire or are pending.
+// Alerts lists the firing and pending alerts.
 func (s *Server) Alerts() []Alert {
 	s.tb.Helper()
 	var data struct{ Alerts []Alert }

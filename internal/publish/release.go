@@ -112,7 +112,7 @@ func (r release) open(ctx context.Context, source *source, work string) (*target
 			return nil, err
 		}
 	}
-	// Git says now, not after the tests, that it does not know who commits.
+	// Fail now, not after the tests, if git has no committer identity.
 	_, err = command(ctx, work, "git", "var", "GIT_COMMITTER_IDENT")
 	return t, err
 }

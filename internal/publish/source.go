@@ -18,7 +18,7 @@ type source struct {
 	module   string
 	commit   string            // ends in "+dirty" if files differ from it
 	files    []string          // with slashes
-	identity map[string]string // who commits here, by setting of git; one that is not set is missing
+	identity map[string]string // git's settings for the committer; unset ones are absent
 }
 
 func openSource(ctx context.Context, dir string, uncommitted bool) (*source, error) {

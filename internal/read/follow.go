@@ -13,18 +13,17 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A Follower is told what a source holds, and then whatever is stored there. Its functions are called one at a time and must return
-// soon; those that are nil are not called.
+// A Follower receives a source's stored messages, and then new ones. Its functions are called one at a time and must return soon.
+// Nil functions are skipped.
 type Follower struct {
-	// Begin is called before the first message of a stream: at first, and when everything comes again, since the stream was made anew,
-	// or has lost messages.
+	// Begin is called before the first message, and again before the stream is reread because it was recreated or lost messages.
 	Begin func()
 	// Take is called with each message, in the order of the stream.
 	Take func(*Message)
 	// Current is called when everything was taken that the stream held at a moment, about once each Every.
 	Current func(Moment)
-	// Held is how many messages the stream should have, after what was taken. Where it has another number for long, some were removed,
-	// of which nobody is told, and everything comes again. Only for a source that is a whole stream.
+	// Held returns how many messages the follower expects the stream to hold. A lasting difference means that messages were removed
+	// silently, and the stream is reread. Only for a source that is a whole stream.
 	Held func() int
 	// Failed is called with a fault, after which the follower tries again by itself.
 	Failed func(error)
@@ -58,8 +57,8 @@ type follow struct {
 	took    time.Duration
 }
 
-// Follow reads the source, and goes on with what is stored later, until ctx ends. It survives a lost connection, a server that restarts and
-// a stream that is made anew.
+// Follow reads the source's stored and new messages until ctx ends. It survives a lost connection, a server restart and a recreated
+// stream.
 func (s Source) Follow(ctx context.Context, f Follower) {
 	f.Every = cmp.Or(f.Every, 30*time.Second)
 	w := follow{Source: s, Follower: f}
@@ -193,7 +192,7 @@ func (w *follow) catchUp(ctx context.Context, stream jetstream.Stream, last uint
 	return any, err
 }
 
-// another reports whether the stream is not the one that was read.
+// another reports whether the stream was recreated since it was read.
 func (w *follow) another(info *jetstream.StreamInfo) bool {
 	return !info.Created.Equal(w.created) || info.State.LastSeq+1 < w.next
 }

@@ -1,8 +1,8 @@
-// Package read reads what JetStream streams hold, and follows what is stored in them.
+// Package read reads and follows JetStream streams.
 //
-// A consumer brings many messages fast, but it may live on a replica that is still catching up, and then it lacks messages without a
-// word. So the stream's leader has the last word here: nothing counts as read to its end before the leader says so. Consumers are made
-// for a reader, and deleted when it ends: a server allows 1,000 on a stream.
+// A consumer brings many messages fast, but it may live on a replica that is still catching up, and then it silently omits messages.
+// So a read is complete only when the stream's leader confirms it. Consumers are made for a reader, and deleted when it ends: a
+// server allows 1,000 on a stream.
 package read
 
 import (
@@ -80,7 +80,7 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 		}
 		began := next
 		ended, _ := s.fromConsumer(ctx, stream, next, take) // without it, as where the user may make none, the leader tells all
-		agrees := ended && next > info.State.LastSeq        // the consumer had what the leader has
+		agrees := ended && next > info.State.LastSeq        // the consumer reached the leader's last message
 		switch {
 		case done:
 			return nil
@@ -142,8 +142,8 @@ func (s Source) fromLeader(ctx context.Context, stream jetstream.Stream, next ui
 	return found, nil
 }
 
-// fromConsumer reads what a consumer has from a sequence on, and reports whether it came to the consumer's end. After a fault too the
-// leader knows what is missing.
+// fromConsumer reads a consumer from a sequence on, and reports whether it reached the end. After an error the leader supplies the
+// missing messages.
 func (s Source) fromConsumer(ctx context.Context, stream jetstream.Stream, next uint64, take func(*Message) bool) (ended bool, err error) {
 	c, err := s.consume(ctx, stream, next)
 	if err != nil {

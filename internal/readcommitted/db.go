@@ -1,7 +1,7 @@
 // Package readcommitted runs the mesh's own statements in transactions that state their isolation and settings.
 //
-// The mesh works on databases whose default isolation was chosen for business transactions. Under a
-// default of serializable, what a relay reads would make business transactions fail with error 40001.
+// The mesh works on databases whose default isolation was chosen for business transactions. Under a default of serializable, a
+// relay's reads would make business transactions fail with error 40001.
 package readcommitted
 
 import (
@@ -33,7 +33,7 @@ func (db DB) send(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	return db.Pool.SendBatch(ctx, b)
 }
 
-// end reads what is left, and gives the connection back.
+// end drains the results, and releases the connection.
 func (db DB) end(ctx context.Context, results pgx.BatchResults) error {
 	err := results.Close()
 	_ = results.Tx().Rollback(ctx) // nothing is left to roll back, unless a statement failed

@@ -8,9 +8,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Durable is an expression that makes the transaction wait until its own server has flushed it. With synchronous_commit = off
-// others see a transaction earlier: an event could be handled, and a crash of Postgres would take its transaction back. Whoever
-// accepts this sets jetmesh.synchronous_commit = off.
+// Durable is an expression that makes the transaction wait until its own server has flushed it. With synchronous_commit = off others
+// see a transaction earlier: an event could be handled, and a crash of Postgres would take its transaction back. To accept this
+// risk, set jetmesh.synchronous_commit = off.
 const Durable = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
 	then set_config('synchronous_commit', 'local', true) end`
 

@@ -106,7 +106,7 @@ func (m mutant) try(ctx context.Context, t tests) (verdict string, caught bool) 
 	return "caught, but by no test: " + last(out), false
 }
 
-// invariants names those that the output says are broken.
+// invariants lists the broken invariants named in the output.
 func invariants(out []byte) string {
 	var found []string
 	for _, hit := range regexp.MustCompile(`\b(I\d+): `).FindAllSubmatch(out, -1) {

@@ -64,6 +64,6 @@ func (t tests) run(ctx context.Context, test string, timeout time.Duration) (out
 		return nil, err
 	}
 	err = cmd.Wait()
-	_ = cmd.Cancel() // fails if nobody is left
+	_ = cmd.Cancel() // fails if no process is left
 	return out.Bytes(), err
 }

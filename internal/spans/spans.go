@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// An Origin is what an event or command knows of the trace that it was written in.
+// An Origin is the trace context in which an event or command was written.
 type Origin struct {
 	Writer      trace.SpanContext // invalid if it was written without a span
 	TraceID, ID string

@@ -18,7 +18,7 @@ const (
 	timed  = 5 * rate
 )
 
-// A peer brings events from a transaction to who consumes them.
+// A peer carries events from a transaction to a consumer.
 type peer interface {
 	// write adds events, those numbered from one to before another, to a transaction.
 	write(ctx context.Context, tx pgx.Tx, from, to int) error

@@ -92,7 +92,7 @@ func (r *run) within(ctx context.Context, loop func(context.Context) error) erro
 	defer cancel()
 	err := loop(ctx)
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
-		return cause // what broke, not what noticed it
+		return cause // the root cause, not the cancellation
 	}
 	return err
 }

@@ -11,7 +11,7 @@ import (
 	"jetmesh/saga/command"
 )
 
-// executor executes the drill's commands. What a killed process had claimed comes back while the drill waits.
+// executor executes the drill's commands. A killed process's claims expire while the drill waits.
 func (h *handler) executor(m *mesh.Mesh) *command.Executor {
 	x := command.NewExecutor(m, command.ExecutorConfig{
 		ClaimTimeout: 5 * time.Second, AckWait: 5 * time.Second, SweepInterval: time.Second, DrainTimeout: 10 * time.Second,

@@ -60,7 +60,7 @@ func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	return h.noted(ctx, d, func(fate workload.Fate) error { return fate.Of(d.Attempt) })
 }
 
-// handleOnce is a handler whose effect is a row. What fails after it must leave none.
+// handleOnce is a handler whose effect is a row. A failed attempt must leave no row.
 func (h *handler) handleOnce(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 	return h.noted(ctx, d, func(fate workload.Fate) error {
 		if _, err := tx.Exec(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {

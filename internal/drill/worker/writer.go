@@ -82,8 +82,8 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 		case end < 10:
 			w.transact(ctx, actions, 0, false)
 		case !w.transact(ctx, actions, 0, true):
-			// Of these nothing is known: they may be committed yet, after what comes next. So what comes
-			// next is about something else, and the same business actions are done again.
+			// The outcome is unknown: these actions may still commit after the next ones. So the writer changes the key, and repeats the same
+			// business actions.
 			key = newKey()
 			for try := 0; try < 20 && ctx.Err() == nil && !w.transact(ctx, actions, 0, true); try++ {
 				pause(ctx, 200*time.Millisecond)
@@ -115,7 +115,7 @@ func newKey() *key {
 	}
 }
 
-// An action is what one event tells of, or what a compensation command is to undo.
+// An action is the business action behind one event or compensation command.
 type action struct {
 	key
 	idempotency string
@@ -134,10 +134,9 @@ func (k *key) next() action {
 
 var errRollBack = errors.New("this transaction rolls back")
 
-// transact does the actions in one transaction, which it keeps open for a while, and reports false if
-// nobody knows what came of it.
+// transact does the actions in one transaction, which it keeps open for a while, and reports false if the outcome is unknown.
 func (w *writer) transact(ctx context.Context, actions []action, hold time.Duration, commit bool) (known bool) {
-	// What is begun is finished, unless the server is away for long.
+	// A started transaction finishes, unless the server stays unreachable.
 	work, cancel := context.WithTimeout(context.WithoutCancel(ctx), hold+20*time.Second)
 	defer cancel()
 	var ids, commands []string

@@ -25,13 +25,13 @@ const (
 // EventType of all the drill's events.
 const EventType = "drill.order.changed"
 
-// A Fate is what the handlers make of an event, or of a command. It follows from its id alone.
+// A Fate is the handlers' planned behaviour for an event or command, derived from its id alone.
 type Fate struct {
 	Failures  int           // attempts that fail before one succeeds
 	Panics    bool          // they panic instead of returning an error
 	Permanent bool          // the first attempt fails for ever
 	Never     bool          // no attempt succeeds, and ExhaustedAfter of them are made
-	Work      time.Duration // what an attempt takes
+	Work      time.Duration // duration of an attempt
 }
 
 // ExhaustedAfter is the MaxRetries of events that never succeed.
@@ -93,8 +93,7 @@ func (f Fate) MaxRetries() int {
 	return 0
 }
 
-// Of is what an attempt comes to, the first being 1: nil, or the error to return. It panics where
-// that is the event's fate.
+// Of returns the result of an attempt, the first being 1: nil, or the error to return. It panics where that is the event's fate.
 func (f Fate) Of(attempt int) error {
 	switch {
 	case f.Permanent:

@@ -15,8 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What a journal tells of an event. The writers' words stand before and after a commit, the
-// handlers' before and after a run.
+// Journal entries for an event. Writers log before and after a commit, handlers before and after a run.
 const (
 	About      = "about"      // the transaction that wrote it is about to commit, or to roll back
 	Committed  = "committed"  // its commit was confirmed
@@ -28,8 +27,7 @@ const (
 	CutOff     = "cutoff"     // a handler is about to return because its context ended
 )
 
-// What a journal tells of a command. The id of a command that is enqueued again, since nobody knew of the first
-// commit, is the same.
+// Journal entries for a command. A command that is enqueued again after an unknown commit keeps its id.
 const (
 	Enqueued  = "enqueued"  // the commit of its transaction was confirmed
 	Executing = "executing" // a handler begins

@@ -29,7 +29,7 @@ create table drill_command (
 	writer     text not null
 );`
 
-// WritersLock is an advisory lock that each transaction of a writer shares. Whoever has it alone keeps them waiting.
+// WritersLock is an advisory lock that each transaction of a writer shares. Taking it exclusively pauses the writers.
 const WritersLock = 7_261_946
 
 // InsertOrder is the business's part of a transaction that writes an event.

@@ -1,5 +1,5 @@
-// Package operate is what the commands of the admin API have in common: refusals with an exit code and advice each, text
-// that is safe to show on a terminal, tables and progress.
+// Package operate holds the shared parts of the commands that call the admin API: errors with exit codes and advice, terminal-safe
+// text, tables and progress.
 package operate
 
 import (
@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// An Answer is what the API said.
+// An Answer is a response of the admin API.
 type Answer[T any] struct {
 	Value T
 	Body  []byte // as it came: JSON

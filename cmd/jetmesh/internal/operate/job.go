@@ -6,7 +6,7 @@ import (
 	"jetmesh/admin/client"
 )
 
-// Done is what a job of a kind makes of records: replayed, skipped, marked failed.
+// Done is the past participle for a kind of job: replayed, skipped, marked failed.
 func Done(kind client.JobKind) string {
 	verb, _, _ := strings.Cut(string(kind), "-")
 	if done := map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed"}[verb]; done != "" {

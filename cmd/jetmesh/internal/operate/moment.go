@@ -42,5 +42,5 @@ func duration(text string) (time.Duration, bool) {
 
 func (m *Moment) String() string { return m.text }
 
-// Type is what help shows.
+// Type names the flag's value in help.
 func (m *Moment) Type() string { return "time" }

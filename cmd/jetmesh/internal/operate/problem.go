@@ -32,12 +32,12 @@ const (
 // An Error is why something was not done: the API's problem, or one of the way there in the same form.
 type Error struct {
 	client.Problem
-	Target string // what it is about: "event 0197…"
+	Target string // the affected record: "event 0197…"
 	Exit   int    // the process's code
 	Advice string // what to do
 }
 
-// MarshalJSON gives the problem, and what it is about as target.
+// MarshalJSON encodes the problem, with the affected record as target.
 func (e *Error) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		client.Problem
@@ -46,7 +46,7 @@ func (e *Error) MarshalJSON() ([]byte, error) {
 	}{e.Problem, e.Target, e.Advice})
 }
 
-// Error is for people: what happened, to what, and what to do. It is safe to show on a terminal.
+// Error returns the problem, its target and the advice, as terminal-safe text.
 func (e *Error) Error() string {
 	var b strings.Builder
 	if e.Target != "" {
@@ -79,7 +79,7 @@ func (e *Error) Error() string {
 // ExitCode is the process's.
 func (e *Error) ExitCode() int { return e.Exit }
 
-// About says what an error is about; others than an [Error] go through.
+// About sets the target of an [Error]. Other errors are returned unchanged.
 func About(target string, err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) && e.Target == "" {
 		about := *e
@@ -89,7 +89,7 @@ func About(target string, err error) error {
 	return err
 }
 
-// Advise adds what to do, where nothing better is known. Of what does not exist there is nothing to look at.
+// Advise adds advice to an error that has none, unless the record does not exist.
 func Advise(advice string, err error) error {
 	if e := (*Error)(nil); errors.As(err, &e) && e.Advice == "" && e.Exit != ExitNotFound {
 		advised := *e
@@ -125,12 +125,12 @@ func NotFound(detail string) *Error {
 	return own(client.CodeNotFound, "Not found", detail, ExitNotFound)
 }
 
-// Conflict is the error of what the state forbids.
+// Conflict is the error for an action that the record's state forbids.
 func Conflict(detail string) *Error {
 	return own(client.CodeConflict, "Not possible now", detail, ExitConflict)
 }
 
-// Denied is the error of a user who is not let in, or may not do it.
+// Denied is the error for a failed login or a missing permission.
 func Denied(detail string) *Error { return own(client.CodeDenied, "Not permitted", detail, ExitDenied) }
 
 // Unreachable is the error of a server that gives no answer.
@@ -163,7 +163,7 @@ func own(code, title, detail string, exit int) *Error {
 	return e
 }
 
-// explain gives an error of the client the process's exit code, and what to do.
+// explain adds an exit code and advice to an error of the client.
 func explain(err error) error {
 	refused, ok := errors.AsType[*client.Error](err)
 	if !ok {

@@ -15,7 +15,7 @@ import (
 // come first. Times are ages there.
 type Table struct {
 	w      io.Writer
-	width  int // of the terminal, 0 if it is none
+	width  int // of the terminal; 0 without a terminal
 	header []string
 	piped  []int // the columns in the order that programs know
 	rows   [][]string
@@ -37,7 +37,7 @@ func (t *Table) Header(names ...string) {
 	t.rows = append(t.rows, names)
 }
 
-// Piped names the columns in the order in which programs read them: what is no terminal gets that one.
+// Piped sets the order of columns for output that does not go to a terminal.
 func (t *Table) Piped(names ...string) {
 	if t.width > 0 {
 		return
@@ -47,7 +47,7 @@ func (t *Table) Piped(names ...string) {
 	}
 }
 
-// Row adds a line. What is empty is shown as "-".
+// Row adds a line. Empty cells are shown as "-".
 func (t *Table) Row(cells ...any) {
 	texts := make([]string, len(cells))
 	for i, cell := range cells {
@@ -95,7 +95,7 @@ func age(d time.Duration) string {
 
 const gap = "  "
 
-// Flush writes what was added. Rows that follow stand below it.
+// Flush writes the rows added so far. More rows may follow.
 func (t *Table) Flush() error {
 	for n, row := range t.rows {
 		if t.piped != nil {

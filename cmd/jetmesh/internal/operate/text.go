@@ -12,8 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// Printable is text that may be shown on a terminal: what would move its cursor, change its colours or the order of
-// what is read is written as Go writes it in a string.
+// Printable escapes, in Go syntax, characters that would move a terminal's cursor, or change its colours or text direction.
 func Printable(text string) string {
 	if !strings.ContainsFunc(text, unsafe) && utf8.ValidString(text) {
 		return text
@@ -91,7 +90,7 @@ func Clip(text string, most int) string {
 	return string([]rune(text)[:most-1]) + "…"
 }
 
-// Count is a number as people write it, 1,234, and what is counted.
+// Count formats a number with its noun: "1,234 events".
 func Count(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -1,6 +1,6 @@
 // Command service writes events and handles them, until SIGTERM. A test builds it with the packages of two releases.
 //
-// What it handled stands in table handled, whose key makes it fail when an event has its effect twice.
+// It records events in table handled, whose key makes it fail when an event has its effect twice.
 package main
 
 import (
