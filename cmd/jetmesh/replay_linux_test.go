@@ -225,6 +225,8 @@ func TestManyAreSkippedAndMarked(t *testing.T) {
 	o := operated(t)
 	o.failing()
 	o.writeFailed(12)
+	// Discard first: the relay removes the dead letters of settled events.
+	o.expect(exitOK, "12 removed, 0 refused", "", "dead discard --subscription mail --yes")
 	o.expect(exitOK, "12 events would be skipped, 0 refused", "", "events skip --consumer mail --dry-run")
 	o.expect(exitUsage, "", "no terminal to confirm skipping of many events: give --yes", "events skip --consumer mail")
 	id := strings.TrimSpace(o.expect(exitOK, "", "", "events dispatch --consumer mail --yes --detach --per-second 1"))
@@ -240,5 +242,4 @@ func TestManyAreSkippedAndMarked(t *testing.T) {
 	p.sees(fmt.Sprintf("Skip %d events? [y/N] ", left))
 	p.types("y\n")
 	p.ends(exitOK, fmt.Sprintf("%d skipped, 0 refused", left), "100 %")
-	o.expect(exitOK, "12 removed, 0 refused", "", "dead discard --subscription mail --yes")
 }
