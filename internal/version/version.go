@@ -1,4 +1,4 @@
-// Package version tells which jetmesh a program contains, and when it was built from what.
+// Package version reports the jetmesh version and build details of a program.
 package version
 
 import (
@@ -57,7 +57,7 @@ func Program() string {
 	return info.Main.Path
 }
 
-// Read returns what the build noted in the program.
+// Read returns the program's build information.
 func Read() Info {
 	info := built()
 	info.Schema = Schema
