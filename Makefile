@@ -1,6 +1,6 @@
 # What a developer needs. Only Go must be there already.
 
-.PHONY: dev demo build console pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
+.PHONY: dev demo build console reference pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
 
 # Without it the compiler's work counts for one folder alone: each new clone would compile everything again.
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
@@ -16,6 +16,9 @@ build: # with its commit, whatever GOFLAGS says
 
 console: ## the bundle of the web console, from its source
 	scripts/console.sh
+
+reference: postgres ## docs/settings.md and docs/metrics.md, from the help of flags and metrics
+	UPDATE_REFERENCE=1 go test -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal
 
 pictures: postgres build ## those of the console in docs/pictures, of a demo that runs for some minutes
 	@scripts/chromium.sh

@@ -16,7 +16,7 @@ var allowed = map[string][]string{
 	"outbox":  {"mesh", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
 	"webhook": {"mesh", "outbox", "internal/read"},
-	"admin":   {"mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl"},
+	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl"},
 }
 
 // shared lists packages that every package of the product may import.

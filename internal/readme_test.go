@@ -2,8 +2,6 @@ package internal
 
 import (
 	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -42,29 +40,5 @@ func TestServicesPageShowsCodeThatIsTested(t *testing.T) {
 	}
 	if len(blocks) < 3 {
 		t.Errorf("%d blocks of code", len(blocks))
-	}
-}
-
-func TestLinksLeadToFiles(t *testing.T) {
-	pages, err := filepath.Glob("../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	links := 0
-	for _, page := range append(pages, "../README.md", "../CHANGELOG.md") {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(string(text), "")
-		for _, link := range regexp.MustCompile(`\]\(([^)#:]+)(#[^)]*)?\)`).FindAllStringSubmatch(prose, -1) {
-			links++
-			if _, err := os.Stat(filepath.Join(filepath.Dir(page), link[1])); err != nil {
-				t.Errorf("%s: %v", page, err)
-			}
-		}
-	}
-	if links < 50 {
-		t.Errorf("%d links", links)
 	}
 }

@@ -20,7 +20,7 @@ import (
 // With what the page for operators grants a service in its database, it writes events, handles them once, and runs sagas and their relay.
 func TestGrantsOfThePageSuffice(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/operations.md")
+	page, err := os.ReadFile("../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}

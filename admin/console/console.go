@@ -51,6 +51,7 @@ func Mount(app *fiber.App, before fiber.Handler) {
 		app.Get("/"+name, before, show)
 		app.Get("/"+name+"/:id", before, show)
 	}
+	app.Get("/docs/*", before, manual)
 	app.Get("/console.js", before, file(script, "text/javascript; charset=utf-8"))
 	app.Get("/console.css", before, file(style, "text/css; charset=utf-8"))
 }

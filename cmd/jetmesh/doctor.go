@@ -87,6 +87,9 @@ func printReport(w io.Writer, r doctor.Report) error {
 		if add(f.Level, f.Check, f.Found); f.Advice != "" {
 			add("", "", "-> "+f.Advice)
 		}
+		if f.Runbook != "" {
+			add("", "", "-> "+f.Runbook)
+		}
 	}
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err

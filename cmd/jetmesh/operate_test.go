@@ -64,7 +64,7 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 			}
 		}
 	}
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/cli.md")
 	if err != nil {
 		t.Fatal(err)
 	}

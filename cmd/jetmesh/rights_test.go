@@ -163,7 +163,7 @@ func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {
 	name := d.pool.Config().ConnConfig.Database
 	d.exec(fmt.Sprintf(`revoke create on database %s from relay_%[1]s; create schema mesh authorization relay_%[1]s`, name))
 	check(nil, meshtest.Migrate(ctx, d.url("relay")))
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/security.md")
 	check(nil, err)
 	for _, grant := range regexp.MustCompile(`(?m)^grant [^;]+ to (app|operator);`).FindAllString(string(page), -1) {
 		d.exec(strings.Replace(grant, "to operator", "to watcher", 1))

@@ -271,7 +271,7 @@ func TestReadyzNamesMissingStreams(t *testing.T) {
 func TestNobodyElseReadsTheBackup(t *testing.T) {
 	t.Parallel()
 	db := newSecuredDatabase(t)
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -300,7 +300,11 @@ func TestNobodyElseReadsTheBackup(t *testing.T) {
 	if code, _, errs := runCommand(t, "migrate", "up", "--database-url", db.pool.Config().ConnString()); code != exitOK { // by a superuser
 		t.Fatal(errs)
 	}
-	db.exec("grant usage on schema mesh to app;" + grants)
+	for grant := range strings.Lines("grant usage on schema mesh to app;" + grants) {
+		if !strings.Contains(grant, " to operator;") { // the admin server's user keeps the backup
+			db.exec(grant)
+		}
+	}
 	if roles := readers(); !slices.Equal(roles, []string{"relay"}) {
 		t.Errorf("with the grants of the page %q read it", roles)
 	}

@@ -15,11 +15,11 @@ const hookSecret = "hunter2-hunter2"
 // The page's example is read as it stands.
 func TestEndpointsOfThePageAreRead(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/operations.md")
+	page, err := os.ReadFile("../../docs/webhooks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ := strings.Cut(string(page), "## Webhooks")
+	_, text, _ := strings.Cut(string(page), "## Endpoints in the settings")
 	_, text, _ = strings.Cut(text, "```yaml\n")
 	text, _, _ = strings.Cut(text, "```")
 	file := filepath.Join(t.TempDir(), "endpoints.yaml")

@@ -1,7 +1,7 @@
 # Alert rules for jetmesh. critical: wake somebody; warning: open a ticket.
 #
-# Scrape every program of the mesh (docs/operations.md, Metrics), and give the relays of one outbox one job. The links to the
-# runbook lead into this repository: replace docs/operations.md by the address under which your team reads it.
+# Scrape every program of the mesh (docs/observability.md#alerts), and give the relays of one outbox one job. The links to the
+# runbook lead into this repository: put the address of your console before docs/, which serves the same pages.
 groups:
   - name: jetmesh
     rules:
@@ -17,7 +17,7 @@ groups:
           severity: critical
         annotations:
           summary: 'No relay works on outbox {{ $labels.job }}/{{ $labels.schema }}: committed events wait in Postgres. Start `jetmesh serve`, or read in its log what stops it.'
-          runbook_url: docs/operations.md#the-relay-does-not-work
+          runbook_url: docs/runbook.md#no-active-relay
 
       - alert: JetmeshEventsNotPublished
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_waiting_age_seconds{waits_for="relay"}) > 300
@@ -26,7 +26,7 @@ groups:
           severity: critical
         annotations:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} to be published. Run `jetmesh doctor`: is the stream full, or the relay denied something?'
-          runbook_url: docs/operations.md#stuck-events
+          runbook_url: docs/runbook.md#stuck-events
 
       - alert: JetmeshEventsWithoutOwner
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_waiting_age_seconds{waits_for="owner"}) > 900
@@ -35,7 +35,7 @@ groups:
           severity: warning
         annotations:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for a service that handles its consumer. `jetmesh doctor` names the consumer: start its service, or skip the events.'
-          runbook_url: docs/operations.md#stuck-events
+          runbook_url: docs/runbook.md#stuck-events
 
       - alert: JetmeshEventsNotHandled
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_waiting_age_seconds{waits_for="outcome"}) > 1800
@@ -44,7 +44,7 @@ groups:
           severity: warning
         annotations:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} was published and has had no outcome for {{ $value | humanizeDuration }}. Find its subscription with `jetmesh subs ls`.'
-          runbook_url: docs/operations.md#stuck-events
+          runbook_url: docs/runbook.md#stuck-events
 
       # A tap made for one webhook endpoint rests while that is disabled, which has an alert of its own.
       - alert: JetmeshSubscriptionNotServed
@@ -57,7 +57,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Events wait for subscription {{ $labels.subscription }}, and no process has taken any for {{ $value | humanizeDuration }}. Start its service.'
-          runbook_url: docs/operations.md#a-subscription-that-lags
+          runbook_url: docs/runbook.md#subscription-lag
 
       - alert: JetmeshSubscriptionLags
         expr: |
@@ -68,7 +68,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. Give it more processes or a higher Concurrency.'
-          runbook_url: docs/operations.md#a-subscription-that-lags
+          runbook_url: docs/runbook.md#subscription-lag
 
       # Streams that drop their oldest messages may be full.
       - alert: JetmeshStreamFull
@@ -78,7 +78,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Stream {{ $labels.stream }} is {{ $value | humanizePercentage }} full. When it is full it refuses messages: let its readers catch up, or enlarge it.'
-          runbook_url: docs/operations.md#a-full-stream
+          runbook_url: docs/runbook.md#a-full-stream
 
       # By the growth of the last six hours. Below 60 % it may be a bucket that makes room by itself at half its size.
       - alert: JetmeshStreamFillsUp
@@ -91,7 +91,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Stream {{ $labels.stream }} is full in {{ $value | humanizeDuration }} if it grows as before. `jetmesh doctor` says what empties it.'
-          runbook_url: docs/operations.md#a-full-stream
+          runbook_url: docs/runbook.md#a-full-stream
 
       - alert: JetmeshEventsExhausted
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_exhausted_events) > 0
@@ -100,7 +100,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Failed events of {{ $labels.job }}/{{ $labels.schema }} without another attempt: {{ $value }}. Mend the cause, then replay or skip them: `jetmesh events summary`.'
-          runbook_url: docs/operations.md#poison-messages-and-dead-letters
+          runbook_url: docs/runbook.md#failed-events
 
       # Dead letters of owners are counted by the alert above, as failed events.
       - alert: JetmeshDeadLetters
@@ -110,7 +110,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Dead letters of tap {{ $labels.subscription }}: {{ $value }}. Mend the cause, then replay or discard them: `jetmesh dead ls --subscription {{ $labels.subscription }}`.'
-          runbook_url: docs/operations.md#poison-messages-and-dead-letters
+          runbook_url: docs/runbook.md#failed-events
 
       - alert: JetmeshCommandsExhausted
         expr: max by (cluster, namespace) (jetmesh_exhausted_commands) > 0
@@ -119,7 +119,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Compensation commands without another attempt: {{ $value }}. Mend the cause, then replay or skip them: `jetmesh commands summary`.'
-          runbook_url: docs/operations.md#exhausted-commands
+          runbook_url: docs/runbook.md#exhausted-commands
 
       - alert: JetmeshSagasDead
         expr: max by (cluster, namespace, job) (jetmesh_saga_open{outcome="dead"}) > 0
@@ -128,7 +128,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Sagas of {{ $labels.job }} that could not be undone: {{ $value }}. See why with `jetmesh sagas ls --outcome dead`, then replay them or undo them by hand.'
-          runbook_url: docs/operations.md#dead-sagas
+          runbook_url: docs/runbook.md#dead-sagas
 
       - alert: JetmeshSagasOverdue
         expr: max by (cluster, namespace, job) (jetmesh_saga_overdue_seconds) > 600
@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: 'A saga of {{ $labels.job }} has waited for {{ $value | humanizeDuration }} to be undone. Run the saga.Relay of the service that has its actions.'
-          runbook_url: docs/operations.md#dead-sagas
+          runbook_url: docs/runbook.md#dead-sagas
 
       - alert: JetmeshWebhookEndpointDisabled
         expr: max by (cluster, namespace, subscription, endpoint) (jetmesh_webhook_endpoint_disabled) == 1
@@ -146,7 +146,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Endpoint {{ $labels.endpoint }} of {{ $labels.subscription }} is disabled and its events wait. `jetmesh webhooks ls` says why; enable it when its receiver works.'
-          runbook_url: docs/operations.md#webhooks-that-do-not-arrive
+          runbook_url: docs/runbook.md#failing-webhooks
 
       - alert: JetmeshOldTransaction
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_transaction_age_seconds) > 3600
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: 'A transaction in the database of {{ $labels.job }}/{{ $labels.schema }} has been open for {{ $value | humanizeDuration }}: dead rows stay and the outbox slows down. `jetmesh doctor` names its process; end it.'
-          runbook_url: docs/operations.md#an-old-transaction
+          runbook_url: docs/runbook.md#an-old-transaction
 
       - alert: JetmeshNotificationsNotSent
         expr: sum by (cluster, namespace, sink) (increase(jetmesh_notifications_total{outcome=~"overdue|failed|dropped"}[1h])) > 0
@@ -163,7 +163,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Notifications to receivers of the kind {{ $labels.sink }} are overdue or were given up: people were not told of failures. Find the receiver with `jetmesh rules test`.'
-          runbook_url: docs/operations.md#nobody-was-told
+          runbook_url: docs/runbook.md#missing-notifications
 
       - alert: JetmeshAuditIncomplete
         expr: sum by (cluster, namespace, job) (increase(jetmesh_admin_audit_failures_total[1h])) > 0
@@ -171,4 +171,4 @@ groups:
           severity: warning
         annotations:
           summary: 'Entries of the audit log could not be written. See whether NATS is well and the stream MESH_AUDIT exists.'
-          runbook_url: docs/operations.md#missing-audit-entries
+          runbook_url: docs/runbook.md#missing-audit-entries

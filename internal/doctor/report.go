@@ -31,6 +31,8 @@ type Finding struct {
 	Found   string         `json:"found"`
 	Advice  string         `json:"advice,omitempty"` // what to do
 	Facts   map[string]any `json:"facts,omitempty"`  // the numbers behind it
+
+	Runbook string `json:"runbook,omitempty"` // the section of the manual, unless the level is ok
 }
 
 // A Report holds the findings, in the order of the checks.
@@ -42,7 +44,10 @@ type Report struct {
 
 func newReport(findings []Finding) Report {
 	r := Report{Findings: findings}
-	for _, f := range findings {
+	for i, f := range findings {
+		if f.Level != OK {
+			findings[i].Runbook = runbook(f.Check)
+		}
 		switch f.Level {
 		case Error:
 			r.Errors++
@@ -65,6 +70,9 @@ func (r Report) Write(w io.Writer) error {
 		fmt.Fprintf(t, "%s\t%s\t%s\n", f.Level, oneLine(name), oneLine(f.Found))
 		if f.Advice != "" {
 			fmt.Fprintf(t, "\t\t-> %s\n", oneLine(f.Advice))
+		}
+		if f.Runbook != "" {
+			fmt.Fprintf(t, "\t\t-> %s\n", f.Runbook)
 		}
 	}
 	return t.Flush()

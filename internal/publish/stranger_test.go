@@ -92,6 +92,12 @@ func TestStrangerFollowsTheReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, block := range shellBlocks(string(here)) {
+		if strings.HasPrefix(block, "go run ./examples/hello") {
+			s.dir = root
+			if got := s.sh(block); !strings.HasSuffix(got, "hello, world\n") {
+				t.Errorf("in the checkout the first program prints %s", got)
+			}
+		}
 		if strings.Contains(block, "/path/to/jetmesh") {
 			s.dir = t.TempDir()
 			write(t, s.dir, map[string]string{"main.go": string(local)})

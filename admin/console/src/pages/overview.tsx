@@ -14,6 +14,7 @@ import { called, endpointOf, useSubscriptions } from '../parts/subscriptions';
 import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link } from '../router';
+import { runbookOf } from '../runbook';
 import { may } from '../session';
 import { clock, minute, now, second, span } from '../time';
 import { capital, count, number } from '../words';
@@ -125,7 +126,7 @@ function Need({ cause: c, subscriptions, again }: { cause: Cause; subscriptions:
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs a person' : 'goes on by itself'} />
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3><p class="clip" title={c.error}>{c.code === 'endpoint-disabled' || !c.error ? 'What waits is not lost.' : [c.consumer, c.error.replaceAll('*', '…')].filter(Boolean).join(' · ')}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class="clip" title={c.error}>{c.code === 'endpoint-disabled' || !c.error ? 'What waits is not lost.' : [c.consumer, c.error.replaceAll('*', '…')].filter(Boolean).join(' · ')}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions, again)}</div>

@@ -24,9 +24,9 @@ const inNetwork = "JETMESH_TEST_ARCHIVE"
 
 // The section's commands name the usual ports, which other programs of this machine may have: so the test runs again in a
 // network namespace, with its own Postgres and NATS. There the Go command must do with the modules that are here.
-func TestREADMELeadsFromTheArchiveToAService(t *testing.T) {
+func TestInstallPageLeadsFromTheArchiveToAService(t *testing.T) {
 	if archive := os.Getenv(inNetwork); archive != "" {
-		followREADME(t, archive)
+		followInstallPage(t, archive)
 		return
 	}
 	t.Parallel()
@@ -45,7 +45,7 @@ func TestREADMELeadsFromTheArchiveToAService(t *testing.T) {
 	}
 }
 
-func followREADME(t *testing.T, archive string) {
+func followInstallPage(t *testing.T, archive string) {
 	if err := startLoopback(); err != nil {
 		t.Fatal(err)
 	}
@@ -92,27 +92,26 @@ func followREADME(t *testing.T, archive string) {
 	if err != nil && err != exec.ErrWaitDelay {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	for _, want := range []string{"hello, world", "jetmesh " + strings.Split(name, "_")[1], `jetmesh_outbox_up{schema="mesh"} 1`} {
+	for _, want := range []string{"hello, world", "jetmesh " + strings.Split(name, "_")[1], `jetmesh_outbox_up{schema="mesh"} 1`, `"person.met"`} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, out.String())
 		}
 	}
 }
 
-// productionCommands are those of the first block of the README's section.
+// productionCommands are those of all blocks in the install page's section about the archive.
 func productionCommands(t *testing.T) string {
-	readme, err := os.ReadFile("../README.md")
+	page, err := os.ReadFile("../docs/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(readme), "\n## In production\n")
+	_, section, _ := strings.Cut(string(page), "\n## Archive\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	_, block, _ := strings.Cut(section, "```sh\n")
-	block, _, ended := strings.Cut(block, "```\n")
-	if n := strings.Count(block, "\n"); !ended || n < 5 || n > 12 {
-		t.Fatalf("%d commands lead to a service", n)
+	var commands strings.Builder
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		commands.WriteString(block[1])
 	}
-	return block
+	return commands.String()
 }
 
 func startLoopback() error {

@@ -1,0 +1,20 @@
+import type { Cause } from './frame/status';
+import { link } from './router';
+
+const sections: Record<Cause['code'], string> = {
+  'server-away': 'docs/runbook.md#a-server-is-down',
+  'relay-missing': 'docs/runbook.md#no-active-relay',
+  'events-waiting': 'docs/runbook.md#stuck-events',
+  'events-failing': 'docs/runbook.md#failed-events',
+  'commands-exhausted': 'docs/runbook.md#exhausted-commands',
+  'sagas-dead': 'docs/runbook.md#dead-sagas',
+  'subscription-paused': 'docs/runbook.md#subscription-lag',
+  'subscription-unattended': 'docs/runbook.md#subscription-lag',
+  'endpoint-disabled': 'docs/runbook.md#failing-webhooks',
+  'endpoint-failing': 'docs/runbook.md#failing-webhooks',
+};
+
+/** The address of the runbook's section about a cause. The admin server serves the manual. */
+export function runbookOf(c: Cause): string {
+  return link() + sections[c.code];
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"jetmesh/internal/doctest"
+)
+
+// Each setting is listed once, under the commands that share it.
+func TestReferenceOfSettings(t *testing.T) {
+	t.Parallel()
+	root := newRoot()
+	commands := map[string][]string{} // by row
+	for _, c := range commandsOf(root) {
+		for name, f := range flagsOf(c) {
+			if !f.Hidden && c.InheritedFlags().Lookup(name) == nil {
+				row := settingRow(f)
+				commands[row] = append(commands[row], strings.TrimPrefix(c.CommandPath(), root.Name()+" "))
+			}
+		}
+	}
+	const all = "All commands"
+	sections := map[string]string{}
+	for _, row := range slices.Sorted(maps.Keys(commands)) {
+		title := strings.Join(commands[row], ", ")
+		if title == root.Name() {
+			title = all
+		}
+		sections[title] += row
+	}
+	rank := func(title string) int {
+		return slices.Index([]bool{title == all, strings.Contains(title, "serve"), !strings.HasPrefix(title, "bench"), true}, true)
+	}
+	var text strings.Builder
+	for _, title := range slices.SortedFunc(maps.Keys(sections), func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) }) {
+		heading := title
+		if strings.Count(title, ",") > 3 { // too long for a heading
+			first, _, _ := strings.Cut(strings.TrimPrefix(sections[title], "| `"), "`")
+			heading = "Commands with " + first + "\n\n" + title
+		}
+		fmt.Fprintf(&text, "\n## %s\n\n| flag, variable | default | meaning |\n|---|---|---|\n%s", heading, sections[title])
+	}
+	doctest.Generated(t, "../../docs/settings.md", text.String())
+}
+
+func settingRow(f *pflag.Flag) string {
+	_, usage := pflag.UnquoteUsage(f)
+	value := inForce(f)
+	usage = strings.NewReplacer(" ("+variableOf(f.Name)+")", "", " (default "+value+")", "", " (default: "+value+")", "").Replace(usage)
+	return fmt.Sprintf("| `--%s`, `%s` | %s | %s |\n", f.Name, variableOf(f.Name), doctest.Cell(strings.Trim(value, "[]")), doctest.Cell(usage))
+}

@@ -1,0 +1,35 @@
+// Package doctest keeps the generated parts of the manual equal to the code.
+package doctest
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+const marker = "<!-- The rest of this page is generated from the code: make reference -->\n"
+
+// Generated fails unless the page ends with text, after its marker. With UPDATE_REFERENCE set, it writes text there.
+func Generated(tb testing.TB, page, text string) {
+	tb.Helper()
+	stored, err := os.ReadFile(page)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	head, tail, found := strings.Cut(string(stored), marker)
+	switch {
+	case !found:
+		tb.Errorf("%s lacks the line %s", page, marker)
+	case os.Getenv("UPDATE_REFERENCE") != "":
+		if err := os.WriteFile(page, []byte(head+marker+text), 0o644); err != nil {
+			tb.Fatal(err)
+		}
+	case tail != text:
+		tb.Errorf("%s differs from the code: run make reference", page)
+	}
+}
+
+var escapes = strings.NewReplacer("|", `\|`, "<", `\<`, "*", `\*`, "\n", " ")
+
+// Cell escapes plain text for a cell of a Markdown table.
+func Cell(text string) string { return escapes.Replace(text) }

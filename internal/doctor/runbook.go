@@ -1,0 +1,31 @@
+package doctor
+
+// runbook is the section of the manual for a check that is not ok.
+func runbook(check string) string {
+	switch check {
+	case "postgres.connection":
+		return "docs/runbook.md#postgres-is-down"
+	case "nats.connection":
+		return "docs/runbook.md#nats-is-down"
+	case "postgres.oldest_transaction", "postgres.prepared_transactions", "outbox.table":
+		return "docs/runbook.md#an-old-transaction"
+	case "relay.lease":
+		return "docs/runbook.md#no-active-relay"
+	case "outbox.unpublished", "outbox.unsettled", "outbox.waiting":
+		return "docs/runbook.md#stuck-events"
+	case "outbox.failed", "dead_letters":
+		return "docs/runbook.md#failed-events"
+	case "sagas":
+		return "docs/runbook.md#dead-sagas"
+	case "streams.state":
+		return "docs/runbook.md#a-full-stream"
+	case "webhooks":
+		return "docs/runbook.md#failing-webhooks"
+	case "subscription.lag":
+		return "docs/runbook.md#subscription-lag"
+	case "subscription.gap":
+		return "docs/runbook.md#a-tap-missed-events"
+	default:
+		return "docs/runbook.md#doctor-checks"
+	}
+}
