@@ -34,12 +34,12 @@ func TestOperatorMendsMail(t *testing.T) {
 	var mail mailServer
 	env.Relay(outbox.RelayConfig{})
 	sub := mesh.OnRaw("mail", "receipt.requested", mail.send)
-	sub.Backoff = mesh.Backoff{Base: 10 * time.Second, Cap: 10 * time.Second} // or retries would take a busy machine from first attempts
+	sub.Backoff = mesh.Backoff{Base: 3 * time.Second, Cap: 3 * time.Second}
 	env.Handle(sub)
 	events := make([]mesh.Event, 1284)
 	for i := range events {
 		events[i] = receipt(i, 100)
-		if i < 44 {
+		if i < 1264 { // NATS delivers retries first: on a busy machine, many of them would starve the first attempts
 			events[i].MaxRetries = mesh.NoRetries
 		}
 	}
@@ -48,7 +48,7 @@ func TestOperatorMendsMail(t *testing.T) {
 
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/")
-	b.sees("44")
+	b.sees("1,264")
 	b.press("Pause mail")
 	b.confirm("Pause mail")
 	b.sees("Paused mail")
@@ -64,7 +64,10 @@ func TestOperatorMendsMail(t *testing.T) {
 	b.press("Try one")
 	b.sees("succeeded")
 	b.confirm("Replay the others")
-	b.confirm("Replay 43")
+	b.confirm("No limit")
+	b.press("More than")
+	b.keys(eval[string](b, `document.querySelector('label[for=many-word] code').innerText`))
+	b.confirm("Replay 1,263")
 	env.AwaitCount("dispatched", len(events))
 	b.sees("Nothing fails now")
 }
