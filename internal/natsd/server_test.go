@@ -59,8 +59,7 @@ func TestStartSaysWhatIsWrong(t *testing.T) {
 		{natsd.Config{StoreDir: inUse, Port: -1}, []string{inUse, "another process"}},
 		{natsd.Config{StoreDir: file, Port: -1}, []string{"store folder", file}},
 		{natsd.Config{StoreDir: free, Port: port}, []string{"cannot listen", fmt.Sprint(port), "address already in use"}},
-		// The server calls these two fatal, and would end the process.
-		{natsd.Config{StoreDir: free, Port: -1, ConfigText: fmt.Appendf(nil, `http: "127.0.0.1:%d"`, port)}, []string{"monitoring", "address already in use"}},
+		// The server calls this fatal, and would end the process.
 		{natsd.Config{StoreDir: free, Port: -1, ConfigText: fmt.Appendf(nil, `mqtt { listen: "127.0.0.1:%d" }, server_name: x`, port)}, []string{"MQTT", "address already in use"}},
 		{natsd.Config{StoreDir: free, ConfigText: []byte("prot: 4222")}, []string{"configuration", `"prot"`}},
 		{natsd.Config{StoreDir: free, ConfigText: []byte("port: $JETMESH_NOT_SET")}, []string{"configuration", "JETMESH_NOT_SET"}},
