@@ -16,6 +16,10 @@ type Metrics struct {
 	seconds                   *prometheus.HistogramVec
 	disabled, failing, paused *prometheus.GaugeVec
 
+	*queueLabels // a pointer, so that Metrics stays comparable
+}
+
+type queueLabels struct {
 	mu       sync.Mutex
 	labelled map[string]bool // the queues that have counters of their own
 }
@@ -45,7 +49,7 @@ func NewMetrics() *Metrics {
 		paused: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "jetmesh_webhook_endpoint_paused_until_seconds", Help: "Unix time of the end of the latest pause that the endpoint asked for by Retry-After.",
 		}, labels),
-		labelled: map[string]bool{},
+		queueLabels: &queueLabels{labelled: map[string]bool{}},
 	}
 }
 
