@@ -49,7 +49,7 @@ var TrackedStates = []string{
 
 // A LeaseState says which relay works on an outbox.
 type LeaseState struct {
-	Holder string        // its mesh's Instance; "" if none works
+	Holder string        // its mesh's Instance; "" if no relay is active
 	Epoch  int64         // +1 with each holder
 	Left   time.Duration // until it ends unless it is renewed; negative: it has run out
 }

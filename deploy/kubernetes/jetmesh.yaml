@@ -42,7 +42,7 @@ spec:
           ports:
             - {name: metrics, containerPort: 9464}
             - {name: admin, containerPort: 8080}
-          startupProbe: # a database that is away is no reason to restart
+          startupProbe: # a database that is down is no reason to restart
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 2
             failureThreshold: 30
@@ -76,7 +76,7 @@ metadata:
   name: jetmesh
   labels: {app.kubernetes.io/name: jetmesh}
 spec:
-  publishNotReadyAddresses: true # the admin API says what is wrong, also while NATS or Postgres is away
+  publishNotReadyAddresses: true # the admin API says what is wrong, also while NATS or Postgres is down
   selector: {app.kubernetes.io/name: jetmesh, app.kubernetes.io/component: serve}
   ports:
     - {name: admin, port: 8080, targetPort: admin}

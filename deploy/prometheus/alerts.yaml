@@ -5,7 +5,7 @@
 groups:
   - name: jetmesh
     rules:
-      # One that worked within a day and does not now; one that never worked; and nothing scraped for a day.
+      # Three cases: a relay was active in the last day and none is now; none ever was; no relay was scraped for a day.
       - alert: JetmeshRelayNotWorking
         expr: |
           max by (cluster, namespace, job, schema) (max_over_time(jetmesh_outbox_lease_held[1d])) == 1
@@ -16,7 +16,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'No relay works on outbox {{ $labels.job }}/{{ $labels.schema }}: committed events wait in Postgres. Start `jetmesh serve`, or read in its log what stops it.'
+          summary: 'No relay is active for outbox {{ $labels.job }}/{{ $labels.schema }}: committed events wait in Postgres. Start `jetmesh serve`, or check its log.'
           runbook_url: docs/runbook.md#no-active-relay
 
       - alert: JetmeshEventsNotPublished
@@ -25,7 +25,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} to be published. Run `jetmesh doctor`: is the stream full, or the relay denied something?'
+          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} to be published. Run `jetmesh doctor` to check for a full stream or a missing permission.'
           runbook_url: docs/runbook.md#stuck-events
 
       - alert: JetmeshEventsWithoutOwner
@@ -46,7 +46,7 @@ groups:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} was published and has had no outcome for {{ $value | humanizeDuration }}. Find its subscription with `jetmesh subs ls`.'
           runbook_url: docs/runbook.md#stuck-events
 
-      # A tap made for one webhook endpoint rests while that is disabled, which has an alert of its own.
+      # The tap of a disabled webhook endpoint is idle on purpose, and has a separate alert.
       - alert: JetmeshSubscriptionNotServed
         expr: |
           max by (cluster, namespace, subscription, kind) (jetmesh_durable_idle_seconds) > 900
@@ -90,7 +90,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Stream {{ $labels.stream }} is full in {{ $value | humanizeDuration }} if it grows as before. `jetmesh doctor` says what empties it.'
+          summary: 'Stream {{ $labels.stream }} will be full in {{ $value | humanizeDuration }} at its current growth. `jetmesh doctor` says what empties it.'
           runbook_url: docs/runbook.md#a-full-stream
 
       - alert: JetmeshEventsExhausted
@@ -99,7 +99,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Failed events of {{ $labels.job }}/{{ $labels.schema }} without another attempt: {{ $value }}. Mend the cause, then replay or skip them: `jetmesh events summary`.'
+          summary: 'Failed events of {{ $labels.job }}/{{ $labels.schema }} without another attempt: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh events summary`.'
           runbook_url: docs/runbook.md#failed-events
 
       # Dead letters of owners are counted by the alert above, as failed events.
@@ -109,7 +109,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Dead letters of tap {{ $labels.subscription }}: {{ $value }}. Mend the cause, then replay or discard them: `jetmesh dead ls --subscription {{ $labels.subscription }}`.'
+          summary: 'Dead letters of tap {{ $labels.subscription }}: {{ $value }}. Fix the cause, then replay or discard them: `jetmesh dead ls --subscription {{ $labels.subscription }}`.'
           runbook_url: docs/runbook.md#failed-events
 
       - alert: JetmeshCommandsExhausted
@@ -118,7 +118,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Compensation commands without another attempt: {{ $value }}. Mend the cause, then replay or skip them: `jetmesh commands summary`.'
+          summary: 'Compensation commands without another attempt: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh commands summary`.'
           runbook_url: docs/runbook.md#exhausted-commands
 
       - alert: JetmeshSagasDead
@@ -170,5 +170,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Entries of the audit log could not be written. See whether NATS is well and the stream MESH_AUDIT exists.'
+          summary: 'Entries of the audit log could not be written. Check that NATS is up and the stream MESH_AUDIT exists.'
           runbook_url: docs/runbook.md#missing-audit-entries

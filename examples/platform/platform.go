@@ -44,7 +44,7 @@ func Prepare(ctx context.Context, db *pgxpool.Pool) error {
 	})
 }
 
-// A Platform is all domains on one database. Whoever wants other settings or more listeners changes them before [Platform.Run].
+// A Platform is all domains on one database. Change settings and add listeners before [Platform.Run].
 type Platform struct {
 	Audit        *audit.Service
 	Blog         *blog.Service

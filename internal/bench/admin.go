@@ -15,19 +15,19 @@ import (
 type Admin struct {
 	Start          float64 `json:"start_s" about:"from the start of the admin API's process until GET /readyz says so"`
 	List           float64 `json:"list_p99_ms" about:"99th percentile of a page of events, under the filter that takes longest"`
-	Detail         float64 `json:"detail_p99_ms" about:"the same of one event"`
-	Summary        float64 `json:"summary_p99_ms" about:"the same of the failure summary"`
-	Groups         float64 `json:"groups_p99_ms" about:"the same of the failure groups"`
-	Trace          float64 `json:"trace_p99_ms" about:"the same of a trace"`
-	CommandList    float64 `json:"command_list_p99_ms" about:"the same of a page of commands, under the filter that takes longest"`
-	CommandDetail  float64 `json:"command_detail_p99_ms" about:"the same of one command"`
-	CommandSummary float64 `json:"command_summary_p99_ms" about:"the same of the commands' failure summary"`
+	Detail         float64 `json:"detail_p99_ms" about:"99th percentile of reading one event"`
+	Summary        float64 `json:"summary_p99_ms" about:"99th percentile of the failure summary"`
+	Groups         float64 `json:"groups_p99_ms" about:"99th percentile of the failure groups"`
+	Trace          float64 `json:"trace_p99_ms" about:"99th percentile of a trace"`
+	CommandList    float64 `json:"command_list_p99_ms" about:"99th percentile of a page of commands, with the slowest filter"`
+	CommandDetail  float64 `json:"command_detail_p99_ms" about:"99th percentile of reading one command"`
+	CommandSummary float64 `json:"command_summary_p99_ms" about:"99th percentile of the commands' failure summary"`
 	Replay         float64 `json:"replay_per_s" about:"failed events that a batch replayed, from the request to the job's end, while no relay works"`
-	ReplayWorking  float64 `json:"replay_working_per_s" about:"the same while a relay and handlers work on what it replays"`
-	Handled        float64 `json:"replay_handled_per_s" about:"of that batch, from the request until all are dispatched"`
+	ReplayWorking  float64 `json:"replay_working_per_s" about:"failed events replayed while a relay and handlers run"`
+	Handled        float64 `json:"replay_handled_per_s" about:"replayed events, from the request until all are dispatched"`
 	RSS            float64 `json:"admin_rss_mb" about:"MiB, largest resident size of the admin API's process"`
 	EndToEnd       float64 `json:"end_to_end_per_s" about:"events of a backlog published, handled and settled, without an admin API, the median of the rounds"`
-	EndToEndAdmin  float64 `json:"end_to_end_admin_per_s" about:"the same beside an admin API"`
+	EndToEndAdmin  float64 `json:"end_to_end_admin_per_s" about:"end_to_end_per_s with an idle admin API"`
 	Cost           float64 `json:"cost_percent" about:"of end_to_end_per_s, beside an admin API: the median over the rounds"`
 	CostSpread     float64 `json:"cost_spread_percent" about:"half of the rounds lie within about so much of cost_percent"`
 	Events         int     `json:"events" about:"in the outbox, settled but for the failed ones"`

@@ -20,9 +20,9 @@ import (
 
 // Durability are the settings without which a commit does not wait for the disk.
 type Durability struct {
-	Fsync             string `json:"fsync" about:"of Postgres, as found"`
-	SynchronousCommit string `json:"synchronous_commit" about:"of Postgres, as found"`
-	FullPageWrites    string `json:"full_page_writes" about:"of Postgres, as found"`
+	Fsync             string `json:"fsync" about:"Postgres setting"`
+	SynchronousCommit string `json:"synchronous_commit" about:"Postgres setting"`
+	FullPageWrites    string `json:"full_page_writes" about:"Postgres setting"`
 }
 
 func (d Durability) check() error {

@@ -6,12 +6,12 @@
 //
 //	raw_publish_per_s  N messages that were built before, with the headers of an event and
 //	                   its message id: from the first asynchronous publish to the last ack.
-//	                   As many in flight as a relay has. Median of three rounds, between which
-//	                   the phases stand that are compared with it; N is at most 200,000 here.
+//	                   As many in flight as a relay has. Median of three rounds, which alternate
+//	                   with the compared phases; N is at most 200,000 here.
 //	raw_consume_per_s  those messages: from the start of consuming to the last ack at the
 //	                   server. Settings and prefetch of the handlers' durable. Median too.
 //	insert_per_s       N transactions with one outbox.Write each, on 16 connections that
-//	                   stand already: from the first begin to the last commit. No relay runs.
+//	                   are already open: from the first begin to the last commit. No relay runs.
 //	relay_per_s        a committed backlog of N rows, whose consumer has a durable and no
 //	                   handler: from the moment the server stores the first message to the
 //	                   moment it stores the last, by the server's clock. The acks are
@@ -21,44 +21,34 @@
 //	latency_*_ms       events at a steady rate: from the return of the commit to the entry
 //	                   of the handler, both on this process's monotonic clock. The first
 //	                   second does not count. Percentiles are those of all samples.
-//	silence_ms         the same of one event, after so long a silence that the relay sleeps
+//	silence_ms         the latency of one event after an idle time, when the relay sleeps
 //	                   and the commit wakes it.
 //
-// So the start of processes and the connecting are in no figure. The two ratios are over
+// No figure includes starting processes or connecting. The two ratios are over
 // raw_publish_per_s. max_rss_mb is the largest resident size, in MiB, that any of the
 // relay's processes reached.
 //
-// Before each phase the schema and the streams are made anew; before each measurement on
+// Before each phase the schema and the streams are recreated; before each measurement on
 // rows, the tables are vacuumed and analyzed and a checkpoint is taken.
 //
-// Beside [Run] there are runs that measure one thing each:
+// Besides [Run], these runs measure one thing each:
 //
-//	[RunSteady]   events by a schedule that waits for nobody, at a rate that the machine
-//	              bears: what becomes of throughput, latency and backlog from the first
-//	              part of the time to the last, and what an event costs on Postgres's disk.
-//	              A part's latencies are those of the events due in it; what was settled
-//	              in it, and the backlog at its end, follow from the rows' times.
-//	[RunWriters]  transactions of one event each on many connections, as fast as they can:
-//	              what they lose when they wake the relay.
-//	[RunAlways]   a backlog, with a NATS server that flushes before it acks, next to a plain
-//	              publisher of atomic batches: from the first publish to the last ack, as
-//	              raw_publish_per_s.
-//	[RunBare]     the relay and the end to end of [Run], and the same backlogs through loops that
-//	              do no more than they must, see [BareRelay] for what they leave out. Their processes,
-//	              connections, headers, message ids and windows are those of the mesh, and so are the clocks.
-//	              RunAlways has such a loop too.
-//	[RunSaga]     sagas of two actions that do nothing, with a log and without one, next to the commits that they
-//	              cannot do without, all as fast as so many connections can; and how many round trips and commits a saga is.
-//	[RunWebhook]  events of a backlog delivered by HTTP to a receiver in this process, next to a loop around Go's client; and
-//	              what becomes of nine endpoints when a tenth never answers. The clock is the receiver's, from the
-//	              first request to the last.
-//	[RunSize]     many subscriptions, processes and databases: from the start of the processes to the commit that settles
-//	              an event of each subscription; the same from the return of a NATS server that was stopped; and in between
-//	              what all of them take of the processor while there is no event.
-//	[RunMemory]   the relay's resident size with a backlog, and with ten times as much.
-//	[RunAdmin]    the admin API over an outbox that was filled beforehand, its failures spread
-//	              among the other rows, on one connection, one request after the other; two
-//	              batches of replays from the request to the job's end, one while nobody works on
-//	              what it replays; and the end to end of [Run] by turns without and beside an
-//	              admin API that nobody asks.
+//   - [RunSteady]: throughput, latency and backlog in each interval of an open-loop load, and the
+//     disk space of an event. An interval's latencies are those of the events due in it. Its
+//     settled events and final backlog are computed from the rows' timestamps.
+//   - [RunWriters]: the throughput that writers of single events lose by waking the relay.
+//   - [RunAlways]: a backlog on a NATS server that flushes before it acks, compared with a bare
+//     loop and a plain publisher of atomic batches. It is timed like raw_publish_per_s.
+//   - [RunBare]: the backlogs of [Run], compared with loops without guarantees (see [BareRelay]).
+//     Both use the same processes, connections, headers, message ids, windows and clocks.
+//   - [RunSaga]: sagas of two empty actions, with and without a log, compared with their
+//     required commits. It also counts a saga's round trips and commits.
+//   - [RunWebhook]: HTTP delivery of a backlog, compared with a loop around Go's client, and nine
+//     endpoints while a tenth hangs. The receiver times it from the first request to the last.
+//   - [RunSize]: the idle CPU use of many subscriptions, processes and databases, and the time
+//     until each subscription has settled an event, after their start and after a NATS restart.
+//   - [RunMemory]: the relay's resident size with a backlog, and with one ten times as large.
+//   - [RunAdmin]: sequential requests on one connection, over a filled outbox with scattered
+//     failures; bulk replays with and without a relay, from the request to the job's end; and
+//     end_to_end_per_s with and without an idle admin API.
 package bench

@@ -25,12 +25,12 @@ type Result struct {
 	LatencyP99     float64 `json:"latency_p99_ms" about:"from commit to handler, 99th percentile"`
 	Silence        float64 `json:"silence_ms" about:"from commit to handler, of the first event after a silence; 0: none was kept"`
 	MaxRSS         float64 `json:"max_rss_mb" about:"MiB, largest resident size of the relay's process"`
-	DedupeWindow   string  `json:"dedupe_window" about:"of the events stream"`
+	DedupeWindow   string  `json:"dedupe_window" about:"duplicate window of the events stream"`
 	Events         int     `json:"events" about:"in each throughput phase"`
 	Rate           int     `json:"rate" about:"events per second while latency is measured"`
 	Seconds        float64 `json:"seconds" about:"for which latency is measured"`
 	Concurrency    int     `json:"handler_concurrency" about:"handlers at once, and messages fetched ahead"`
-	SilenceSeconds float64 `json:"silence_seconds" about:"without an event before the one of silence_ms"`
+	SilenceSeconds float64 `json:"silence_seconds" about:"idle time before silence_ms is measured"`
 	Connections    int     `json:"insert_connections" about:"that insert_per_s uses"`
 	Conditions
 }
@@ -39,8 +39,8 @@ type Result struct {
 type Conditions struct {
 	Payload         int    `json:"payload" about:"bytes of each event, without headers"`
 	CPUs            int    `json:"cpus" about:"of this machine"`
-	GoVersion       string `json:"go_version" about:"that built this program"`
-	GCPercent       int    `json:"gogc" about:"of this process, in which handlers and raw loops run"`
+	GoVersion       string `json:"go_version" about:"Go release that built this program"`
+	GCPercent       int    `json:"gogc" about:"GOGC of the process that runs handlers and raw loops"`
 	PostgresVersion string `json:"postgres_version" about:""`
 	Durability
 	NATSVersion      string `json:"nats_version" about:"server in a process of its own, over TCP loopback"`

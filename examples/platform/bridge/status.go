@@ -43,7 +43,7 @@ type Status struct {
 }
 
 // UpdateStatus is the command that gives something another status, as somebody decided who saw it at a version. Type is the command's, such as
-// blog.comment.update-status. Whoever enqueues it twice has one command.
+// blog.comment.update-status. Enqueuing it twice makes one command.
 func UpdateStatus(commandType, aggregateType, id, from, to string, version int64) command.Command {
 	names := strings.Split(commandType, ".") // consumer, resource, action
 	payload, _ := json.Marshal(map[string]string{"status": to, "expectedStatus": from})

@@ -34,7 +34,7 @@ func (d *Demo) clerks(r *rand.Rand) func(context.Context) error {
 	}
 }
 
-// enqueue writes a command as a timetable does: whoever repeats it within the second has the same one.
+// enqueue writes a command as a timetable does: a repeat within the same second returns the same command.
 func (d *Demo) enqueue(ctx context.Context, consumer, commandType string, payload any) error {
 	body, err := json.Marshal(payload)
 	if err != nil {
