@@ -162,11 +162,15 @@ func (l *limiter) demand() limitUser {
 	r := l.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	me := limitUser{ID: l.id, Running: r.busy + r.abandoned + len(r.suspects)}
+	me := limitUser{ID: l.id, Running: r.busy + r.abandoned}
 	// A start that is reserved and cannot be used still counts against the rate.
 	if !r.stopped && (r.order == nil || r.order.takeover == nil && r.order.liveLocked()) {
-		me.Waiting = max(min(len(r.waiting), r.sub.Concurrency-r.busy), 0)
+		me.Waiting = len(r.waiting)
 	}
+	if !r.stopped && r.suspect == nil && len(r.suspects) > 0 {
+		me.Waiting++ // suspects run one at a time
+	}
+	me.Waiting = max(min(me.Waiting, r.sub.Concurrency-r.busy), 0)
 	return me
 }
 

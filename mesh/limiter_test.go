@@ -33,3 +33,25 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 		t.Errorf("starts in 10 s at 100 a second: %v", served)
 	}
 }
+
+func TestWaitingSuspectStartsOnlyWhenTheLimitAllows(t *testing.T) {
+	t.Parallel()
+	first, next := new(delivery), new(delivery)
+	r := &runner{m: new(Mesh), suspect: first, suspects: []waitingSuspect{{next, make(chan struct{})}, {new(delivery), make(chan struct{})}}}
+	r.sub = &Subscription{Concurrency: 4}
+	r.limiter = newLimiter(r)
+	if me := r.limiter.demand(); me.Running != 0 || me.Waiting != 0 {
+		t.Errorf("suspects that cannot run use the limit: %+v", me)
+	}
+	r.forget(first)
+	if r.suspect != nil {
+		t.Fatal("a suspect started without the limiter")
+	}
+	if me := r.limiter.demand(); me.Waiting != 1 || len(r.limiter.wake) != 1 {
+		t.Errorf("the limiter was not asked for one start: %+v", me)
+	}
+	r.limiter.slots = 1
+	if r.startLocked(t.Context()); r.suspect != next || r.busy != 1 {
+		t.Error("the next suspect did not take the limiter's slot")
+	}
+}

@@ -110,8 +110,8 @@ func TestSuccessorRecallsWhatAKilledProcessHeld(t *testing.T) {
 
 func TestSuspectsRunOneAfterTheOtherAndHoldUpNobody(t *testing.T) {
 	t.Parallel()
-	for _, keepOrder := range []bool{false, true} {
-		t.Run(fmt.Sprint("ordered=", keepOrder), func(t *testing.T) {
+	for _, mode := range []string{"plain", "ordered", "limited"} {
+		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
 			e := start(t)
 			var running, calls atomic.Int64
@@ -129,7 +129,10 @@ func TestSuspectsRunOneAfterTheOtherAndHoldUpNobody(t *testing.T) {
 				running.Add(-1)
 				return nil
 			}))
-			sub.Ordered = keepOrder
+			sub.Ordered = mode == "ordered"
+			if mode == "limited" {
+				sub.Limit = mesh.Limit{Concurrency: 2, Rate: 100}
+			}
 			e.bind(sub)
 			const n = 12
 			for i := range n {
