@@ -163,6 +163,22 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	if made.Tenant != "acme" || !slices.Equal(made.Consumers, []string{"orders"}) {
 		t.Errorf("made: %+v", made)
 	}
+	// The tenant may undo its own and an automatic disabling, but not an operator's.
+	if _, err := s.admin.Service.EndpointStates.Disable(t.Context(), made.Subscription, endpoints.StateKey, webhook.ChangedBySelf, "it answered 410 Gone"); err != nil {
+		t.Fatal(err)
+	}
+	for i, step := range []struct {
+		token, action string
+		want          int
+	}{
+		{token, "enable", 200}, {token, "disable", 200}, {token, "enable", 200},
+		{s.token, "disable", 200}, {token, "enable", 403}, {token, "disable", 200}, {token, "enable", 403}, {s.token, "enable", 200},
+		{token, "disable", 200}, {s.token, "disable", 200}, {token, "enable", 403},
+	} {
+		if r := s.ask("POST", base+hooks+"/"+made.Id+"/"+step.action, "", "Authorization: Bearer "+step.token); r.status != step.want {
+			t.Fatalf("step %d, %s: %s, want %d", i, step.action, r, step.want)
+		}
+	}
 	as[client.WebhookEndpoint](s, token, "DELETE", hooks+"/"+made.Id, "", 200)
 	for field, body := range map[string]string{
 		"tenant": public + `,"tenant":"globex"}`, "consumers": public + `,"consumers":["billing"]}`, "owner": public + `,"owner":"orders"}`,

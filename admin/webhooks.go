@@ -189,18 +189,17 @@ func (s *service) enableWebhookEndpoint(ctx context.Context, r in[client.EnableW
 	if e, _, _, err := s.endpoint(ctx, r.Id); err == nil && strings.HasSuffix(e.Settings.URL, endpoints.Hidden) { // it was restored without secrets
 		return out{}, endpointFields(&mesh.FieldError{Field: "url", Reason: "is masked: set the full URL, headers and a secret first"})
 	}
-	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, s.EndpointStates.Enable)
+	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, false)
 	return out{ETag: tag, Body: shown}, err
 }
 
 // disableWebhookEndpoint answers the operation.
 func (s *service) disableWebhookEndpoint(ctx context.Context, r in[client.DisableWebhookEndpointParams, client.Action]) (out, error) {
-	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, s.EndpointStates.Disable)
+	shown, tag, err := s.switchEndpoint(ctx, r.Id, r.Params.IfMatch, r.Body, true)
 	return out{ETag: tag, Body: shown}, err
 }
 
-func (s *service) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action,
-	to func(ctx context.Context, subscription, endpoint, by, reason string) (webhook.State, error)) (client.WebhookEndpoint, string, error) {
+func (s *service) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
 	e, _, err := s.endpointAt(ctx, id, ifMatch)
 	if err != nil {
 		return client.WebhookEndpoint{}, "", err
@@ -213,7 +212,17 @@ func (s *service) switchEndpoint(ctx context.Context, id, ifMatch string, body *
 	if body != nil {
 		reason = body.Reason
 	}
-	st, err := to(ctx, subscription, key, actorOf(ctx).Name, reason)
+	var st webhook.State
+	switch by := actorOf(ctx).Name; {
+	case tenantOf(ctx) != nil:
+		if st, err = s.EndpointStates.SetAsTenant(ctx, subscription, key, disable, by, reason); err == nil && st.Disabled != disable {
+			err = problemf(403, codeDenied, "an operator has disabled the endpoint: ask an operator to enable it")
+		}
+	case disable:
+		st, err = s.EndpointStates.Disable(ctx, subscription, key, by, reason)
+	default:
+		st, err = s.EndpointStates.Enable(ctx, subscription, key, by, reason)
+	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
 	return shownEndpoint(id, &e, &st), etag(versionOf(&e, &st)), err
 }

@@ -25,6 +25,11 @@ type State struct {
 	ChangedAt    time.Time `json:"changedAt,omitzero"`    // when it was disabled or enabled
 	FailingSince time.Time `json:"failingSince,omitzero"` // nothing but failures since then; zero: it works
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`  // the receiver asked by Retry-After for no requests until then
+	ByTenant     bool      `json:"byTenant,omitempty"`    // ChangedBy is the endpoint's tenant
+}
+
+func (st *State) disabledByOperator() bool {
+	return st.Disabled && !st.ByTenant && st.ChangedBy != ChangedBySelf
 }
 
 // failsSince reports whether failures are known that no later success ended. One may have been missed: NATS was away when it was to be stored.
@@ -101,9 +106,18 @@ func (s States) Disable(ctx context.Context, subscription, endpoint, by, reason 
 	return s.set(ctx, subscription, endpoint, State{Disabled: true, Reason: reason, ChangedBy: by})
 }
 
+// SetAsTenant enables or disables an endpoint for its tenant. If an operator has disabled it, the state is returned unchanged.
+func (s States) SetAsTenant(ctx context.Context, subscription, endpoint string, disabled bool, by, reason string) (State, error) {
+	return s.set(ctx, subscription, endpoint, State{Disabled: disabled, Reason: reason, ChangedBy: by, ByTenant: true})
+}
+
 func (s States) set(ctx context.Context, subscription, endpoint string, to State) (State, error) {
 	return s.change(ctx, subscription, endpoint, func(st *State) bool {
-		if st.Disabled == to.Disabled && st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) {
+		if to.ByTenant && st.disabledByOperator() {
+			return false
+		}
+		overrules := to.disabledByOperator() && !st.disabledByOperator()
+		if !overrules && st.Disabled == to.Disabled && st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) {
 			return false
 		}
 		*st, st.ChangedAt = to, s.m.Now().UTC()
