@@ -7,7 +7,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
@@ -99,7 +101,11 @@ func (s Schema) RenameInbox(ctx context.Context, db beginner, from, to string) (
 	if err := s.check(); err != nil {
 		return 0, err
 	}
-	tag, err := db.Exec(ctx, s.sql(`
+	exec := db.Exec
+	if pool, ok := db.(*pgxpool.Pool); ok { // a caller's transaction keeps its settings
+		exec = readcommitted.DB{Pool: pool}.Exec
+	}
+	tag, err := exec(ctx, s.sql(`
 		update {{schema}}.inbox i set subscription = $2 where subscription = $1 and not exists (
 			select from {{schema}}.inbox o where (o.subscription, o.consumer, o.event_type, o.key) = ($2, i.consumer, i.event_type, i.key))`), from, to)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -52,13 +53,13 @@ func (s *settings) changeTokens(cmd *cobra.Command, fn func(context.Context, *ad
 		tokens := admin.NewTokens(m, log)
 		connecting, cancel := context.WithTimeout(ctx, copyWithin)
 		defer cancel()
-		conn, err := s.connectDB(connecting)
+		pool, err := s.pool(connecting, 1)
 		if err != nil {
 			log.Warn().Err(err).Msg("token changes are only in NATS until an admin server copies them to Postgres")
 			return fn(ctx, tokens)
 		}
-		defer conn.Close(context.WithoutCancel(ctx))
-		if tokens.Backup, err = backup.New(backup.Config{DB: conn, Schema: outbox.Schema(s.schema), Mesh: m, Logger: log}); err != nil {
+		defer pool.Close()
+		if tokens.Backup, err = backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Logger: log}); err != nil {
 			return err
 		}
 		return fn(ctx, tokens)

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -29,13 +30,13 @@ It needs the streams (jetmesh topology apply), the admin user of nats.conf, the 
 admin server's --backup-key, which has encrypted the secrets.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			conn, err := s.connectDB(cmd.Context())
+			pool, err := s.pool(cmd.Context(), 1)
 			if err != nil {
 				return err
 			}
-			defer conn.Close(context.WithoutCancel(cmd.Context()))
+			defer pool.Close()
 			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				copies, err := backup.New(backup.Config{DB: conn, Schema: outbox.Schema(s.schema), Mesh: m, Key: key, Logger: s.logger(cmd.ErrOrStderr())})
+				copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Key: key, Logger: s.logger(cmd.ErrOrStderr())})
 				if err != nil {
 					return s.explain(err)
 				}
