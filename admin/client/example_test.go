@@ -37,7 +37,7 @@ func Example() {
 		fmt.Println(event.EventType, event.AggregateId, event.Status)
 	}
 
-	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{"mail"}, Status: "skipped"}, Reason: "it is back"})
+	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{"mail"}, Status: client.Values{"skipped"}}, Reason: "it is back"})
 	if err != nil {
 		log.Fatal(err)
 	}
