@@ -165,9 +165,10 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 }
 
 // ownerToTell is owner for a decision. During a move it refuses: a skip that only the row knows would not stop the event's message.
-func (o Operator) ownerToTell(ctx context.Context, consumer string) (string, error) {
+// An event that the relay parks has no message, and a refusal would stop the relay.
+func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
-	if err == nil && owner == "" {
+	if err == nil && owner == "" && op != opPark {
 		err = o.Mesh.RefuseMoving(ctx, consumer)
 	}
 	return owner, err

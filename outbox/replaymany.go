@@ -190,7 +190,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 		}
 		owner, known := owners[row.Consumer]
 		if !known {
-			if owner, err = o.ownerToTell(ctx, row.Consumer); err != nil {
+			if owner, err = o.ownerToTell(ctx, r.op, row.Consumer); err != nil {
 				return err
 			}
 			owners[row.Consumer] = owner

@@ -77,6 +77,10 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 
 	interruptAt("$JS.API.CONSUMER.DELETE.MESH_EVENTS.own_mailer")
 	refused(outbox.Operator{DB: c.Pool, Mesh: c.admin}.Skip(t.Context(), bad, outbox.Action{}))
+	var unpublishable string // the relay parks it, and goes on
+	c.check(c.Pool.QueryRow(t.Context(), `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
+		values (gen_random_uuid(), 'mail', 'a..b', 'order', 'O-1', '{}', 'application/json', 't') returning id::text`).Scan(&unpublishable))
+	c.AwaitStatus(unpublishable, outbox.StatusFailed)
 	// Place ignores assignments, as a process of the first release does.
 	next := serviceCode{name: "mailer", consumers: "mail", inbox: theirs}
 	c.check(c.admin.Place(t.Context(), c.subscriptions("early", next)...))
