@@ -95,7 +95,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err
 	}
-	owner, err := o.ownerToTell(ctx, u.Consumer)
+	owner, err := o.ownerToTell(ctx, opSkip, u.Consumer)
 	if err != nil {
 		return done, err
 	}
