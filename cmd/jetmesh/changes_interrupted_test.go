@@ -81,6 +81,8 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	c.check(c.Pool.QueryRow(t.Context(), `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'mail', 'a..b', 'order', 'O-1', '{}', 'application/json', 't') returning id::text`).Scan(&unpublishable))
 	c.AwaitStatus(unpublishable, outbox.StatusFailed)
+	_, err := c.Pool.Exec(t.Context(), `delete from mesh.outbox where id = $1`, unpublishable) // it can have no effect
+	c.check(err)
 	// Place ignores assignments, as a process of the first release does.
 	next := serviceCode{name: "mailer", consumers: "mail", inbox: theirs}
 	c.check(c.admin.Place(t.Context(), c.subscriptions("early", next)...))
