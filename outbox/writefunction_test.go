@@ -110,7 +110,7 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 		{"year -1", func(e *event) { e.Time = time.Date(-1, 12, 31, 0, 0, 0, 0, time.UTC) }},
 		{"year 10000", func(e *event) { e.Time = time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC) }},
 		{written, headers(64)},
-		{"headers are 65", headers(65)},
+		{"headers have 65", headers(65)},
 		{"illegal key", header("a b", "")},
 		{"illegal key", header(x(129), "")},
 		{"of the mesh itself", header("Nats-Rollup", "all")},

@@ -40,7 +40,7 @@ func TestEverythingWrongIsToldAtOnce(t *testing.T) {
 		t.Errorf("it tells a secret: %s", text)
 	}
 	for why, secrets := range map[string][]webhook.Secret{
-		"no secret": nil, "no end": {{Value: secret, NotAfter: time.Now()}}, "24 to 64": {{Value: "whsec_c2hvcnQ="}}, "no base64": {{Value: "whsec_!"}},
+		"no secret": nil, "no end": {{Value: secret, NotAfter: time.Now()}}, "24 to 64": {{Value: "whsec_c2hvcnQ="}}, "not base64": {{Value: "whsec_!"}},
 	} {
 		e := good
 		if e.Secrets = secrets; secrets == nil {

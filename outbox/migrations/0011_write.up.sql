@@ -53,7 +53,7 @@ begin
     end if;
     select count(*) into total from jsonb_object_keys(headers);
     if total > 64 then
-        return array[format('headers are %s, more than the limit of 64', total)];
+        return array[format('headers have %s entries, more than the limit of 64', total)];
     end if;
     return array(
         select case when key !~ '^[A-Za-z0-9_.-]+$' or length(key) > 128
