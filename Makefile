@@ -52,7 +52,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 2 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/publish ./cmd/jetmesh ./mesh ./... # the slowest first
+	@$(GOTEST) -p 2 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/publish ./cmd/jetmesh ./mesh ./admin ./internal/drill ./admin/console ./saga/... ./webhook/... ./... # the slowest first
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests
