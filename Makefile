@@ -1,8 +1,8 @@
-# What a developer needs. Only Go must be there already.
+# Development targets. They need Go; the tests need Node as well.
 
 .PHONY: dev demo build console reference pictures publish check test race unmarked soak soak-tests saga-gate peers lint postgres setup tools dist release-test dist-test
 
-# Without it the compiler's work counts for one folder alone: each new clone would compile everything again.
+# -trimpath lets all clones share the build cache.
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
 
 dev: postgres build ## everything on this machine: NATS, Postgres, relay, an example service
