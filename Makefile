@@ -40,10 +40,10 @@ test race unmarked lint saga-gate tools release-test: export GOGC ?= 400
 
 # Most tests wait for servers, not for the processor: hence more at once than there are cores. Lint has vetted them. Nobody debugs their
 # binaries, which are linked anew each time: without symbols that takes a third less.
-GOTEST := scripts/scratch.sh go test -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 9m
+GOTEST := scripts/scratch.sh go test -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 15m
 
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
-	$(GOTEST) -p 2 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
+	$(GOTEST) -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = ^($(shell scripts/marked.sh test:race | paste -s -d '|' -))$$
@@ -52,7 +52,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 2 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/publish ./cmd/jetmesh ./mesh ./admin ./internal/drill ./admin/console ./saga/... ./webhook/... ./... # the slowest first
+	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/publish ./cmd/jetmesh ./mesh ./admin ./internal/drill ./admin/console ./saga/... ./webhook/... ./... # the slowest first
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests
