@@ -108,7 +108,8 @@ func TestCommandsComeBackWhenTheirBucketIsLost(t *testing.T) {
 			lose(t, env, stop)
 			meshtest.Await(t, "the commands", func() bool { return bridge.count() >= n })
 			env.AwaitCount(outbox.StatusDispatched, 3*n+10)
-			if back := byEnd(t, env, `generation = 1`); !maps.Equal(back, map[string]int{"false": n}) || bridge.count() != n || len(others.twice()) > 0 {
+			// The relay restores commands in two passes, and the second may have run already.
+			if back := byEnd(t, env, `generation > 0`); !maps.Equal(back, map[string]int{"false": n}) || bridge.count() != n || len(others.twice()) > 0 {
 				t.Errorf("%d events came back, of %v", bridge.count(), back)
 			}
 		})
