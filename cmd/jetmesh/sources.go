@@ -74,10 +74,14 @@ func takesSettings(cmd *cobra.Command) bool {
 // knownSettings are the names of the settings of all commands.
 func knownSettings(root *cobra.Command) map[string]bool {
 	known := map[string]bool{}
-	for _, cmd := range commandsOf(root) {
-		for name := range flagsOf(cmd) {
-			known[name] = true
+	add := func(f *pflag.Flag) {
+		if isSetting(f) {
+			known[f.Name] = true
 		}
+	}
+	for _, cmd := range commandsOf(root) { // flagsOf would copy the inherited flags into every command
+		cmd.Flags().VisitAll(add)
+		cmd.PersistentFlags().VisitAll(add)
 	}
 	return known
 }
