@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -92,6 +93,10 @@ func TestKilledDevLeavesNoPostgresAndStartsAgain(t *testing.T) {
 
 func TestSecondInterruptKillsDev(t *testing.T) {
 	inProcesses(t)
+	// A shell's background job ignores SIGINT, and its children inherit that, unless it handles the signal.
+	if signal.Ignored(os.Interrupt) {
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+	}
 	data := preparedDir(t)
 	dev := startDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "0")
 	// A Postgres that does not listen holds the shutdown up.
