@@ -1,0 +1,122 @@
+// Package delay is a TCP proxy that makes a server seem far away, for benchmarks and tests.
+//
+// It keeps reading while earlier bytes wait, so it adds latency without limiting throughput. It does not imitate the
+// TCP handshake, slow start or packet loss.
+package delay
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+)
+
+// A direction of a connection holds at most chunks reads of chunkSize bytes. Beyond that the sender waits.
+const (
+	chunkSize = 64 << 10
+	chunks    = 4096
+)
+
+// A Proxy listens on loopback and forwards each connection to one server.
+type Proxy struct {
+	listener net.Listener
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+}
+
+// Start starts a proxy that adds at least roundTrip to each exchange with a server. Network and address are those of [net.Dial].
+func Start(network, address string, roundTrip time.Duration) (*Proxy, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, fmt.Errorf("start a delaying proxy: %w", err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	p := &Proxy{listener: listener, cancel: cancel}
+	p.running.Go(func() {
+		defer listener.Close() // after an error, refuse clients rather than let them hang
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			p.running.Go(func() {
+				server, err := new(net.Dialer).DialContext(ctx, network, address)
+				if err != nil {
+					client.Close()
+					return
+				}
+				join(ctx, client, server, roundTrip)
+			})
+		}
+	})
+	return p, nil
+}
+
+// Addr is the host and port that clients connect to.
+func (p *Proxy) Addr() string { return p.listener.Addr().String() }
+
+// Close cuts all connections and waits for the proxy's goroutines.
+func (p *Proxy) Close() {
+	p.cancel()
+	p.listener.Close()
+	p.running.Wait()
+}
+
+// join forwards in both directions. When a side closes, the other gets its remaining bytes and is closed too.
+func join(ctx context.Context, client, server net.Conn, roundTrip time.Duration) {
+	defer context.AfterFunc(ctx, func() { client.Close(); server.Close() })()
+	// An idle Go process wakes in whole milliseconds: two waits of 2.5 ms would take 6.
+	out := (roundTrip / 2).Truncate(time.Millisecond)
+	requests, replies := make(chan chunk, chunks), make(chan chunk, chunks)
+	var wg sync.WaitGroup
+	wg.Go(func() { receive(client, requests, out) })
+	wg.Go(func() { deliver(ctx, server, requests) })
+	wg.Go(func() { receive(server, replies, roundTrip-out) })
+	wg.Go(func() { deliver(ctx, client, replies) })
+	wg.Wait()
+}
+
+type chunk struct {
+	data []byte
+	due  time.Time
+}
+
+func receive(from net.Conn, queue chan<- chunk, delay time.Duration) {
+	defer close(queue)
+	buffer := make([]byte, chunkSize)
+	for {
+		n, err := from.Read(buffer)
+		if n > 0 {
+			queue <- chunk{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// deliver writes all chunks that are due with one system call.
+func deliver(ctx context.Context, to net.Conn, queue <-chan chunk) {
+	defer to.Close()
+	const mostAtOnce = 64
+	var due net.Buffers
+	flush := func() {
+		_, _ = due.WriteTo(to) // the opposite direction notices a broken connection and ends both
+		due = nil
+	}
+	for c := range queue {
+		if time.Until(c.due) > 0 {
+			flush()
+			select {
+			case <-time.After(time.Until(c.due)):
+			case <-ctx.Done():
+				continue // drain the queue, so that receive can end
+			}
+		}
+		if due = append(due, c.data); len(queue) == 0 || len(due) == mostAtOnce {
+			flush()
+		}
+	}
+}
