@@ -217,7 +217,7 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 				Events: f.events, Payload: f.payload, Rate: f.rate, Duration: f.duration(), Interval: f.interval, Silence: f.silence,
 				Connections: f.connections, Rounds: f.rounds, Stored: f.stored, Failures: f.failures, Commands: f.commands, Requests: f.requests,
 				Subscriptions: f.subscriptions, Ordered: f.ordered, Processes: f.processes, Databases: f.databases,
-				Profiles: f.profiles, Progress: cmd.ErrOrStderr(), Logger: s.logger(cmd.ErrOrStderr()),
+				RoundTrip: f.roundTrip, Profiles: f.profiles, Progress: cmd.ErrOrStderr(), Logger: s.logger(cmd.ErrOrStderr()),
 			})
 			if err != nil {
 				return err
@@ -230,6 +230,7 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 	}
 	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "table or json")
 	f.number(cmd, &f.payload, "payload", 300, 2, 1_000_000, "bytes of each event, without headers")
+	f.span(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
 	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
 	argument(cmd, "profiles")
 	return cmd

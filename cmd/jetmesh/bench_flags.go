@@ -19,7 +19,7 @@ type benchFlags struct {
 	ordered                      int
 	databases                    int
 	minutes                      float64
-	interval, silence            time.Duration
+	interval, silence, roundTrip time.Duration
 
 	ranges []func() error
 	fit    func() error // looks at flags together, when each is right by itself

@@ -39,7 +39,7 @@ func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64) er
 	if err := p.makeDurable(ctx); err != nil {
 		return err
 	}
-	nc, err := mesh.Connect(p.nats.URL())
+	nc, err := mesh.Connect(p.service.natsURL)
 	if err != nil {
 		return err
 	}

@@ -33,6 +33,7 @@ type Config struct {
 	Ordered       int           // of these
 	Processes     int           // that run them,
 	Databases     int           // with an outbox each
+	RoundTrip     time.Duration // added between both servers and the writers, relays and handlers; default: no proxy
 	Profiles      string        // folder for profiles of the processor's time; default: none are written
 	Progress      io.Writer     // a line for what happens and for each figure
 	Logger        zerolog.Logger

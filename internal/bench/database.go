@@ -64,15 +64,9 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 		return execute(ctx, server, "drop database "+name+" with (force)")
 	})
 
-	cfg, err := pgxpool.ParseConfig(b.databaseURL)
-	if err != nil {
-		return errUnreadableURL
+	if b.pool, err = b.openPool(ctx, b.databaseURL); err != nil {
+		return err
 	}
-	cfg.MaxConns = int32(max(insertConnections, b.Connections)) + 4
-	if b.pool, err = pgxpool.NewWithConfig(ctx, cfg); err != nil {
-		return fmt.Errorf("connect to Postgres: %w", err)
-	}
-	b.closers = append(b.closers, func() error { b.pool.Close(); return nil })
 
 	found, d := &b.result, &b.result.Durability
 	const settings = `select current_setting('server_version'), current_setting('fsync'), current_setting('synchronous_commit'), current_setting('full_page_writes')`
@@ -83,6 +77,21 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 	b.say("Postgres %s, %s: fsync %s, synchronous_commit %s, full_page_writes %s",
 		found.PostgresVersion, whose, d.Fsync, d.SynchronousCommit, d.FullPageWrites)
 	return d.check()
+}
+
+// openPool opens a pool that is closed with the run.
+func (b *bench) openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
+	cfg, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return nil, errUnreadableURL
+	}
+	cfg.MaxConns = int32(max(insertConnections, b.Connections)) + 4
+	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("connect to Postgres: %w", err)
+	}
+	b.atEnd(pool.Close)
+	return pool, nil
 }
 
 // errUnreadableURL hides the parser's error: it may hold a password.

@@ -40,7 +40,7 @@ func (p *phase) runHandlers(ctx context.Context, fn mesh.Handler) (stop func() e
 
 // runSubscription runs the events' owner on a separate mesh.
 func (p *phase) runSubscription(ctx context.Context, subscribe func(*mesh.Mesh) mesh.Subscription) (stop func() error, err error) {
-	nc, err := mesh.Connect(p.nats.URL())
+	nc, err := mesh.Connect(p.service.natsURL)
 	if err != nil {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ import (
 func (b *bench) insert(ctx context.Context, _ *phase) error {
 	conns := make([]*pgxpool.Conn, insertConnections)
 	for i := range conns {
-		conn, err := b.pool.Acquire(ctx)
+		conn, err := b.service.pool.Acquire(ctx)
 		if err != nil {
 			return fmt.Errorf("connect to Postgres: %w", err)
 		}

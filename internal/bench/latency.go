@@ -152,7 +152,7 @@ func (b *bench) writeOnSchedule(ctx context.Context, w *stopwatch, n int) error 
 }
 
 func (b *bench) writeTimed(ctx context.Context, w *stopwatch, i int) error {
-	if err := b.write(ctx, b.pool, b.event("latency", i)); err != nil {
+	if err := b.write(ctx, b.service.pool, b.event("latency", i)); err != nil {
 		return err
 	}
 	w.committed[i].Store(int64(time.Since(w.base)))

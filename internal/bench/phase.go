@@ -117,7 +117,7 @@ func (p *phase) startServing(ctx context.Context, who, ready string, args ...str
 		args = append(args, "--cpu-profile", filepath.Join(p.Profiles, who+"-"+p.name+".pprof"))
 	}
 	r, err = startProcess(ctx, p.Executable, args,
-		[]string{"JETMESH_DATABASE_URL=" + p.databaseURL, "JETMESH_NATS_URL=" + p.nats.URL()}, ready)
+		[]string{"JETMESH_DATABASE_URL=" + p.service.databaseURL, "JETMESH_NATS_URL=" + p.service.natsURL}, ready)
 	if err != nil {
 		return nil, nil, fmt.Errorf("start the %s: %w", who, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 	"time"
 )
@@ -43,8 +44,9 @@ type Conditions struct {
 	GCPercent       int    `json:"gogc" about:"GOGC of the process that runs handlers and raw loops"`
 	PostgresVersion string `json:"postgres_version" about:""`
 	Durability
-	NATSVersion      string `json:"nats_version" about:"server in a process of its own, over TCP loopback"`
-	NATSSyncInterval string `json:"nats_sync_interval" about:"as found"`
+	NATSVersion      string  `json:"nats_version" about:"server in a process of its own, over TCP loopback"`
+	NATSSyncInterval string  `json:"nats_sync_interval" about:"as found"`
+	RoundTrip        float64 `json:"round_trip_ms,omitempty" about:"measured through the delaying proxy"`
 }
 
 // finish computes the ratios and cuts digits that mean nothing.
@@ -73,12 +75,13 @@ func WriteTable(w io.Writer, result any) error {
 	v := reflect.ValueOf(result)
 	var lists []reflect.Value
 	for _, f := range reflect.VisibleFields(v.Type()) {
+		name, optional := strings.CutSuffix(f.Tag.Get("json"), ",omitempty")
 		switch field := v.FieldByIndex(f.Index); {
-		case f.Anonymous:
+		case f.Anonymous, optional && field.IsZero():
 		case f.Type.Kind() == reflect.Slice:
 			lists = append(lists, field)
 		default:
-			fmt.Fprintf(out, "%s\t%s\t%s\n", f.Tag.Get("json"), text(field), f.Tag.Get("about"))
+			fmt.Fprintf(out, "%s\t%s\t%s\n", name, text(field), f.Tag.Get("about"))
 		}
 	}
 	if err := out.Flush(); err != nil {

@@ -28,6 +28,7 @@ type bench struct {
 	postgresDone <-chan struct{} // of the private server; else nil
 	postgresPid  int             // of it; else 0
 	databaseName string          // of the run's database
+	service      service
 	nats         *natsd.Child
 	nc           *nats.Conn // for the raw loops, and for looking on
 	js           jetstream.JetStream
@@ -105,7 +106,10 @@ func (b *bench) start(ctx context.Context) error {
 	if err := b.startPostgres(ctx, filepath.Join(dir, "postgres")); err != nil {
 		return err
 	}
-	return b.startNATS(ctx, dir)
+	if err := b.startNATS(ctx, dir); err != nil {
+		return err
+	}
+	return b.connectService(ctx)
 }
 
 func (b *bench) say(format string, args ...any) {

@@ -74,7 +74,7 @@ const sagaTurn = 250 * time.Millisecond
 
 // sagaRound measures the ways by turns, each for Duration; the first turn of each prepares its statements, and does not count.
 func (b *bench) sagaRound(ctx context.Context, r *SagaRound) error {
-	ways, err := b.sagaWays(ctx, b.pool)
+	ways, err := b.sagaWays(ctx, b.service.pool)
 	if err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func (b *bench) writeTogether(ctx context.Context, w *stopwatch, from, n int) er
 	for i := range events {
 		events[i] = b.event("scheduled", from+i)
 	}
-	err := pgx.BeginFunc(ctx, b.pool, func(tx pgx.Tx) error {
+	err := pgx.BeginFunc(ctx, b.service.pool, func(tx pgx.Tx) error {
 		_, err := b.Schema.WriteMany(ctx, tx, events)
 		return err
 	})

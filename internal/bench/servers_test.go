@@ -28,6 +28,7 @@ func onPostgres(t *testing.T) *bench {
 	t.Helper()
 	b := newBench(Config{Schema: outbox.DefaultSchema, Prefix: "mesh", Payload: 100, Progress: io.Discard, Logger: meshtest.Logger(t)})
 	b.pool = pgtest.Pool(t, meshtest.Migrate)
+	b.service.pool = b.pool
 	return b
 }
 

@@ -57,6 +57,7 @@ func (b *bench) storage(ctx context.Context, events int, s *Storage) error {
 // waits until they show what is known: each row was inserted, and updated at least once.
 func (b *bench) statistics(ctx context.Context, events int, s *Storage) error {
 	b.pool.Reset()
+	b.service.pool.Reset()
 	return await(ctx, "Postgres's statistics", 100*time.Millisecond, func() (int, error) {
 		var inserted, updated, hot int64
 		err := b.pool.QueryRow(ctx, `select n_tup_ins, n_tup_upd, n_tup_hot_upd, n_dead_tup, autovacuum_count

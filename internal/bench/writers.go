@@ -107,7 +107,7 @@ func spread(values []float64) float64 {
 func (w *writers) round(ctx context.Context, p *phase, number int) error {
 	conns := make([]*pgxpool.Conn, w.Connections)
 	for i := range conns {
-		conn, err := w.pool.Acquire(ctx)
+		conn, err := w.service.pool.Acquire(ctx)
 		if err != nil {
 			return fmt.Errorf("connect to Postgres: %w", err)
 		}
