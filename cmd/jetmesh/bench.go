@@ -31,13 +31,27 @@ is started; with one, a database of its own is created on that server and droppe
 durable: with fsync, synchronous_commit or full_page_writes off, bench refuses. Figures go to
 stdout, progress to stderr. Nothing else should run on the machine meanwhile.
 
-Without a subcommand it measures bursts and single events; the subcommands measure one thing each, in the same way.`
+Without a subcommand it measures bursts and single events; the subcommands measure one thing each, in the same way.
+
+Choose with --phases. The figures of other phases are 0 or absent.
+
+  insert                       transactions of one event each
+  write                        outbox.Write against a plain insert
+  raw                          JetStream alone
+  relay, end_to_end            a backlog published; published, handled and settled
+  bare_relay, bare_end_to_end  the same by loops without guarantees
+  latency                      from commit to handler
+  once, ordered                Once handlers; one aggregate of an ordered subscription
+  start                        the first start of 20 subscriptions
+  takeover, takeover_kill      the pause after the active relay is stopped, or killed`
+	f.choosePhases(cmd)
+	f.number(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "handlers at once; once and ordered use a subscription's default")
 	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
 	f.number(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
-	f.number(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency is measured")
+	f.number(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency and write are measured; the limit for once and ordered")
 	f.span(cmd, &f.silence, "silence", time.Minute, 0, 10*time.Minute, "idle time before one more event is measured; 0 skips this")
 	f.fit = func() error { return f.checkStream(max(f.events, f.rate*(f.seconds+2))) }
-	cmd.AddCommand(newBenchSteady(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s))
+	cmd.AddCommand(newBenchSteady(s), newBenchAged(s), newBenchWriters(s), newBenchAlways(s), newBenchMemory(s), newBenchBare(s), newBenchAdmin(s), newBenchSaga(s), newBenchWebhook(s), newBenchSize(s))
 	return cmd
 }
 
@@ -48,7 +62,8 @@ func newBenchSteady(s *settings) *cobra.Command {
 	cmd.Long = `Measure whether a mesh at half load stays as fast as it began: events settled per second, latency and backlog of
 each minute, and what they cost on Postgres's disk. The outbox keeps every row: ten minutes of 10,000 events per second
 take some 15 GB in the folder for temporary files, or on the given server.`
-	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events for measuring the full load first")
+	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events for measuring the full load first, and of each backlog")
+	f.number(cmd, &f.rounds, "rounds", 0, 0, 100, "backlogs to drain afterwards, in the used outbox and in a new one")
 	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
 	cmd.Flags().Float64Var(&f.minutes, "minutes", 10, "duration of the run")
 	argument(cmd, "minutes")
@@ -59,6 +74,20 @@ take some 15 GB in the folder for temporary files, or on the given server.`
 		}
 		return f.checkStream(f.events)
 	}
+	return cmd
+}
+
+func newBenchAged(s *settings) *cobra.Command {
+	f := &benchFlags{}
+	cmd := benchCommand(s, f, bench.RunAged)
+	cmd.Use, cmd.Short = "aged", "Measure whether many settled or waiting rows slow a backlog down"
+	cmd.Long = `Measure backlogs end to end in an outbox with many settled or waiting rows, then in a new one. The old rows have empty
+payloads. Allow 1 GB for each million in the folder for temporary files, or on the given server.`
+	f.number(cmd, &f.stored, "settled", 1_000_000, 0, 100_000_000, "settled rows in the outbox")
+	f.number(cmd, &f.waiting, "waiting", 0, 0, 10_000_000, "rows whose consumers have no subscription")
+	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each backlog")
+	f.number(cmd, &f.rounds, "rounds", 3, 1, 100, "backlogs in each outbox")
+	f.fit = func() error { return f.checkStream(f.events * f.rounds) }
 	return cmd
 }
 
@@ -200,6 +229,9 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 			if cmd.Flags().Changed("nats-url") {
 				return usageError{errors.New("--nats-url has no meaning here: bench starts a NATS server of its own")}
 			}
+			if f.sharedBuffers != 0 && s.databaseURL != "" {
+				return usageError{errors.New("--shared-buffers sets up the private Postgres: leave out the database URL, or set shared_buffers on your server")}
+			}
 			if err := f.check(); err != nil {
 				return usageError{err}
 			}
@@ -217,6 +249,7 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 				Events: f.events, Payload: f.payload, Rate: f.rate, Duration: f.duration(), Interval: f.interval, Silence: f.silence,
 				Connections: f.connections, Rounds: f.rounds, Stored: f.stored, Failures: f.failures, Commands: f.commands, Requests: f.requests,
 				Subscriptions: f.subscriptions, Ordered: f.ordered, Processes: f.processes, Databases: f.databases,
+				Waiting: f.waiting, Phases: f.phases, Concurrency: f.concurrency, SharedBuffers: f.sharedBuffers,
 				RoundTrip: f.roundTrip, Profiles: f.profiles, Progress: cmd.ErrOrStderr(), Logger: s.logger(cmd.ErrOrStderr()),
 			})
 			if err != nil {
@@ -230,6 +263,7 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 	}
 	cmd.Flags().StringVarP(&f.output, "output", "o", "table", "table or json")
 	f.number(cmd, &f.payload, "payload", 300, 2, 1_000_000, "bytes of each event, without headers")
+	f.number(cmd, &f.sharedBuffers, "shared-buffers", 0, 0, 1<<20, "MiB of shared_buffers for the private Postgres; 0: its default")
 	f.span(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
 	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
 	argument(cmd, "profiles")

@@ -3,9 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"jetmesh/internal/bench"
 )
 
 // benchFlags are those of bench and its subcommands, of which each has some.
@@ -18,6 +22,9 @@ type benchFlags struct {
 	subscriptions, processes     int
 	ordered                      int
 	databases                    int
+	waiting, concurrency         int
+	sharedBuffers                int
+	phases                       []string
 	minutes                      float64
 	interval, silence, roundTrip time.Duration
 
@@ -35,6 +42,22 @@ func (f *benchFlags) span(cmd *cobra.Command, value *time.Duration, name string,
 	cmd.Flags().DurationVar(value, name, def, usage)
 	argument(cmd, name)
 	f.ranges = append(f.ranges, func() error { return within(name, *value, least, most) })
+}
+
+func (f *benchFlags) choosePhases(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&f.phases, "phases", bench.DefaultPhases, "phases to run, or all")
+	argument(cmd, "phases")
+	f.ranges = append(f.ranges, func() error {
+		for _, name := range f.phases {
+			if name != "all" && !slices.Contains(bench.Phases, name) {
+				return fmt.Errorf("--phases must be all or some of %s, not %q", strings.Join(bench.Phases, ", "), name)
+			}
+		}
+		if slices.Contains(f.phases, "all") {
+			f.phases = bench.Phases
+		}
+		return nil
+	})
 }
 
 func within[T int | time.Duration](name string, value, least, most T) error {

@@ -14,6 +14,19 @@ func TestSoakInterruptedSlowBenchSubcommandsLeaveNothingBehind(t *testing.T) {
 	leaveNothingBehind(t, true)
 }
 
+func TestSoakBenchRunsChosenPhasesAtADistance(t *testing.T) {
+	inProcesses(t)
+	got := runBench(t, "--phases", "write,once,ordered,start,takeover,takeover_kill", "--events", "1000", "--seconds", "1", "--round-trip", "2ms", "--shared-buffers", "64")
+	for _, key := range []string{"write_per_s", "plain_insert_per_s", "write_cost_ratio", "once_per_s", "ordered_per_s", "start_s", "takeover_s", "takeover_kill_s", "round_trip_ms"} {
+		if v, ok := got[key].(float64); !ok || v <= 0 {
+			t.Errorf("%s is %v", key, got[key])
+		}
+	}
+	if got["relay_per_s"] != 0.0 || got["shared_buffers"] != "64MB" {
+		t.Errorf("relay_per_s %v, shared_buffers %v", got["relay_per_s"], got["shared_buffers"])
+	}
+}
+
 func TestSoakSteadyTakesHalfOfWhatItMeasures(t *testing.T) {
 	inProcesses(t)
 	got := runBench(t, "steady", "--minutes", "0.05", "--interval", "1s", "--events", "1000")

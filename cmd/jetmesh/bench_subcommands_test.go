@@ -23,6 +23,7 @@ type benchSubcommand struct {
 	args    string
 	figures []string       // above 0, whatever the machine
 	free    []string       // that may be 0 or, a loss, below
+	costs   []string       // phases that report CPU time
 	want    map[string]any // beside the conditions
 	long    string         // arguments with which it lasts
 	begun   string         // what it says when much runs, and much is to come
@@ -30,14 +31,23 @@ type benchSubcommand struct {
 
 var benchSubcommands = map[string]benchSubcommand{
 	"steady": {
-		slow: true,
-		args: "--minutes 0.05 --interval 1s --rate 100",
+		slow:  true,
+		args:  "--minutes 0.05 --interval 1s --rate 100 --rounds 1 --events 1000",
+		costs: []string{"steady", "fresh"},
 		figures: []string{"first_p50_ms", "last_p50_ms", "first_p99_ms", "last_p99_ms", "p99_ratio", "wal_bytes_per_event", "hot_share", "updates_per_event",
-			"table_bytes_per_event", "index_bytes_per_event", "index_bloat", "max_rss_mb", "handler_concurrency", "connections"},
+			"table_bytes_per_event", "index_bytes_per_event", "index_bloat", "aged_of_fresh", "aged_per_s", "fresh_per_s", "max_rss_mb", "handler_concurrency", "connections"},
 		free: []string{"late_ms", "decay", "first_per_s", "last_per_s", "first_backlog", "last_backlog", "dead_tuples", "autovacuums", "table_growth", "index_growth", "parts"},
 		want: map[string]any{"rate": 100.0, "full_load_per_s": 0.0, "events": 400.0, "events_per_transaction": 1.0, "seconds": 3.0, "part_seconds": 1.0,
 			"nats_sync_interval": "2m0s"},
 		long: "--rate 50", begun: "part 0 of",
+	},
+	"aged": {
+		slow:    true,
+		args:    "--settled 3000 --waiting 500 --events 1000 --rounds 2",
+		figures: []string{"aged_of_fresh", "aged_per_s", "fresh_per_s", "max_rss_mb"},
+		costs:   []string{"aged", "aged", "fresh", "fresh"},
+		want:    map[string]any{"settled": 3000.0, "waiting": 500.0, "events": 1000.0, "rounds": 2.0, "nats_sync_interval": "2m0s"},
+		long:    "", begun: "storing",
 	},
 	"writers": {
 		slow:    true,
@@ -55,8 +65,9 @@ var benchSubcommands = map[string]benchSubcommand{
 		long:    "", begun: "phase raw",
 	},
 	"bare": {
-		slow: true,
-		args: "--events 2500",
+		slow:  true,
+		args:  "--events 2500",
+		costs: []string{"relay", "bare_relay", "bare_end_to_end", "end_to_end"},
 		figures: []string{"bare_end_to_end_ratio", "bare_relay_ratio", "end_to_end_ratio", "relay_ratio", "end_to_end_of_bare", "relay_of_bare",
 			"raw_publish_per_s", "bare_relay_per_s", "relay_per_s", "bare_end_to_end_per_s", "end_to_end_per_s"},
 		want: map[string]any{"events": 2500.0, "handler_concurrency": 512.0, "nats_sync_interval": "2m0s"},
@@ -116,13 +127,14 @@ func reportEveryFigure(t *testing.T, slow bool) {
 		t.Run(name, func(t *testing.T) {
 			inProcesses(t)
 			got := runBench(t, append([]string{name}, strings.Fields(sub.args)...)...)
+			checkCosts(t, got, sub.costs...)
 			for _, key := range append(slices.Clone(sub.figures), "cpus", "payload") {
 				if v, ok := got[key].(float64); !ok || v <= 0 {
 					t.Errorf("%s is %v", key, got[key])
 				}
 				delete(got, key)
 			}
-			for _, key := range append(slices.Clone(sub.free), "go_version", "postgres_version", "nats_version") {
+			for _, key := range append(slices.Clone(sub.free), "go_version", "postgres_version", "nats_version", "shared_buffers") {
 				if got[key] == nil {
 					t.Errorf("no %s", key)
 				}

@@ -71,7 +71,8 @@ func (c *benchChild) checkClean(t *testing.T) {
 
 func TestBenchReportsEveryFigure(t *testing.T) {
 	inProcesses(t)
-	got := runBench(t, "--events", "2000", "--rate", "20", "--seconds", "1", "--silence", "1s")
+	got := runBench(t, "--events", "1000", "--rate", "20", "--seconds", "1", "--silence", "1s")
+	checkCosts(t, got, "relay", "end_to_end")
 	figures := []string{"raw_publish_per_s", "raw_consume_per_s", "insert_per_s", "relay_per_s", "end_to_end_per_s", "relay_ratio", "end_to_end_ratio",
 		"latency_p50_ms", "latency_p99_ms", "max_rss_mb", "cpus", "handler_concurrency", "insert_connections"}
 	for _, key := range figures {
@@ -84,16 +85,32 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 		t.Errorf("silence_ms is %v", got["silence_ms"])
 	}
 	delete(got, "silence_ms")
-	for _, key := range []string{"go_version", "postgres_version", "nats_version"} {
+	for _, key := range []string{"go_version", "postgres_version", "nats_version", "shared_buffers"} {
 		if v, ok := got[key].(string); !ok || v == "" {
 			t.Errorf("%s is %v", key, got[key])
 		}
 		delete(got, key)
 	}
-	want := map[string]any{"dedupe_window": "2m0s", "events": 2000.0, "payload": 300.0, "rate": 20.0, "seconds": 1.0, "silence_seconds": 1.0,
+	want := map[string]any{"dedupe_window": "2m0s", "events": 1000.0, "payload": 300.0, "rate": 20.0, "seconds": 1.0, "silence_seconds": 1.0,
 		"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "gogc": 400.0, "nats_sync_interval": "2m0s"}
 	if !maps.Equal(got, want) {
 		t.Errorf("beside the figures: %v, want %v", got, want)
+	}
+}
+
+// checkCosts checks that these phases report CPU time, and removes it from the result.
+func checkCosts(t *testing.T, result map[string]any, phases ...string) {
+	t.Helper()
+	costs, _ := result["cpu"].([]any)
+	delete(result, "cpu")
+	var got []string
+	for _, cost := range costs {
+		if cost := cost.(map[string]any); cost["total_cpu_us"].(float64) > cost["handlers_cpu_us"].(float64) {
+			got = append(got, cost["phase"].(string))
+		}
+	}
+	if runtime.GOOS == "linux" && !slices.Equal(got, phases) {
+		t.Errorf("CPU times %v, want those of %q", costs, phases)
 	}
 }
 
@@ -145,21 +162,24 @@ func TestInterruptedBenchLeavesNothingBehind(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("no interrupts between processes")
 	}
-	c := newBenchChild(t, "--events", "1000", "--seconds", "600")
+	c := newBenchChild(t, "--phases", "end_to_end,latency", "--round-trip", "1ms", "--events", "1000", "--seconds", "600")
 	c.interrupt(t, "phase latency") // the last one, in which everything runs
 }
 
 func TestBenchNamesEveryWrongFlag(t *testing.T) {
 	for args, want := range map[string][]string{
-		"--events 999 --payload 1 --rate 0 --seconds 0 -o xml":             {"--output", "--events", "--payload", "--rate", "--seconds"},
-		"--events 1000001 --payload 1000001":                               {"--events", "--payload"},
-		"--events 100000 --payload 1000000":                                {"--payload 1000000 do not fit"},
-		"--nats-url nats://127.0.0.1:1":                                    {"--nats-url"},
-		"--events many":                                                    {"--events"},
-		"--silence 11m":                                                    {"--silence"},
-		"steady --events 1 --rate -1 --interval 1ms --payload 0":           {"--events", "--rate", "--interval", "--payload"},
-		"steady --minutes 1":                                               {"--minutes", "--interval"},
-		"writers --connections 0 --rounds 0 --seconds 0 -o x":              {"--connections", "--rounds", "--seconds", "--output"},
+		"--events 999 --payload 1 --rate 0 --seconds 0 -o xml":          {"--output", "--events", "--payload", "--rate", "--seconds"},
+		"--events 1000001 --payload 1000001":                            {"--events", "--payload"},
+		"--events 100000 --payload 1000000":                             {"--payload 1000000 do not fit"},
+		"--nats-url nats://127.0.0.1:1":                                 {"--nats-url"},
+		"--phases raw,fast --concurrency 0 --round-trip 1s":             {`not "fast"`, "--concurrency", "--round-trip"},
+		"--shared-buffers 64 --database-url postgres://127.0.0.1:1/app": {"--shared-buffers"},
+		"aged --settled -1 --waiting -1 --rounds 0":                     {"--settled", "--waiting", "--rounds"},
+		"--events many": {"--events"},
+		"--silence 11m": {"--silence"},
+		"steady --events 1 --rate -1 --interval 1ms --payload 0": {"--events", "--rate", "--interval", "--payload"},
+		"steady --minutes 1": {"--minutes", "--interval"},
+		"writers --connections 0 --rounds 0 --seconds 0 -o x": {"--connections", "--rounds", "--seconds", "--output"},
 		"always --events 1":                                                {"--events"},
 		"saga --connections 0 --rounds 0 --seconds 0":                      {"--connections", "--rounds", "--seconds"},
 		"webhook --connections 0 --rounds 0 --events 1":                    {"--connections", "--rounds", "--events"},

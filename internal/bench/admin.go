@@ -62,7 +62,7 @@ type AdminRound struct {
 func RunAdmin(ctx context.Context, cfg Config) (Admin, error) {
 	b := newBench(cfg)
 	r := Admin{Events: cfg.Stored, Failures: cfg.Failures, Commands: cfg.Commands, Requests: cfg.Requests, Backlog: cfg.Events, Rounds: cfg.Rounds,
-		Concurrency: handlerConcurrency, Round: make([]AdminRound, cfg.Rounds)}
+		Concurrency: b.Concurrency, Round: make([]AdminRound, cfg.Rounds)}
 	steps := []step{{"admin", func(ctx context.Context, p *phase) error { return b.admin(ctx, p, &r) }}}
 	for i := range r.Round {
 		round := &r.Round[i]

@@ -30,7 +30,8 @@ func (b *bench) publishBacklog(ctx context.Context, p *phase, n int, startRelay 
 	if err := b.fill(ctx, p.name, n); err != nil {
 		return 0, err
 	}
-	if err := startRelay(ctx); err != nil {
+	recordCost, err := p.startMetered(ctx, startRelay)
+	if err != nil {
 		return 0, err
 	}
 	var state jetstream.StreamState
@@ -45,6 +46,7 @@ func (b *bench) publishBacklog(ctx context.Context, p *phase, n int, startRelay 
 	if err != nil {
 		return 0, err
 	}
+	recordCost(n)
 	if err := b.awaitRows(ctx, outbox.StatusDispatching); err != nil {
 		return 0, err
 	}
@@ -75,7 +77,13 @@ func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int
 	if err := b.fill(ctx, p.name, b.Events); err != nil {
 		return 0, err
 	}
-	if err := startRelay(ctx); err != nil {
+	events, err := b.events(ctx)
+	if err != nil {
+		return 0, err
+	}
+	before := events.CachedInfo().State.LastSeq
+	recordCost, err := p.startMetered(ctx, startRelay)
+	if err != nil {
 		return 0, err
 	}
 	err = await(ctx, "events to be handled", 5*time.Millisecond, func() (int, error) {
@@ -93,17 +101,21 @@ func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int
 		return 0, err
 	}
 	allSettled := time.Now()
-	events, err := b.events(ctx)
-	if err != nil {
+	recordCost(b.Events)
+	if events, err = b.events(ctx); err != nil {
 		return 0, err
 	}
+	first, err := events.GetMsg(ctx, before+1)
+	if err != nil {
+		return 0, fmt.Errorf("read the backlog's first event: %w", err)
+	}
 	state := events.CachedInfo().State
-	after := func(t time.Time) time.Duration { return t.Sub(state.FirstTime).Round(time.Millisecond) } // the server's clock is this machine's
-	rate = perSecond(b.Events, allSettled.Sub(state.FirstTime))
+	after := func(t time.Time) time.Duration { return t.Sub(first.Time).Round(time.Millisecond) } // the server's clock is this machine's
+	rate = perSecond(b.Events, allSettled.Sub(first.Time))
 	b.say("%s_per_s %.0f: all published after %s, handled after %s, acked after %s, settled after %s",
 		p.name, rate, after(state.LastTime), after(allHandled), after(allAcked), after(allSettled))
-	if err := b.checkStored(ctx, b.Events); err != nil {
-		return 0, err
+	if stored := state.LastSeq - before; stored != uint64(b.Events) {
+		return 0, fmt.Errorf("the events stream got %d messages, not %d", stored, b.Events)
 	}
 	left, err := b.countOthers(ctx, outbox.StatusDispatched)
 	if err == nil && left > 0 {
@@ -115,7 +127,7 @@ func (b *bench) settleBacklog(ctx context.Context, p *phase, handled *atomic.Int
 // awaitAcks waits until the handlers' durable owes nothing: each outcome is stored.
 func (b *bench) awaitAcks(ctx context.Context) error {
 	return await(ctx, "messages to be acked", 10*time.Millisecond, func() (int, error) {
-		info, err := b.ownerInfo(ctx)
+		info, err := b.ownerInfo(ctx, consumer)
 		if err != nil {
 			return 0, err
 		}
@@ -134,9 +146,9 @@ func (b *bench) awaitOutcomes(ctx context.Context) error {
 	})
 }
 
-// countOthers counts the rows of any other status.
+// countOthers counts the backlog's rows of any other status.
 func (b *bench) countOthers(ctx context.Context, status string) (n int, err error) {
-	if err := b.pool.QueryRow(ctx, `select count(*) from `+b.table("outbox")+` where status <> $1`, status).Scan(&n); err != nil {
+	if err := b.pool.QueryRow(ctx, `select count(*) from `+b.table("outbox")+` where status <> $1 and seq >= $2`, status, b.firstRow).Scan(&n); err != nil {
 		return 0, fmt.Errorf("count rows: %w", err)
 	}
 	return n, nil

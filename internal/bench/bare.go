@@ -22,28 +22,22 @@ type Bare struct {
 	Events            int     `json:"events" about:"in each phase"`
 	Concurrency       int     `json:"handler_concurrency" about:"handlers of the mesh at once, and messages fetched ahead"`
 	Conditions
+	Costs []Cost `json:"cpu,omitempty"`
 }
 
 // RunBare measures the throughput of loops that do the mesh's work without its guarantees, next to the mesh itself. It needs Events.
 func RunBare(ctx context.Context, cfg Config) (Bare, error) {
-	b := newBench(cfg)
-	r := Bare{Events: cfg.Events, Concurrency: handlerConcurrency}
-	bareRelay := func(ctx context.Context, p *phase) error { return b.bareRelay(ctx, p, bareMarks, &r.BareRelay) }
-	bareEndToEnd := func(ctx context.Context, p *phase) error { return b.bareEndToEnd(ctx, p, &r.BareEndToEnd) }
-	raw := step{"raw", b.raw}
-	err := b.measure(ctx, raw, step{"relay", b.relay}, step{"bare_relay", bareRelay}, raw,
-		step{"bare_end_to_end", bareEndToEnd}, step{"end_to_end", b.endToEnd}, raw)
+	cfg.Phases = []string{"raw", "relay", "bare_relay", "end_to_end", "bare_end_to_end"}
+	r, err := Run(ctx, cfg)
 	if err != nil {
 		return Bare{}, err
 	}
-	published := b.result.RawPublish
-	r.BareEndToEndRatio, r.BareRelayRatio = round(r.BareEndToEnd/published, 3), round(r.BareRelay/published, 3)
-	r.EndToEndRatio, r.RelayRatio = round(b.result.EndToEnd/published, 3), round(b.result.Relay/published, 3)
-	r.EndToEndOfBare, r.RelayOfBare = round(b.result.EndToEnd/r.BareEndToEnd, 3), round(b.result.Relay/r.BareRelay, 3)
-	r.RawPublish, r.Relay, r.EndToEnd = round(published, 0), round(b.result.Relay, 0), round(b.result.EndToEnd, 0)
-	r.BareRelay, r.BareEndToEnd = round(r.BareRelay, 0), round(r.BareEndToEnd, 0)
-	r.Conditions = b.result.Conditions
-	return r, nil
+	return Bare{
+		BareEndToEndRatio: round(r.BareEndToEnd/r.RawPublish, 3), BareRelayRatio: round(r.BareRelay/r.RawPublish, 3),
+		EndToEndRatio: r.EndToEndRatio, RelayRatio: r.RelayRatio, EndToEndOfBare: r.EndToEndOfBare, RelayOfBare: r.RelayOfBare,
+		RawPublish: r.RawPublish, BareRelay: r.BareRelay, Relay: r.Relay, BareEndToEnd: r.BareEndToEnd, EndToEnd: r.EndToEnd,
+		Events: r.Events, Concurrency: r.Concurrency, Conditions: r.Conditions, Costs: r.Costs,
+	}, nil
 }
 
 // bareRelay has a bare loop publish a backlog that nobody handles.
@@ -56,12 +50,12 @@ func (b *bench) bareRelay(ctx context.Context, p *phase, way string, rate *float
 }
 
 // bareEndToEnd has bare loops take a backlog from its rows and back.
-func (b *bench) bareEndToEnd(ctx context.Context, p *phase, rate *float64) (err error) {
+func (b *bench) bareEndToEnd(ctx context.Context, p *phase) (err error) {
 	var handled atomic.Int64
 	if err := p.startBareHandlers(ctx, &handled); err != nil {
 		return fmt.Errorf("start bare handlers: %w", err)
 	}
-	*rate, err = b.settleBacklog(ctx, p, &handled, func(ctx context.Context) error { return p.startBareRelay(ctx, bareSettles) })
+	b.result.BareEndToEnd, err = b.settleBacklog(ctx, p, &handled, func(ctx context.Context) error { return p.startBareRelay(ctx, bareSettles) })
 	return err
 }
 

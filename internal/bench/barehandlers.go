@@ -60,7 +60,7 @@ func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64) er
 	if err != nil {
 		return fmt.Errorf("look up the handlers' durable: %w", err)
 	}
-	cc, err := durable.Consume(h.handle, jetstream.PullMaxMessages(2*handlerConcurrency), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second))
+	cc, err := durable.Consume(h.handle, jetstream.PullMaxMessages(2*p.Concurrency), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second))
 	if err != nil {
 		return fmt.Errorf("consume: %w", err)
 	}

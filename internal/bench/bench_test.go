@@ -47,6 +47,15 @@ func TestRatiosAreOverRawPublish(t *testing.T) {
 	}
 }
 
+func TestEachPhaseCanRunAlone(t *testing.T) {
+	for _, name := range Phases {
+		steps := newBench(Config{Payload: 2, Phases: []string{name}}).chosenSteps()
+		if len(steps) == 0 || slices.ContainsFunc(steps, func(s step) bool { return s.name != name }) {
+			t.Errorf("choosing %s runs %v", name, steps)
+		}
+	}
+}
+
 func TestTableShowsWhatJSONDoes(t *testing.T) {
 	r := Result{RawPublish: 123456, LatencyP50: 0.51}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Result]()) {

@@ -25,7 +25,7 @@ type Config struct {
 	Silence       time.Duration // after the latency phase, before one more event; default: none is written
 	Connections   int           // that writers use; sagas at once; requests at once to a receiver of webhooks
 	Rounds        int           // of writers; of sagas; of webhooks; of an end-to-end run without and with an admin API
-	Stored        int           // events that are in the outbox before an admin API starts
+	Stored        int           // events in the outbox before the measurement
 	Failures      int           // of them failed
 	Commands      int           // beside them, failed
 	Requests      int           // to an admin API, of each kind
@@ -33,6 +33,10 @@ type Config struct {
 	Ordered       int           // of these
 	Processes     int           // that run them,
 	Databases     int           // with an outbox each
+	Waiting       int           // rows whose consumers have no subscription
+	Phases        []string      // of Run; default DefaultPhases
+	Concurrency   int           // of the handlers; default DefaultConcurrency
+	SharedBuffers int           // MiB, of the private Postgres; default: Postgres's own
 	RoundTrip     time.Duration // added between both servers and the writers, relays and handlers; default: no proxy
 	Profiles      string        // folder for profiles of the processor's time; default: none are written
 	Progress      io.Writer     // a line for what happens and for each figure
@@ -42,14 +46,15 @@ type Config struct {
 const (
 	consumer = "bench"
 
-	// gcPercent is what docs/operations.md advises for processes with a small heap: of this one, with its raw loops and handlers.
+	// gcPercent is what docs/speed.md advises for processes with a small heap: of this one, with its raw loops and handlers.
 	gcPercent = 400
 
-	// handlerConcurrency is how many handlers run at once, and how many messages are fetched
+	// DefaultConcurrency is how many handlers run at once, and how many messages are fetched
 	// ahead: handlers that do nothing end at once, so it is the prefetch that counts.
-	handlerConcurrency = 512
+	DefaultConcurrency = 512
 
 	insertConnections = 16
+	fillConnections   = 2
 	insertMost        = 20_000 // transactions; more would only take longer
 	rawRounds         = 3
 	rawMost           = 200_000 // messages, which are made in memory

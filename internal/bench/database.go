@@ -41,6 +41,9 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 		if b.Databases > 0 { // each with a relay's pool and a connection of the run
 			settings["max_connections"] = strconv.Itoa(100 + 6*b.Databases)
 		}
+		if b.SharedBuffers > 0 {
+			settings["shared_buffers"] = fmt.Sprintf("%dMB", b.SharedBuffers)
+		}
 		private, err := postgres.Start(ctx, postgres.Config{Dir: dir, Durable: true, Settings: settings})
 		if err != nil {
 			return err
@@ -69,8 +72,9 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 	}
 
 	found, d := &b.result, &b.result.Durability
-	const settings = `select current_setting('server_version'), current_setting('fsync'), current_setting('synchronous_commit'), current_setting('full_page_writes')`
-	if err := b.pool.QueryRow(ctx, settings).Scan(&found.PostgresVersion, &d.Fsync, &d.SynchronousCommit, &d.FullPageWrites); err != nil {
+	const settings = `select current_setting('server_version'), current_setting('shared_buffers'),
+		current_setting('fsync'), current_setting('synchronous_commit'), current_setting('full_page_writes')`
+	if err := b.pool.QueryRow(ctx, settings).Scan(&found.PostgresVersion, &found.SharedBuffers, &d.Fsync, &d.SynchronousCommit, &d.FullPageWrites); err != nil {
 		return fmt.Errorf("read Postgres's settings: %w", err)
 	}
 	found.PostgresVersion, _, _ = strings.Cut(found.PostgresVersion, " ") // the rest names the package
@@ -142,12 +146,17 @@ func (b *bench) resetOutbox(ctx context.Context) error {
 	if _, err := conn.Exec(ctx, "drop schema if exists "+b.quotedSchema()+" cascade"); err != nil {
 		return fmt.Errorf("drop schema: %w", err)
 	}
+	b.firstRow = 0
 	return b.Schema.Migrate(ctx, conn.Conn())
 }
 
 // settleDisk leaves Postgres no work of the past to do while something is measured.
 func (b *bench) settleDisk(ctx context.Context) error {
-	if _, err := b.pool.Exec(ctx, "vacuum (analyze) "+b.table("outbox")); err != nil {
+	command := "vacuum (analyze) "
+	if b.noVacuum {
+		command = "analyze "
+	}
+	if _, err := b.pool.Exec(ctx, command+b.table("outbox")); err != nil {
 		return fmt.Errorf("vacuum: %w", err)
 	}
 	_, err := b.pool.Exec(ctx, "checkpoint")

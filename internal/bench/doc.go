@@ -23,8 +23,22 @@
 //	                   second does not count. Percentiles are those of all samples.
 //	silence_ms         the latency of one event after an idle time, when the relay sleeps
 //	                   and the commit wakes it.
+//	write_cost_ratio   transactions with a business row and an event, on 16 connections: the
+//	                   rate with a plain insert into the outbox over the rate with Write.
+//	                   Median of 15 pairs of turns. No relay runs.
+//	once_per_s         a backlog of at most 20,000 events, with default settings: from the
+//	ordered_per_s      first handler to the last, or for Duration if that is shorter.
+//	start_s            from connecting to NATS until 20 new subscriptions all ask for messages.
+//	takeover*_s        from the signal to a relay that has just drained N events until a
+//	                   standby has brought a new event to its handler. The standby has just
+//	                   asked for the lease, so it waits a whole interval for its next try.
+//	cpu                CPU time of each process from the relay's start to the end of the
+//	                   phase's clock, over N. The relay phase leaves out rows marked later.
 //
-// No figure includes starting processes or connecting. The two ratios are over
+// With a RoundTrip, writers, relays, handlers and bare loops go through delaying proxies in this
+// process. The raw loops do not.
+//
+// No rate includes starting processes or connecting. The two ratios are over
 // raw_publish_per_s. max_rss_mb is the largest resident size, in MiB, that any of the
 // relay's processes reached.
 //
@@ -36,6 +50,7 @@
 //   - [RunSteady]: throughput, latency and backlog in each interval of an open-loop load, and the
 //     disk space of an event. An interval's latencies are those of the events due in it. Its
 //     settled events and final backlog are computed from the rows' timestamps.
+//   - [RunAged]: end_to_end_per_s beside many settled or waiting rows, and in a new outbox.
 //   - [RunWriters]: the throughput that writers of single events lose by waking the relay.
 //   - [RunAlways]: a backlog on a NATS server that flushes before it acks, compared with a bare
 //     loop and a plain publisher of atomic batches. It is timed like raw_publish_per_s.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"jetmesh/mesh"
@@ -14,7 +15,7 @@ import (
 func (p *phase) startHandlers(ctx context.Context, fn mesh.Handler) error {
 	stop, err := p.runHandlers(ctx, fn)
 	if err == nil {
-		p.stops = append(p.stops, stop)
+		p.stops, p.stopHandlers = append(p.stops, stop), stop
 	}
 	return err
 }
@@ -33,13 +34,24 @@ func (p *phase) makeDurable(ctx context.Context) error {
 func (p *phase) runHandlers(ctx context.Context, fn mesh.Handler) (stop func() error, err error) {
 	return p.runSubscription(ctx, func(*mesh.Mesh) mesh.Subscription {
 		sub := mesh.OnRaw(consumer, mesh.AnyType, fn)
-		sub.Concurrency = handlerConcurrency
+		sub.Concurrency = p.Concurrency
 		return sub
 	})
 }
 
 // runSubscription runs the events' owner on a separate mesh.
 func (p *phase) runSubscription(ctx context.Context, subscribe func(*mesh.Mesh) mesh.Subscription) (stop func() error, err error) {
+	if stop, err = p.runMesh(ctx, func(m *mesh.Mesh) { m.Handle(subscribe(m)) }); err != nil {
+		return nil, err
+	}
+	if err := p.awaitPull(ctx, consumer); err != nil {
+		return nil, errors.Join(err, stop())
+	}
+	return stop, nil
+}
+
+// runMesh runs a mesh on a connection of its own.
+func (p *phase) runMesh(ctx context.Context, register func(*mesh.Mesh)) (stop func() error, err error) {
 	nc, err := mesh.Connect(p.service.natsURL)
 	if err != nil {
 		return nil, err
@@ -49,7 +61,7 @@ func (p *phase) runSubscription(ctx context.Context, subscribe func(*mesh.Mesh) 
 		nc.Close()
 		return nil, err
 	}
-	m.Handle(subscribe(m))
+	register(m)
 
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan error, 1)
@@ -60,21 +72,21 @@ func (p *phase) runSubscription(ctx context.Context, subscribe func(*mesh.Mesh) 
 		}
 		ended <- err
 	}()
-	stop = func() error {
+	return sync.OnceValue(func() error {
 		cancel()
 		err := <-ended
 		nc.Close()
 		return err
-	}
-	err = await(ctx, "the handlers to begin", 5*time.Millisecond, func() (int, error) {
-		info, err := p.ownerInfo(ctx)
+	}), nil
+}
+
+// awaitPull waits until a subscription asks for messages.
+func (b *bench) awaitPull(ctx context.Context, name string) error {
+	return await(ctx, "the handlers to begin", 5*time.Millisecond, func() (int, error) {
+		info, err := b.ownerInfo(ctx, name)
 		if err != nil || info != nil && info.NumWaiting > 0 {
 			return 0, err
 		}
 		return 1, nil
 	})
-	if err != nil {
-		return nil, errors.Join(err, stop())
-	}
-	return stop, nil
 }

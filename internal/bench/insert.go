@@ -2,60 +2,67 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
+	"golang.org/x/sync/errgroup"
 
 	"jetmesh/mesh"
 )
 
 // insert measures transactions of one event each.
-func (b *bench) insert(ctx context.Context, _ *phase) error {
-	conns := make([]*pgxpool.Conn, insertConnections)
-	for i := range conns {
+func (b *bench) insert(ctx context.Context, _ *phase) (err error) {
+	if err := b.warmPool(ctx); err != nil {
+		return err
+	}
+	commit := func(key string, n int) (float64, error) {
+		return commitWhile(func(i int) bool { return i < n }, func(i int) error { return b.write(ctx, b.service.pool, b.event(key, i)) })
+	}
+	if _, err := commit("warm", insertConnections); err != nil { // prepares the statement
+		return err
+	}
+	if err := b.settleDisk(ctx); err != nil {
+		return err
+	}
+	if b.result.Insert, err = commit("insert", min(b.Events, insertMost)); err != nil {
+		return err
+	}
+	b.say("insert_per_s %.0f", b.result.Insert)
+	return nil
+}
+
+// warmPool opens the service's connections before a clock starts.
+func (b *bench) warmPool(ctx context.Context) error {
+	for range insertConnections {
 		conn, err := b.service.pool.Acquire(ctx)
 		if err != nil {
 			return fmt.Errorf("connect to Postgres: %w", err)
 		}
 		defer conn.Release()
-		conns[i] = conn
-		if err := b.write(ctx, conn, b.event("warm", i)); err != nil { // prepares the statement
-			return err
-		}
 	}
-	if err := b.settleDisk(ctx); err != nil {
-		return err
-	}
-	events := min(b.Events, insertMost)
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	errs := make([]error, len(conns))
+	return nil
+}
+
+// commitWhile runs numbered transactions, insertConnections at a time, and returns their rate.
+func commitWhile(more func(i int) bool, commit func(i int) error) (float64, error) {
+	var next, done atomic.Int64
+	group, failed := errgroup.WithContext(context.Background())
 	began := time.Now()
-	for i, conn := range conns {
-		wg.Go(func() {
-			for errs[i] == nil {
-				n := int(next.Add(1) - 1)
-				if n >= events {
-					return
+	for range insertConnections {
+		group.Go(func() error {
+			for i := int(next.Add(1) - 1); more(i) && failed.Err() == nil; i = int(next.Add(1) - 1) {
+				if err := commit(i); err != nil {
+					return err
 				}
-				errs[i] = b.write(ctx, conn, b.event("insert", n))
+				done.Add(1)
 			}
-			next.Store(int64(events)) // the others need not go on
+			return nil
 		})
 	}
-	wg.Wait()
-	took := time.Since(began)
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	b.result.Insert = perSecond(events, took)
-	b.say("insert_per_s %.0f", b.result.Insert)
-	return nil
+	err := group.Wait()
+	return perSecond(int(done.Load()), time.Since(began)), err
 }
 
 type beginner interface {
@@ -72,20 +79,29 @@ func (b *bench) write(ctx context.Context, db beginner, e mesh.Event) error {
 
 // fill commits a backlog of n events.
 func (b *bench) fill(ctx context.Context, phase string, n int) error {
+	first := int(b.firstRow) // keeps the keys of several backlogs apart
+	return b.fillWith(ctx, n, func(i int) mesh.Event { return b.event(phase, first+i) })
+}
+
+func (b *bench) fillWith(ctx context.Context, n int, event func(i int) mesh.Event) error {
 	const most, mostBytes = 500, 8 << 20
 	batch := max(1, min(most, mostBytes/b.Payload))
-	for from := 0; from < n; from += batch {
+	group, filling := errgroup.WithContext(ctx)
+	group.SetLimit(fillConnections)
+	for from := 0; from < n && filling.Err() == nil; from += batch {
 		var events []mesh.Event
 		for i := from; i < min(from+batch, n); i++ {
-			events = append(events, b.event(phase, i))
+			events = append(events, event(i))
 		}
-		err := pgx.BeginFunc(ctx, b.pool, func(tx pgx.Tx) error {
-			_, err := b.Schema.WriteMany(ctx, tx, events)
-			return err
+		group.Go(func() error {
+			return pgx.BeginFunc(filling, b.pool, func(tx pgx.Tx) error {
+				_, err := b.Schema.WriteMany(filling, tx, events)
+				return err
+			})
 		})
-		if err != nil {
-			return err
-		}
+	}
+	if err := group.Wait(); err != nil {
+		return err
 	}
 	b.say("a backlog of %d events is committed", n)
 	return b.settleDisk(ctx)

@@ -61,7 +61,8 @@ type phase struct {
 	watch sync.WaitGroup
 	stops []func() error
 
-	stopRelay func() error // ends it before the phase does
+	relayProcess            *process     // the latest
+	stopRelay, stopHandlers func() error // end the latest before the phase does
 }
 
 func (p *phase) end() error {
@@ -97,14 +98,14 @@ func (p *phase) profile() (stop func() error, err error) {
 
 // startRelay starts `jetmesh serve`.
 func (p *phase) startRelay(ctx context.Context) error {
-	return p.startRelayProcess(ctx, "jetmesh serve: ready", "serve", "--max-lag", "10000000") // nobody takes its backlog
+	return p.startRelayProcess(ctx, "jetmesh serve: ready", "serve", "--log-level", "info", "--max-lag", "10000000") // nobody takes its backlog
 }
 
 // startRelayProcess starts a command of this program that relays.
 func (p *phase) startRelayProcess(ctx context.Context, ready string, args ...string) error {
-	_, stop, err := p.startServing(ctx, "relay", ready, args...)
+	r, stop, err := p.startServing(ctx, "relay", ready, args...)
 	if err == nil {
-		p.stopRelay = stop
+		p.relayProcess, p.stopRelay = r, stop
 	}
 	return err
 }
@@ -124,7 +125,7 @@ func (p *phase) startServing(ctx context.Context, who, ready string, args ...str
 	var wanted atomic.Bool
 	p.watch.Go(func() {
 		<-r.done
-		if !wanted.Load() {
+		if !wanted.Load() && !r.killed.Load() {
 			p.fail(fmt.Errorf("the %s ended: %w", who, r.failure()))
 		}
 	})

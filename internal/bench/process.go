@@ -22,6 +22,7 @@ type process struct {
 	done   chan struct{} // closed when it has ended
 	err    error         // how; valid after done
 	peak   atomic.Int64  // largest resident size so far, in bytes
+	killed atomic.Bool   // on purpose
 	output output
 }
 
@@ -97,10 +98,17 @@ func (p *process) stop() error {
 		<-p.done
 		return fmt.Errorf("killed, because it did not end within %s", stopWithin)
 	}
-	if p.err != nil {
+	if p.err != nil && !p.killed.Load() {
 		return p.failure()
 	}
 	return nil
+}
+
+// kill ends the process as a crash would.
+func (p *process) kill() {
+	p.notePeak(livePeak(p.cmd.Process.Pid))
+	p.killed.Store(true)
+	_ = p.cmd.Process.Kill() // fails only if it has ended
 }
 
 // failure reports the process's exit and last output.

@@ -11,7 +11,7 @@ import (
 
 // rawConsume consumes and acks the n messages that are there.
 func (b *bench) rawConsume(ctx context.Context, n int) (float64, error) {
-	owner, err := b.ownerInfo(ctx)
+	owner, err := b.ownerInfo(ctx, consumer)
 	if err != nil {
 		return 0, err
 	}
@@ -33,7 +33,7 @@ func (b *bench) rawConsume(ctx context.Context, n int) (float64, error) {
 			default:
 			}
 		}
-	}, jetstream.PullMaxMessages(handlerConcurrency), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second))
+	}, jetstream.PullMaxMessages(b.Concurrency), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second))
 	if err != nil {
 		return 0, fmt.Errorf("consume: %w", err)
 	}

@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// Result is what Run measured, and under which conditions. Scripts read the JSON keys.
+// Result is what Run measured, and under which conditions. Scripts read the JSON keys. The figures of a phase that did not run
+// are 0 or absent.
 type Result struct {
 	RawPublish     float64 `json:"raw_publish_per_s" about:"messages published and acked, by a plain asynchronous publisher"`
 	RawConsume     float64 `json:"raw_consume_per_s" about:"messages consumed and acked, by a plain consumer"`
@@ -24,7 +25,19 @@ type Result struct {
 	EndToEndRatio  float64 `json:"end_to_end_ratio" about:"end_to_end_per_s over raw_publish_per_s"`
 	LatencyP50     float64 `json:"latency_p50_ms" about:"from commit to handler, median"`
 	LatencyP99     float64 `json:"latency_p99_ms" about:"from commit to handler, 99th percentile"`
-	Silence        float64 `json:"silence_ms" about:"from commit to handler, of the first event after a silence; 0: none was kept"`
+	Silence        float64 `json:"silence_ms" about:"latency of the first event after a silence; 0: not measured"`
+	BareRelay      float64 `json:"bare_relay_per_s,omitempty" about:"relay_per_s of a loop without guarantees"`
+	BareEndToEnd   float64 `json:"bare_end_to_end_per_s,omitempty" about:"end_to_end_per_s of loops without guarantees"`
+	RelayOfBare    float64 `json:"relay_of_bare,omitempty" about:"relay_per_s over bare_relay_per_s"`
+	EndToEndOfBare float64 `json:"end_to_end_of_bare,omitempty" about:"end_to_end_per_s over bare_end_to_end_per_s"`
+	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and outbox.Write"`
+	PlainInsert    float64 `json:"plain_insert_per_s,omitempty" about:"the same with a plain insert into the outbox"`
+	WriteCost      float64 `json:"write_cost_ratio,omitempty" about:"time with Write over time with a plain insert"`
+	Once           float64 `json:"once_per_s,omitempty" about:"events handled by Once, with default settings"`
+	Ordered        float64 `json:"ordered_per_s,omitempty" about:"events of one ordered aggregate handled"`
+	Start          float64 `json:"start_s,omitempty" about:"until 20 new subscriptions all wait for events"`
+	Takeover       float64 `json:"takeover_s,omitempty" about:"from SIGTERM of the active relay to the next handled event"`
+	TakeoverKill   float64 `json:"takeover_kill_s,omitempty" about:"the same from SIGKILL"`
 	MaxRSS         float64 `json:"max_rss_mb" about:"MiB, largest resident size of the relay's process"`
 	DedupeWindow   string  `json:"dedupe_window" about:"duplicate window of the events stream"`
 	Events         int     `json:"events" about:"in each throughput phase"`
@@ -34,15 +47,17 @@ type Result struct {
 	SilenceSeconds float64 `json:"silence_seconds" about:"idle time before silence_ms is measured"`
 	Connections    int     `json:"insert_connections" about:"that insert_per_s uses"`
 	Conditions
+	Costs []Cost `json:"cpu,omitempty"`
 }
 
 // Conditions describe the environment of every run.
 type Conditions struct {
 	Payload         int    `json:"payload" about:"bytes of each event, without headers"`
-	CPUs            int    `json:"cpus" about:"of this machine"`
+	CPUs            int    `json:"cpus" about:"that this run may use"`
 	GoVersion       string `json:"go_version" about:"Go release that built this program"`
 	GCPercent       int    `json:"gogc" about:"GOGC of the process that runs handlers and raw loops"`
 	PostgresVersion string `json:"postgres_version" about:""`
+	SharedBuffers   string `json:"shared_buffers" about:"Postgres setting"`
 	Durability
 	NATSVersion      string  `json:"nats_version" about:"server in a process of its own, over TCP loopback"`
 	NATSSyncInterval string  `json:"nats_sync_interval" about:"as found"`
@@ -53,7 +68,8 @@ type Conditions struct {
 func (r *Result) finish() {
 	r.RelayRatio = round(r.Relay/r.RawPublish, 3)
 	r.EndToEndRatio = round(r.EndToEnd/r.RawPublish, 3)
-	for _, rate := range []*float64{&r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd} {
+	r.RelayOfBare, r.EndToEndOfBare = round(r.Relay/r.BareRelay, 3), round(r.EndToEnd/r.BareEndToEnd, 3)
+	for _, rate := range []*float64{&r.BareRelay, &r.BareEndToEnd, &r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd} {
 		*rate = round(*rate, 0)
 	}
 	for _, latency := range []*float64{&r.LatencyP50, &r.LatencyP99, &r.Silence} {

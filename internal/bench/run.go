@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/google/uuid"
@@ -35,6 +38,8 @@ type bench struct {
 	mesh         *mesh.Mesh // runs nothing
 	source       string     // of the raw loops' events
 	payload      []byte
+	firstRow     int64       // seq at which the present backlog begins
+	noVacuum     bool        // leave the outbox to autovacuum
 	syncAlways   bool        // NATS flushes before it acks
 	monitor      int         // NATS monitoring port; 0 turns it off
 	restarts     atomic.Bool // NATS may end, and begin again
@@ -52,23 +57,48 @@ type step struct {
 	run  func(context.Context, *phase) error
 }
 
+// Phases are the phases that Run knows, and DefaultPhases those that it runs unless others are chosen.
+var (
+	DefaultPhases = []string{"insert", "raw", "relay", "end_to_end", "latency"}
+	Phases        = slices.Concat(DefaultPhases, []string{"bare_relay", "bare_end_to_end", "write", "once", "ordered", "start", "takeover", "takeover_kill"})
+)
+
+// chosenSteps puts the chosen phases in an order in which compared ones are neighbours.
+func (b *bench) chosenSteps() []step {
+	chosen := b.Phases
+	if len(chosen) == 0 {
+		chosen = DefaultPhases
+	}
+	raw := step{"raw", b.raw}
+	return slices.DeleteFunc([]step{
+		{"insert", b.insert}, {"write", b.writeOverhead},
+		raw, {"relay", b.relay},
+		{"bare_relay", func(ctx context.Context, p *phase) error { return b.bareRelay(ctx, p, bareMarks, &b.result.BareRelay) }},
+		raw, {"bare_end_to_end", b.bareEndToEnd}, {"end_to_end", b.endToEnd},
+		raw, {"once", b.once}, {"ordered", b.ordered}, {"start", b.startSubscriptions},
+		{"takeover", b.takeoverAfterStop}, {"takeover_kill", b.takeoverAfterKill}, {"latency", b.latency},
+	}, func(s step) bool { return !slices.Contains(chosen, s.name) })
+}
+
 // Run measures throughput, latency and memory, one phase after the other; it needs Events, Rate and Duration. Servers,
 // processes and folders that it starts are gone when it returns, also when ctx ends early.
 func Run(ctx context.Context, cfg Config) (Result, error) {
 	b := newBench(cfg)
-	raw := step{"raw", b.raw}
-	err := b.measure(ctx, step{"insert", b.insert}, raw, step{"relay", b.relay}, raw, step{"end_to_end", b.endToEnd}, raw, step{"latency", b.latency})
+	err := b.measure(ctx, b.chosenSteps()...)
 	if err != nil {
 		return Result{}, err
 	}
-	for _, peak := range b.peaks {
-		b.result.MaxRSS = max(b.result.MaxRSS, peak)
+	for name, peak := range b.peaks {
+		if !strings.HasPrefix(name, "bare_") {
+			b.result.MaxRSS = max(b.result.MaxRSS, peak)
+		}
 	}
 	b.result.finish()
 	return b.result, nil
 }
 
 func newBench(cfg Config) *bench {
+	cfg.Concurrency = cmp.Or(cfg.Concurrency, DefaultConcurrency)
 	return &bench{Config: cfg, source: uuid.NewString(), payload: payload(cfg.Payload), peaks: map[string]float64{}}
 }
 
@@ -101,7 +131,7 @@ func (b *bench) start(ctx context.Context) error {
 	b.closers = append(b.closers, func() error { return os.RemoveAll(dir) })
 	b.result.Events, b.result.Payload, b.result.Rate, b.result.Seconds = b.Events, b.Payload, b.Rate, b.Duration.Seconds()
 	b.result.SilenceSeconds = b.Silence.Seconds()
-	b.result.Concurrency, b.result.Connections = handlerConcurrency, insertConnections
+	b.result.Concurrency, b.result.Connections = b.Concurrency, insertConnections
 	b.result.CPUs, b.result.GoVersion, b.result.GCPercent = runtime.NumCPU(), runtime.Version(), gcPercent
 	if err := b.startPostgres(ctx, filepath.Join(dir, "postgres")); err != nil {
 		return err

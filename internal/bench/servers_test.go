@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"slices"
@@ -137,7 +138,7 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	b.mustExec(t, `update mesh.outbox set updated_at = now()`)
 	b.mustExec(t, `update mesh.outbox set consumer = 'other'`) // touches an index
 	var s Storage
-	if err := b.storage(t.Context(), n, &s); err != nil {
+	if err := errors.Join(b.storage(t.Context(), n, &s), b.indexBloat(t.Context(), &s)); err != nil {
 		t.Fatal(err)
 	}
 	if s.Updates != 2 || s.HOTShare <= 0 || s.HOTShare > 0.5 || s.TableBytes < 100 || s.IndexBytes < 100 || s.IndexBloat < 1 {
@@ -145,6 +146,31 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	}
 	if logged, err := b.logSince(t.Context(), log); err != nil || logged < n*100 {
 		t.Errorf("%.0f bytes of log, %v", logged, err)
+	}
+}
+
+func TestOldRowsLeaveTheOutboxItsIndexesAndOptions(t *testing.T) {
+	t.Parallel()
+	b := onPostgres(t)
+	b.Stored, b.Waiting = 30, 7
+	ask := func(query string) (answer string) {
+		t.Helper()
+		if err := b.pool.QueryRow(t.Context(), query).Scan(&answer); err != nil {
+			t.Fatal(err)
+		}
+		return answer
+	}
+	const shape = `select string_agg(line, '; ' order by line) from (select indexdef from pg_indexes where tablename = 'outbox'
+		union all select unnest(reloptions) from pg_class where relname = 'outbox') x (line) where line <> 'autovacuum_enabled=on'`
+	before := ask(shape)
+	if err := b.fillOld(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if after := ask(shape); after != before {
+		t.Errorf("before: %s\nafter: %s", before, after)
+	}
+	if got := ask(`select count(settled_at) || ' settled, ' || count(tracked_status) || ' waiting' from mesh.outbox`); got != "30 settled, 7 waiting" {
+		t.Error(got)
 	}
 }
 

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -28,6 +29,7 @@ type Steady struct {
 	FirstBacklog int     `json:"first_backlog" about:"rows not settled at the end of the first part"`
 	LastBacklog  int     `json:"last_backlog" about:"the same of the last part"`
 	Late         float64 `json:"late_ms" about:"the longest that a transaction was behind its schedule"`
+	Aging
 	Storage
 	TableGrowth float64 `json:"table_growth" about:"table bytes per event of the last part over the first"`
 	IndexGrowth float64 `json:"index_growth" about:"index bytes per event of the last part over the first"`
@@ -55,6 +57,7 @@ type SteadyPart struct {
 
 // RunSteady measures whether a mesh at work stays as fast as it began. It needs Duration and Interval, of which the first holds
 // the second at least twice, and a Rate; or Events, and takes half of the rate at which so many are written and settled.
+// With Rounds it then compares backlogs of Events in the used outbox and in a new one.
 func RunSteady(ctx context.Context, cfg Config) (Steady, error) {
 	b := newBench(cfg)
 	var r Steady
@@ -62,11 +65,14 @@ func RunSteady(ctx context.Context, cfg Config) (Steady, error) {
 	if cfg.Rate == 0 {
 		steps = append([]step{{"full_load", func(ctx context.Context, p *phase) error { return b.fullLoad(ctx, p, &r.FullLoad) }}}, steps...)
 	}
+	if cfg.Rounds > 0 {
+		steps = append(steps, b.freshStep(&r.Aging))
+	}
 	if err := b.measure(ctx, steps...); err != nil {
 		return Steady{}, err
 	}
 	r.FullLoad, r.MaxRSS, r.Conditions = round(r.FullLoad, 0), round(b.peaks["steady"], 1), b.result.Conditions
-	r.Concurrency, r.Connections = handlerConcurrency, insertConnections
+	r.Concurrency, r.Connections = b.Concurrency, insertConnections
 	return r, nil
 }
 
@@ -81,7 +87,7 @@ func (b *bench) fullLoad(ctx context.Context, p *phase, rate *float64) error {
 	if _, err := b.writeScheduled(ctx, w, s, began); err != nil {
 		return err
 	}
-	if err := b.awaitSettled(ctx, w); err != nil {
+	if err := b.awaitSettled(ctx, w.left); err != nil {
 		return err
 	}
 	*rate = float64(s.total()-1) / time.Since(began).Seconds()
@@ -116,7 +122,7 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 	if err != nil {
 		return err
 	}
-	if err := b.awaitSettled(ctx, w); err != nil {
+	if err := b.awaitSettled(ctx, w.left); err != nil {
 		return err
 	}
 	if r.WALBytes, err = b.logSince(ctx, log); err != nil {
@@ -131,10 +137,19 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 		return err
 	}
 	r.compare()
-	if err := p.stopRelay(); err != nil { // it would wait for the indexes
+	if err := errors.Join(p.stopRelay(), p.stopHandlers()); err != nil {
 		return err
 	}
-	return b.storage(ctx, s.total(), &r.Storage)
+	if err := b.storage(ctx, s.total(), &r.Storage); err != nil {
+		return err
+	}
+	if b.Rounds > 0 {
+		b.noVacuum = true // a vacuum would remove the wear that is measured
+		if r.Aged, err = b.backlogs(ctx, p); err != nil {
+			return err
+		}
+	}
+	return b.indexBloat(ctx, &r.Storage)
 }
 
 // runSchedule writes all events and looks, whenever a part begins or the last one ends, at how large the outbox is.
@@ -173,9 +188,9 @@ func (b *bench) runSchedule(ctx context.Context, w *stopwatch, s schedule, began
 	return sizes, late, err
 }
 
-// awaitSettled waits until every event of a stopwatch is handled, and its row settled.
-func (b *bench) awaitSettled(ctx context.Context, w *stopwatch) error {
-	if err := await(ctx, "events to be handled", 10*time.Millisecond, w.left); err != nil {
+// awaitSettled waits until every event is handled, and its row settled.
+func (b *bench) awaitSettled(ctx context.Context, unhandled func() (int, error)) error {
+	if err := await(ctx, "events to be handled", 10*time.Millisecond, unhandled); err != nil {
 		return err
 	}
 	if err := b.awaitAcks(ctx); err != nil {

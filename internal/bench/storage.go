@@ -31,7 +31,7 @@ func (b *bench) size(ctx context.Context) (s size, err error) {
 	return s, nil
 }
 
-// storage fills in all but the log. It makes the indexes anew.
+// storage fills in the sizes and statistics.
 func (b *bench) storage(ctx context.Context, events int, s *Storage) error {
 	before, err := b.size(ctx)
 	if err != nil {
@@ -40,17 +40,23 @@ func (b *bench) storage(ctx context.Context, events int, s *Storage) error {
 	if err := b.statistics(ctx, events, s); err != nil {
 		return err
 	}
+	s.TableBytes, s.IndexBytes = round(float64(before.table)/float64(events), 0), round(float64(before.indexes)/float64(events), 0)
+	b.say("per event %.0f bytes of the table, %.0f of indexes, %.0f of the log", s.TableBytes, s.IndexBytes, s.WALBytes)
+	return nil
+}
+
+// indexBloat rebuilds the indexes to compare their sizes.
+func (b *bench) indexBloat(ctx context.Context, s *Storage) error {
+	before, err := b.size(ctx)
+	if err != nil {
+		return err
+	}
 	if _, err := b.pool.Exec(ctx, `reindex table `+b.table("outbox")); err != nil {
 		return fmt.Errorf("reindex: %w", err)
 	}
 	after, err := b.size(ctx)
-	if err != nil {
-		return err
-	}
-	s.TableBytes, s.IndexBytes = round(float64(before.table)/float64(events), 0), round(float64(before.indexes)/float64(events), 0)
 	s.IndexBloat = round(float64(before.indexes)/float64(after.indexes), 3)
-	b.say("per event %.0f bytes of the table, %.0f of indexes (%.3f of their size made anew), %.0f of the log", s.TableBytes, s.IndexBytes, s.IndexBloat, s.WALBytes)
-	return nil
+	return err
 }
 
 // statistics reads Postgres's own. An idle session reports to them with a delay of some seconds, one that ends at once. It

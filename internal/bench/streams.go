@@ -110,9 +110,9 @@ func (b *bench) events(ctx context.Context) (jetstream.Stream, error) {
 	return s, nil
 }
 
-// ownerInfo is the state of the handlers' durable; nil while it does not exist.
-func (b *bench) ownerInfo(ctx context.Context) (*jetstream.ConsumerInfo, error) {
-	c, err := b.js.Consumer(ctx, b.mesh.Names.EventsStream(), b.mesh.Names.OwnerDurable(consumer))
+// ownerInfo is the state of a subscription's durable; nil while it does not exist.
+func (b *bench) ownerInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
+	c, err := b.js.Consumer(ctx, b.mesh.Names.EventsStream(), b.mesh.Names.OwnerDurable(name))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return nil, nil
 	}

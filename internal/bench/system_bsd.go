@@ -28,3 +28,5 @@ func endedPeak(state *os.ProcessState) int64 {
 func processorTime(int) (time.Duration, error) {
 	return 0, errors.New("this system does not report the CPU time of a running process: use Linux")
 }
+
+func ownProcessorTime() time.Duration { return 0 }

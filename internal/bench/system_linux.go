@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -62,4 +63,11 @@ func processorTime(pid int) (time.Duration, error) {
 		return 0, fmt.Errorf("read the processor's time of process %d: there is none in /proc", pid)
 	}
 	return time.Duration(ticks) * tick, nil
+}
+
+// ownProcessorTime returns the CPU time of this process without its children.
+func ownProcessorTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for wrong arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

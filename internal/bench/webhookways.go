@@ -164,7 +164,7 @@ func (w *webhooks) deliver(ctx context.Context, cfg webhook.Config, stuck int) (
 		return nil, err
 	}
 	err = await(ctx, "events to be delivered", 10*time.Millisecond, func() (int, error) {
-		info, err := w.ownerInfo(ctx)
+		info, err := w.ownerInfo(ctx, consumer)
 		if err != nil {
 			return 0, err
 		}

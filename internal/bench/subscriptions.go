@@ -1,0 +1,116 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+)
+
+const (
+	slowBacklog = 20_000 // events, at most, for Once and for an ordered aggregate
+	startedSubs = 20
+)
+
+// once measures empty handlers that note each event in the inbox.
+func (b *bench) once(ctx context.Context, p *phase) (err error) {
+	if err := b.warmPool(ctx); err != nil {
+		return err
+	}
+	var t tally
+	sub := b.Schema.OnceRaw(b.service.pool, consumer, mesh.AnyType, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error {
+		return t.handle(ctx, d)
+	})
+	b.result.Once, err = p.handleBacklog(ctx, sub, &t, func(i int) mesh.Event { return b.event(p.name, i) })
+	return err
+}
+
+// ordered measures an ordered subscription whose events all belong to one aggregate.
+func (b *bench) ordered(ctx context.Context, p *phase) (err error) {
+	var t tally
+	sub := mesh.OnRaw(consumer, mesh.AnyType, t.handle)
+	sub.Ordered = true
+	b.result.Ordered, err = p.handleBacklog(ctx, sub, &t, func(i int) mesh.Event {
+		e := b.event(p.name, i)
+		e.AggregateID = "ORDER-0"
+		return e
+	})
+	return err
+}
+
+// handleBacklog returns the rate of a subscription's handlers. It stops after Duration, since distant servers allow few events a second.
+func (p *phase) handleBacklog(ctx context.Context, sub mesh.Subscription, t *tally, event func(int) mesh.Event) (float64, error) {
+	stop, err := p.runSubscription(ctx, func(*mesh.Mesh) mesh.Subscription { return sub })
+	if err != nil {
+		return 0, err
+	}
+	p.stops = append(p.stops, stop)
+	n := min(p.Events, slowBacklog)
+	if err := p.fillWith(ctx, n, event); err != nil {
+		return 0, err
+	}
+	if err := p.startRelay(ctx); err != nil {
+		return 0, err
+	}
+	var rate float64
+	err = await(ctx, "events to be handled", 10*time.Millisecond, func() (int, error) {
+		handled, took := t.read()
+		if rate = round(perSecond(handled-1, took), 0); took >= p.Duration {
+			return 0, nil
+		}
+		return max(0, n-handled), nil
+	})
+	if err == nil {
+		p.say("%s_per_s %.0f", p.name, rate)
+	}
+	return rate, err
+}
+
+// A tally counts the calls of a handler.
+type tally struct {
+	mu          sync.Mutex
+	calls       int
+	first, last time.Time
+}
+
+func (t *tally) handle(context.Context, mesh.Delivery[[]byte]) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.last = time.Now(); t.calls == 0 {
+		t.first = t.last
+	}
+	t.calls++
+	return nil
+}
+
+func (t *tally) read() (calls int, firstToLast time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.calls, t.last.Sub(t.first)
+}
+
+// startSubscriptions measures the first start of a process with several subscriptions.
+func (b *bench) startSubscriptions(ctx context.Context, p *phase) error {
+	began := time.Now()
+	stop, err := p.runMesh(ctx, func(m *mesh.Mesh) {
+		for i := range startedSubs {
+			m.Handle(mesh.OnRaw(fmt.Sprintf("%s-%d", consumer, i), mesh.AnyType, new(tally).handle))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	p.stops = append(p.stops, stop)
+	for i := range startedSubs {
+		if err := b.awaitPull(ctx, fmt.Sprintf("%s-%d", consumer, i)); err != nil {
+			return err
+		}
+	}
+	b.result.Start = round(time.Since(began).Seconds(), 3)
+	b.say("start_s %.3f", b.result.Start)
+	return nil
+}

@@ -1,0 +1,78 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"jetmesh/mesh"
+)
+
+func (b *bench) takeoverAfterStop(ctx context.Context, p *phase) (err error) {
+	b.result.Takeover, err = p.takeover(ctx, func(*process) {})
+	return err
+}
+
+func (b *bench) takeoverAfterKill(ctx context.Context, p *phase) (err error) {
+	b.result.TakeoverKill, err = p.takeover(ctx, (*process).kill)
+	return err
+}
+
+// takeover returns the seconds from the signal to the active relay until a standby has brought a new event to its handler.
+// The active relay has just drained a backlog, and some consumers have no subscription: both are work for its successor.
+func (p *phase) takeover(ctx context.Context, beforeStop func(active *process)) (float64, error) {
+	next := p.event("next", 0)
+	var handled, nextHandled atomic.Int64
+	err := p.startHandlers(ctx, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if handled.Add(1); d.IdempotencyKey == next.IdempotencyKey {
+			nextHandled.Store(1)
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	if _, err := p.pool.Exec(ctx, p.schemaSQL(oldRows), 1, absentConsumers, 0, consumer, absentConsumers); err != nil {
+		return 0, fmt.Errorf("write events that wait: %w", err)
+	}
+	if err := p.fill(ctx, p.name, p.Events); err != nil {
+		return 0, err
+	}
+	if err := p.startRelay(ctx); err != nil {
+		return 0, err
+	}
+	if err := p.awaitSettled(ctx, func() (int, error) { return max(0, p.Events-int(handled.Load())), nil }); err != nil {
+		return 0, err
+	}
+	active, stopActive := p.relayProcess, p.stopRelay
+	if err := p.startRelay(ctx); err != nil {
+		return 0, err
+	}
+	// A relay says that it is ready before it asks for the lease.
+	err = await(ctx, "the second relay to stand by", 5*time.Millisecond, func() (int, error) {
+		if strings.Contains(p.relayProcess.output.tail(), "waiting to take over") {
+			return 0, nil
+		}
+		return 1, nil
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	began := time.Now()
+	beforeStop(active)
+	if err := stopActive(); err != nil {
+		return 0, err
+	}
+	if err := p.write(ctx, p.pool, next); err != nil {
+		return 0, err
+	}
+	if err := await(ctx, "the standby to take over", 5*time.Millisecond, func() (int, error) { return 1 - int(nextHandled.Load()), nil }); err != nil {
+		return 0, err
+	}
+	took := round(time.Since(began).Seconds(), 3)
+	p.say("%s_s %.3f", p.name, took)
+	return took, nil
+}
