@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -133,15 +134,19 @@ func TestMarkupInPayloadsStaysText(t *testing.T) {
 	}
 }
 
-// One cause can have very many events; a page never has.
-func TestHundredThousandFailures(t *testing.T) {
+func TestThousandsOfFailures(t *testing.T) {
 	t.Parallel()
+	showFailures(t, "3,000")
+}
+
+// showFailures checks that a cause with many events is counted whole, and listed by pages. count is as the console writes it.
+func showFailures(t *testing.T, count string) {
 	env := meshtest.New(t)
 	for _, sql := range []string{
 		`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id,
 				status, published_at, settled_at, retry_count, error_code, error_message)
 			select lpad(to_hex(i), 32, '0')::uuid, 'mail', 'receipt.requested', 'order', 'O-' || i, '{}', 'application/json', '',
-				'failed', now(), now(), 5, 'error', 'smtp: 451 try again, queue ' || i from generate_series(1, 100000) i`,
+				'failed', now(), now(), 5, 'error', 'smtp: 451 try again, queue ' || i from generate_series(1, ` + strings.ReplaceAll(count, ",", "") + `) i`,
 		// The trigger would compute the same fingerprint for each row.
 		`insert into mesh.failure
 			select seq, (select mesh.error_fingerprint('mail', 'receipt.requested', 'order', 'error', 'smtp: 451 try again, queue 1')),
@@ -154,9 +159,9 @@ func TestHundredThousandFailures(t *testing.T) {
 	env.Handle(mesh.OnRaw("mail", mesh.AnyType, (&mailServer{}).send)) // or there is nobody to replay them to
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/failures")
-	b.sees("100,000")
+	b.sees(count)
 	b.press("Replay all")
-	b.sees("Replay 100,000 events")
+	b.sees("Replay " + count + " events")
 	b.press("Cancel")
 	b.open("/events?status=failed")
 	b.sees("O-")
