@@ -21,6 +21,7 @@ import (
 	"jetmesh/admin/console"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/internal/retry"
@@ -240,7 +241,7 @@ func (a *Admin) reconcile(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, reconcileEvery) {
 		if time.Since(swept) > time.Hour {
 			swept = time.Now()
-			if err := a.cfg.Mesh.ForgetDeleted(ctx, a.cfg.Mesh.Now().Add(-time.Hour)); err != nil && ctx.Err() == nil {
+			if err := kv.Open(a.cfg.Mesh.JetStream(), a.cfg.Mesh.Names.FloorsBucket()).ForgetDeleted(ctx, a.cfg.Mesh.Now().Add(-time.Hour)); err != nil && ctx.Err() == nil {
 				a.log.Debug().Err(err).Msg("cannot purge deleted checkpoints")
 			}
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // Backoff is the delay between attempts: exponential with full jitter. Before retry n
@@ -23,13 +25,8 @@ func (b Backoff) withDefaults() Backoff {
 	return Backoff{Base: cmp.Or(b.Base, defaultBackoffBase), Cap: cmp.Or(b.Cap, defaultBackoffCap)}
 }
 
-func (b Backoff) delay(retry int) time.Duration {
-	ceiling := b.Cap
-	// Cap is shifted down, since Base shifted up may overflow.
-	if shift := retry - 1; shift < 63 && b.Base <= b.Cap>>shift {
-		ceiling = b.Base << shift
-	}
-	return rand.N(ceiling + 1)
+func (b Backoff) delay(n int) time.Duration {
+	return rand.N(retry.Delay(n, b.Base, b.Cap) + 1)
 }
 
 // Validate checks the bounds; zero values stand for their defaults.

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/kv"
 )
 
 // A change of running subscriptions has three stages. Its journal says which one is next, so the same command goes on after a failure.
@@ -116,7 +118,7 @@ func (m *Mesh) changing(ctx context.Context, command string, do func(context.Con
 // checkAdmin tries rights that only the last stages need, on a subject that holds nothing.
 func (m *Mesh) checkAdmin(ctx context.Context) error {
 	for _, stream := range []string{m.Names.EventsStream(), "KV_" + m.Names.FailuresBucket(), "KV_" + m.Names.FloorsBucket()} {
-		if err := m.purgeKeys(ctx, stream, []storedKey{{subject: "nothing", revision: 1}}); err != nil {
+		if err := kv.Purge(ctx, m.js, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
 			if denied := (*PermissionError)(nil); errors.As(err, &denied) {
 				return denied
 			}
@@ -167,13 +169,8 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 		expiry.Stop()
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
 		defer cancel()
-		_ = remove(ending, m.checkpoints, lockKey, func(holder string) bool { return holder != me }) // or it runs out
+		_ = kv.DeleteUnless(ending, m.checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // or it runs out
 	}, nil
-}
-
-func (m *Mesh) saveJournal(ctx context.Context, j *journal) error {
-	_, err := change(ctx, m.checkpoints, journalKey, func(stored *journal, _ bool) bool { *stored = *j; return true })
-	return err
 }
 
 // halt pauses a subscription's durable, if it has one, and tells its processes to stop.
@@ -184,7 +181,7 @@ func (m *Mesh) halt(ctx context.Context, j *journal, s SubscriptionState) error 
 			j.Pauses[s.Name] = s.Durable.PausedUntil
 		}
 	}
-	if err := m.saveJournal(ctx, j); err != nil {
+	if err := m.checkpoints.Set(ctx, journalKey, j); err != nil {
 		return err
 	}
 	if s.Durable != nil {
@@ -204,11 +201,11 @@ func (m *Mesh) resume(ctx context.Context, j *journal) error {
 		if _, err := m.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
 			return err
 		}
-		if _, err := m.purgeSubject(ctx, "KV_"+m.Names.FloorsBucket(), m.checkpoints.subject(reportKey(name, "*"))); err != nil {
+		if _, err := m.js.PurgeSubject(ctx, "KV_"+m.Names.FloorsBucket(), m.checkpoints.Subject(reportKey(name, "*"))); err != nil {
 			return err
 		}
 	}
-	return remove(ctx, m.checkpoints, journalKey, func(journal) bool { return false })
+	return m.checkpoints.Delete(ctx, journalKey)
 }
 
 // awaitStopped waits until no process works on a halted subscription, and returns the state of its durable. With idleSuffices,
@@ -267,7 +264,7 @@ func (m *Mesh) stillRunning(ctx context.Context, subscription string, silentToo 
 			running[p.Instance] = silentToo
 		}
 	}
-	err = m.checkpoints.all(ctx, reportKey(subscription, "*"), func(_ string, data []byte) {
+	err = m.checkpoints.All(ctx, reportKey(subscription, "*"), func(_ string, data []byte, _ uint64) {
 		var r stopReport
 		if json.Unmarshal(data, &r) == nil && r.Assignment == a.ID {
 			_, listed := running[r.Instance]

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"jetmesh/internal/kv"
 )
 
 // A claim says whose a name or a consumer is, in the KV bucket mesh-floors. It is made by
@@ -35,7 +37,7 @@ func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bo
 
 // release ends a claim, unless it has another holder.
 func (f checkpoints) release(ctx context.Context, key, subscription string) error {
-	return remove(ctx, f, key, func(c claim) bool { return c.Subscription != subscription })
+	return kv.DeleteUnless(ctx, f.Bucket, key, func(c claim) bool { return c.Subscription != subscription })
 }
 
 // claim makes a name, and the consumers of an owner, the subscription's, or says who has them.

@@ -211,7 +211,7 @@ func (c *collector) lookAtDead(ctx context.Context, m *Mesh, runners []*runner, 
 		return nil
 	}
 	// The handler user may count dead letters but not read them. Trying would put an error in the logs of client and server.
-	if !m.rights(ctx).All("$JS.API.STREAM.MSG.GET." + m.Names.DeadStream()) {
+	if !m.js.Rights(ctx, m.log).All("$JS.API.STREAM.MSG.GET." + m.Names.DeadStream()) {
 		c.dead.refused = now.Add(refusedEvery)
 		return nil
 	}

@@ -3,7 +3,6 @@ package mesh
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -28,50 +28,10 @@ import (
 // go on. The warning goes to the logger of a mesh on the connection, or to stderr if there is no mesh yet. A
 // [nats.ReconnectErrHandler] in opts replaces it.
 func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
-	own := []nats.Option{
-		nats.Name("jetmesh"),
-		nats.MaxReconnects(-1),
-		nats.RetryOnFailedConnect(true),
-		nats.ReconnectBufSize(-1),
-		nats.FlusherTimeout(10 * time.Second), // a server that hangs does not hold the connection for a minute
-		nats.ReconnectWait(250 * time.Millisecond),
-		nats.ReconnectJitter(250*time.Millisecond, time.Second),
-		nats.PingInterval(10 * time.Second),
-		nats.MaxPingsOutstanding(2),
-		nats.IgnoreAuthErrorAbort(), // credentials that expired and are renewed later do not close it
+	if user := natsconn.UserOf(urls); isRoleUser(user) {
+		opts = append([]nats.Option{nats.CustomInboxPrefix(inboxOf(user))}, opts...)
 	}
-	if user := userOf(urls); isRoleUser(user) {
-		own = append(own, nats.CustomInboxPrefix(inboxOf(user)))
-	}
-	first := &firstConnect{log: new(connLog)}
-	last := func(o *nats.Options) error {
-		o.Servers = withUser(o.Servers)
-		o.CustomDialer = newDialer(o)
-		if o.ReconnectErrCB == nil {
-			first.watch(o)
-		}
-		return nil
-	}
-	nc, err := nats.Connect(urls, append(append(own, opts...), last)...)
-	if err != nil {
-		first.stop()
-		return nil, fmt.Errorf("mesh: connect to NATS: %w", err)
-	}
-	first.log.attach(nc)
-	return nc, nil
-}
-
-// userOf is the user that a URL, or the first of several, names; "" if it names none, or holds a token.
-func userOf(urls string) string {
-	first, _, _ := strings.Cut(urls, ",")
-	u, err := parseServer(first)
-	if err != nil || u.User == nil {
-		return ""
-	}
-	if _, ok := u.User.Password(); !ok {
-		return ""
-	}
-	return u.User.Username()
+	return natsconn.Connect(urls, opts...)
 }
 
 func isRoleUser(user string) bool {
@@ -129,3 +89,16 @@ func (m *Mesh) UntilClosed(ctx context.Context) (context.Context, func()) {
 		m.nc.RemoveStatusListener(closed)
 	}
 }
+
+const (
+	jsAPI          = jetstream.DefaultAPIPrefix
+	publishTimeout = natsconn.PublishTimeout
+)
+
+func (m *Mesh) request(ctx context.Context, subject string, data []byte) (*nats.Msg, error) {
+	return m.js.Request(ctx, subject, data)
+}
+
+func (m *Mesh) publish(ctx context.Context, msg *nats.Msg) error { return m.js.Store(ctx, msg) }
+
+func streamFull(err error) bool { return natsconn.StreamFull(err) }

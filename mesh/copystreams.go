@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -77,7 +76,7 @@ func (m *Mesh) checkUnread(ctx context.Context, stream string) error {
 	if stream == m.Names.AuditStream() {
 		return nil // it has no durables, and nobody may list them
 	}
-	durables, _, err := m.listDurables(ctx, stream)
+	durables, _, err := m.js.Durables(ctx, stream)
 	for _, d := range durables {
 		if d.NumWaiting > 0 && d.Config.Durable != "" {
 			return refuseChange("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", d.Name, stream)
@@ -100,7 +99,7 @@ type snapshotAnswer struct {
 func (m *Mesh) snapshotStep(ctx context.Context, subject string, data []byte) (a snapshotAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
-	msg, err := guarded(ctx, m.nc, m.denials, subject, func(ctx context.Context) (*nats.Msg, error) { return m.nc.RequestWithContext(ctx, subject, data) })
+	msg, err := m.js.Request(ctx, subject, data)
 	if err != nil || len(msg.Data) == 0 {
 		return a, err
 	}
@@ -115,15 +114,8 @@ func (m *Mesh) snapshotStep(ctx context.Context, subject string, data []byte) (a
 
 // copyStream passes the chunks of a snapshot on to a restore. The server sends at most a window of 8 MiB ahead.
 func (m *Mesh) copyStream(ctx context.Context, to *Mesh, name string, replicas int) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	defer m.OnDenied(func(e *PermissionError) bool {
-		ours := strings.HasPrefix(e.Subject, "$JS.SNAPSHOT.ACK.")
-		if ours {
-			fail(e)
-		}
-		return ours
-	})()
+	ctx, stop := m.js.UntilDenied(ctx, "$JS.SNAPSHOT.ACK.>")
+	defer stop()
 	chunks, err := m.nc.SubscribeSync(m.nc.NewInbox())
 	if err != nil {
 		return err

@@ -3,12 +3,9 @@ package mesh
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
-
-	"github.com/nats-io/nats.go"
 )
 
 // A dead letter is the event's message, published to MESH_DEAD with the event's headers and
@@ -57,29 +54,5 @@ func (m *Mesh) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) 
 			return m.publish(ctx, msg)
 		}
 		short = short[1:] // "[]" is short enough
-	}
-}
-
-// publishTimeout is short, since a server that dies takes its answer with it, and harmless, since these messages may be stored twice.
-const publishTimeout = 2 * time.Second
-
-// publishTries bounds how often a message is sent without a reply.
-const publishTries = 3
-
-// publish stores a message or says why not.
-func (m *Mesh) publish(ctx context.Context, msg *nats.Msg) error {
-	for try := 1; ; try++ {
-		trying, cancel := context.WithTimeout(ctx, publishTimeout)
-		_, err := m.js.PublishMsg(trying, msg)
-		cancel()
-		if err == nil {
-			return nil
-		}
-		if try == publishTries && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && m.nc.IsConnected() {
-			err = fmt.Errorf("%w (if NATS' /healthz names a write error: free the disk, then restart NATS)", err)
-		}
-		if try == publishTries || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
-			return fmt.Errorf("mesh: publish to %s: %w", msg.Subject, err)
-		}
 	}
 }

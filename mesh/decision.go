@@ -38,12 +38,8 @@ func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Recor
 // given one, else [ErrConflict]. The decision is opened first: after a crash between the two it
 // speaks of a generation that no record has, and is closed without effect.
 func (m *Mesh) Decide(ctx context.Context, rec *Record, revision uint64) error {
-	d := Decision{Subscription: rec.Subscription, EventID: rec.EventID, Generation: rec.Generation, At: rec.UpdatedAt}
-	if err := m.openDecision(ctx, decisionsWire{Decision: d}); err != nil {
-		return err
-	}
-	_, err := m.ledger.put(ctx, rec, revision)
-	return err
+	_, errs := m.decide(ctx, rec.decision(), Recorded{Record: rec, Revision: revision})
+	return errs[0]
 }
 
 // CloseDecision ends a decision that the row has followed and no message can contradict any more, and with it those of
@@ -74,7 +70,7 @@ func (l ledger) decisionSubject(subscription, eventID string) string {
 
 // source is the part of the bucket that matches.
 func (l ledger) source(filter string) read.Source {
-	return read.Source{JS: l.js, Stream: "KV_" + l.names.FailuresBucket(), Subject: filter}
+	return read.Source{JS: l.JS, Stream: l.Stream, Subject: filter}
 }
 
 // each calls fn with the last message of every subject that matches.

@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 )
 
 // decisionsMost bounds the decisions of one message, which then stays below the least max_payload.
@@ -47,62 +47,43 @@ func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []stri
 func (m *Mesh) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
-	errs = make([]error, len(list))
-	for from := 0; from < len(list); from += decisionsMost {
-		to := min(from+decisionsMost, len(list))
-		d, err := m.openDecisions(ctx, list[from:to], passing)
-		if err != nil {
-			for i := from; i < to; i++ {
-				errs[i] = err
-			}
-			continue
+	for part := range slices.Chunk(list, decisionsMost) {
+		d := part[0].decision()
+		d.At, d.Batch, d.Passing = m.Now(), "batch-"+uuid.NewString(), passing
+		open, results := m.decide(ctx, d, part...)
+		if errs = append(errs, results...); open {
+			opened = append(opened, d)
 		}
-		opened = append(opened, d)
-		m.ledger.putMany(ctx, list[from:to], errs[from:to])
 	}
 	return opened, errs
 }
 
-// putMany is put for many records, without a wait for each. [ErrConflict]: another process wrote the record meanwhile.
-func (l ledger) putMany(ctx context.Context, list []Recorded, errs []error) {
-	stored := make([]jetstream.PubAckFuture, len(list))
-	for i, r := range list {
-		msg, err := l.message(r.Record)
-		if err == nil {
-			stored[i], err = l.js.PublishMsgAsync(msg, jetstream.WithExpectLastSequencePerSubject(r.Revision), jetstream.WithStallWait(publishTimeout))
-		}
-		errs[i] = err
-	}
-	for i, future := range stored {
-		if future == nil {
-			continue
-		}
-		select {
-		case <-future.Ok():
-		case errs[i] = <-future.Err():
-		case <-ctx.Done():
-			errs[i] = ctx.Err()
-		}
-		switch {
-		case IsConflict(errs[i]):
-			errs[i] = ErrConflict
-		case errs[i] != nil:
-			errs[i] = fmt.Errorf("mesh: write failure record of event %s: %w", list[i].EventID, errs[i])
-		}
-	}
+func (r *Record) decision() Decision {
+	return Decision{Subscription: r.Subscription, EventID: r.EventID, Generation: r.Generation, At: r.UpdatedAt}
 }
 
-// openDecisions stores one message about all of the records.
-func (m *Mesh) openDecisions(ctx context.Context, list []Recorded, passing bool) (Decision, error) {
-	first := list[0].Record
-	d := Decision{Subscription: first.Subscription, EventID: first.EventID, Generation: first.Generation, At: m.Now(),
-		Batch: "batch-" + uuid.NewString(), Passing: passing}
-	w := decisionsWire{Decision: d, Batch: d.Batch, Passing: passing}
-	for _, r := range list {
-		w.EventIDs, w.Generations = append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
+// decide opens a decision about records, then stores each by compare-and-set.
+func (m *Mesh) decide(ctx context.Context, d Decision, list ...Recorded) (opened bool, errs []error) {
+	w := decisionsWire{Decision: d, Batch: d.Batch, Passing: d.Passing}
+	msgs := make([]*nats.Msg, len(list))
+	for i, r := range list {
+		data, err := m.ledger.encode(r.Record)
+		if err != nil {
+			return false, slices.Repeat([]error{err}, len(list))
+		}
+		msgs[i] = m.ledger.Message(r.key(), data, r.Revision)
+		if d.Batch != "" {
+			w.EventID, w.EventIDs, w.Generations = "", append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
+		}
 	}
-	w.EventID = ""
-	return d, m.openDecision(ctx, w)
+	if err := m.openDecision(ctx, w); err != nil {
+		return false, slices.Repeat([]error{err}, len(list))
+	}
+	_, errs = m.js.PublishAll(ctx, msgs...)
+	for i, r := range list {
+		errs[i] = m.ledger.Explain("write", r.key(), errs[i])
+	}
+	return true, errs
 }
 
 func (m *Mesh) openDecision(ctx context.Context, w decisionsWire) error {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // maxAckPending bounds the messages of one durable that are running or wait for a retry.
@@ -191,7 +193,7 @@ func compareDurable(want, got jetstream.ConsumerConfig) error {
 	diff.check("ack_wait", got.AckWait, want.AckWait)
 	diff.check("backoff", got.BackOff, want.BackOff)
 	diff.check("max_deliver", got.MaxDeliver, want.MaxDeliver)
-	diff.check("max_ack_pending", wantedAckPending(got), wantedAckPending(want))
+	diff.check("max_ack_pending", natsconn.WantedAckPending(got), natsconn.WantedAckPending(want))
 	diff.check("headers_only", got.HeadersOnly, want.HeadersOnly)
 	if len(diff) == 0 {
 		return nil

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -58,7 +57,7 @@ func (e *UnansweredError) Error() string {
 // Durables lists the durables of all subscriptions, by name. One listing is one round trip per 256
 // durables of the stream. With an [*UnansweredError] the list is valid and lacks those named there.
 func (m *Mesh) Durables(ctx context.Context) ([]Durable, error) {
-	infos, unanswered, err := m.listDurables(ctx, m.Names.EventsStream())
+	infos, unanswered, err := m.js.Durables(ctx, m.Names.EventsStream())
 	if err != nil {
 		return nil, err
 	}
@@ -127,46 +126,6 @@ func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
 	return owners, err
 }
 
-// listTimeout is longer than the 4 s for which JetStream's leader waits for the leaders of durables.
-const listTimeout = 8 * time.Second
-
-// listDurables lists the consumers of a stream, and the names of those whose leader did not answer.
-// (The client's own listing drops those silently, or asks for them for ever if they come last.)
-func (m *Mesh) listDurables(ctx context.Context, stream string) (infos []*jetstream.ConsumerInfo, unanswered []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	for offset := 0; ; {
-		msg, err := m.request(ctx, jsAPI+"CONSUMER.LIST."+stream, fmt.Appendf(nil, `{"offset":%d}`, offset))
-		if err != nil {
-			return nil, nil, fmt.Errorf("mesh: list durables: %w", err)
-		}
-		var page struct {
-			Error     *jetstream.APIError       `json:"error"`
-			Total     int                       `json:"total"`
-			Limit     int                       `json:"limit"`
-			Consumers []*jetstream.ConsumerInfo `json:"consumers"`
-			Missing   []string                  `json:"missing"`
-		}
-		if err := json.Unmarshal(msg.Data, &page); err != nil {
-			return nil, nil, fmt.Errorf("mesh: list durables: %w", err)
-		}
-		if page.Error != nil {
-			return nil, nil, fmt.Errorf("mesh: list durables: %w", page.Error)
-		}
-		infos = append(infos, page.Consumers...)
-		for _, name := range page.Missing {
-			// One whose servers are all down is missing and listed nevertheless.
-			if !slices.ContainsFunc(page.Consumers, func(c *jetstream.ConsumerInfo) bool { return c.Config.Name == name || c.Config.Durable == name }) {
-				unanswered = append(unanswered, name)
-			}
-		}
-		// Missing durables count in the offset too.
-		if offset += page.Limit; page.Limit <= 0 || offset >= page.Total {
-			return infos, unanswered, nil
-		}
-	}
-}
-
 // An OutcomeReader is the durable through which one outbox reads the outcomes of its events.
 type OutcomeReader struct {
 	Source     string // of the outbox
@@ -179,7 +138,7 @@ type OutcomeReader struct {
 // OutcomeReaders lists the outboxes that have had a relay on this mesh, in no order. It is one round trip per 256
 // outboxes. With an [*UnansweredError] the list is valid and lacks those named there.
 func (m *Mesh) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
-	infos, unanswered, err := m.listDurables(ctx, m.Names.OutcomesStream())
+	infos, unanswered, err := m.js.Durables(ctx, m.Names.OutcomesStream())
 	if err != nil {
 		return nil, err
 	}

@@ -1,13 +1,14 @@
 package mesh
 
 import (
-	"errors"
 	"fmt"
 	"time"
+
+	"jetmesh/internal/kv"
 )
 
 // ErrConflict means that a record or document was changed concurrently. Read it again before deciding.
-var ErrConflict = errors.New("mesh: the record was changed concurrently")
+var ErrConflict = kv.ErrConflict
 
 // FieldError says which field of an event or a setting cannot be accepted, and why.
 // Several come joined with [errors.Join]; find one with [errors.As].

@@ -47,15 +47,13 @@ func (p *failedIDs) load(ctx context.Context, l ledger, subscription string, sig
 	return nil
 }
 
-func (l ledger) handle() handle { return handle{l.js, "KV_" + l.names.FailuresBucket(), l.opened} }
-
 // ids lists the events of a subscription that have a record.
 func (l ledger) ids(ctx context.Context, subscription string) (map[string]bool, error) {
 	prefix := l.subject(subscription, "")
 	records := l.source(prefix + "*")
 	records.HeadersOnly = true
 	ids := map[string]bool{}
-	err := l.handle().use(ctx, func(s jetstream.Stream) error {
+	err := l.Use(ctx, func(s jetstream.Stream) error {
 		records.Opened = s
 		return records.All(ctx, func(msg *read.Message) bool {
 			ids[strings.TrimPrefix(msg.Subject, prefix)] = true

@@ -2,11 +2,9 @@ package mesh
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 )
 
@@ -37,7 +35,7 @@ func (l ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 	l.fill.looked = time.Now()
 	l.fill.mu.Unlock() // the others go by the last look meanwhile
 	looking, cancel := context.WithTimeout(ctx, publishTimeout)
-	s, err := l.js.Stream(looking, "KV_"+l.names.FailuresBucket())
+	s, err := l.JS.Stream(looking, l.Stream)
 	cancel()
 	l.fill.mu.Lock()
 	if err != nil {
@@ -57,7 +55,7 @@ func (l ledger) refused(log zerolog.Logger) {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
 	l.fill.looked, l.fill.crowded = time.Now(), true
-	l.fill.tellLocked(log, "KV_"+l.names.FailuresBucket())
+	l.fill.tellLocked(log, l.Stream)
 }
 
 func (f *fill) tellLocked(log zerolog.Logger, stream string) {
@@ -66,10 +64,4 @@ func (f *fill) tellLocked(log zerolog.Logger, stream string) {
 		log.Warn().Str("stream", stream).
 			Msg("no room for new failure records: replay or skip failed events, forget removed subscriptions, or enlarge the stream")
 	}
-}
-
-// streamFull recognises that a stream refuses a message because it is full.
-func streamFull(err error) bool {
-	var api *jetstream.APIError
-	return errors.As(err, &api) && api.ErrorCode == 10077
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/retry"
 )
@@ -68,27 +67,13 @@ func newLease(r *runner) lease {
 	return lease{ledger: r.m.ledger, subscription: r.sub.Name, doc: leaseDocument{Holder: uuid.NewString(), Instance: r.m.cfg.Instance}, succession: &succession{r: r}}
 }
 
-func (l ledger) leaseSubject(subscription string) string {
-	return l.subject(subscription, "order") + ".lease"
-}
+func leaseKey(subscription string) string { return subscription + ".order.lease" }
 
 // readLease returns nil and no error if the lease was never held.
 func (l ledger) readLease(ctx context.Context, subscription string) (*leaseDocument, uint64, error) {
-	msg, err := l.handle().last(ctx, l.leaseSubject(subscription))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, 0, nil
-	}
-	if err != nil {
-		return nil, 0, fmt.Errorf("mesh: read the lease of subscription %s: %w", subscription, err)
-	}
-	doc := new(leaseDocument)
-	if msg.Header.Get("KV-Operation") != "" {
-		return nil, msg.Sequence, nil
-	}
-	if err := json.Unmarshal(msg.Data, doc); err != nil {
-		return nil, 0, fmt.Errorf("mesh: decode the lease of subscription %s: %w", subscription, err)
-	}
-	return doc, msg.Sequence, nil
+	var doc *leaseDocument
+	revision, _, err := l.Load(ctx, leaseKey(subscription), &doc)
+	return doc, revision, err
 }
 
 // errLeaseOlder: the document is this process's own, but of an earlier time: try again.
@@ -101,9 +86,8 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 	if err != nil {
 		return fmt.Errorf("mesh: encode the lease of subscription %s: %w", l.subscription, err)
 	}
-	ack, err := l.ledger.js.PublishMsg(ctx, &nats.Msg{Subject: l.ledger.leaseSubject(l.subscription), Data: data},
-		jetstream.WithExpectLastSequencePerSubject(revision))
-	if IsConflict(err) {
+	revision, err = l.ledger.Put(ctx, leaseKey(l.subscription), data, revision)
+	if errors.Is(err, ErrConflict) {
 		doc, stored, err := l.ledger.readLease(ctx, l.subscription)
 		if err != nil {
 			return err
@@ -115,9 +99,9 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 		return errLeaseOlder
 	}
 	if err != nil {
-		return fmt.Errorf("mesh: store the lease of subscription %s: %w", l.subscription, err)
+		return err
 	}
-	l.revision = ack.Sequence
+	l.revision = revision
 	return nil
 }
 

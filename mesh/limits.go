@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // The mesh asks for its defaults first, since programs of the first release compare them exactly. Only when the server refuses does
@@ -19,47 +18,11 @@ import (
 const (
 	codeInvalidStream    = 10052
 	codeMaxBytesRequired = 10113
-	codeManyAckPending   = 10121
 	codeStreamTooLarge   = 10122
 )
 
-// metaWantedAckPending marks a durable whose max_ack_pending a limit has lowered, and holds the value that was asked for.
-const metaWantedAckPending = "mesh.wanted_max_ack_pending"
-
 // maxDescription leaves room for an ellipsis within the 4,096 bytes that a server allows a consumer's description.
 const maxDescription = 4093
-
-// refusedWith reports whether err has a code, and returns the last word of its text.
-func refusedWith(err error, code jetstream.ErrorCode) (limit string, is bool) {
-	api, ok := errors.AsType[*jetstream.APIError](err)
-	if !ok || api.ErrorCode != code {
-		return "", false
-	}
-	return api.Description[strings.LastIndex(api.Description, " ")+1:], true
-}
-
-// withinAckLimit creates or updates a consumer with as much of its max_ack_pending as server, account and stream allow.
-func withinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(context.Context, jetstream.ConsumerConfig) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
-	for {
-		c, err := put(ctx, cfg)
-		text, _ := refusedWith(err, codeManyAckPending)
-		limit, _ := strconv.Atoi(text)
-		if limit <= 0 || limit >= cfg.MaxAckPending {
-			return c, err
-		}
-		metadata := map[string]string{metaWantedAckPending: strconv.Itoa(cfg.MaxAckPending)}
-		maps.Copy(metadata, cfg.Metadata)
-		cfg.MaxAckPending, cfg.Metadata = limit, metadata
-	}
-}
-
-// wantedAckPending is the max_ack_pending that a durable would have without limits.
-func wantedAckPending(cfg jetstream.ConsumerConfig) int {
-	if wanted, err := strconv.Atoi(cfg.Metadata[metaWantedAckPending]); err == nil {
-		return wanted
-	}
-	return cfg.MaxAckPending
-}
 
 // Limits are the resource limits that NATS sets for the mesh. Zero means that none is known.
 type Limits struct {
@@ -87,10 +50,10 @@ func (m *Mesh) Limits(ctx context.Context) (Limits, error) {
 	if window := dead.CachedInfo().Config.Duplicates; window < time.Hour {
 		l.DuplicateWindow = window
 	}
-	durables, _, err := m.listDurables(ctx, m.Names.EventsStream())
+	durables, _, err := m.js.Durables(ctx, m.Names.EventsStream())
 	for _, d := range durables {
 		lower(&l.MaxRequestBatch, d.Config.MaxRequestBatch)
-		if d.Config.MaxAckPending < wantedAckPending(d.Config) {
+		if d.Config.MaxAckPending < natsconn.WantedAckPending(d.Config) {
 			lower(&l.MaxAckPending, d.Config.MaxAckPending)
 		}
 	}

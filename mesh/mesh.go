@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -19,7 +18,9 @@ import (
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
+	"jetmesh/internal/natsconn"
 )
 
 // Config of a [Mesh]. The zero value means the documented defaults.
@@ -56,8 +57,7 @@ type Mesh struct {
 	Names Names
 
 	nc          *nats.Conn
-	js          jetstream.JetStream
-	denials     *denials
+	js          *natsconn.JS
 	cfg         Config
 	log         zerolog.Logger
 	flood       logging.Flood
@@ -112,18 +112,17 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		}
 		cfg.Logger = logging.FromSlog(cfg.Slog)
 	}
-	logOutages(nc, cfg.Logger)
+	natsconn.LogOutages(nc, cfg.Logger)
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
-	denials := denialsOf(nc)
-	js, err := newGuardedJS(nc, denials, jetstream.WithDefaultTimeout(5*time.Second))
+	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*PermissionError)(d) })
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
 	}
 	m := &Mesh{
-		Names: names, nc: nc, js: js, denials: denials, cfg: cfg,
+		Names: names, nc: nc, js: js, cfg: cfg,
 		log:         cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
-		checkpoints: checkpoints{js: js, names: names, opened: new(atomic.Pointer[jetstream.Stream])},
-		ledger:      ledger{js: js, names: names, opened: new(atomic.Pointer[jetstream.Stream]), fill: new(fill)},
+		checkpoints: checkpoints{kv.Open(js, names.FloorsBucket())},
+		ledger:      ledger{Bucket: kv.Open(js, names.FailuresBucket()), fill: new(fill)},
 		outcomes:    make(chan settled, outcomeBatch),
 		binding:     make(chan struct{}, bindMost),
 		meters:      newMeters(),

@@ -97,7 +97,7 @@ func (m *Mesh) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (don
 			if j.Plan, err = m.planMove(ctx, j, mv, from, to, store); err != nil {
 				return err
 			}
-			if err := m.saveJournal(ctx, j); err != nil {
+			if err := m.checkpoints.Set(ctx, journalKey, j); err != nil {
 				return err
 			}
 		}
@@ -112,7 +112,7 @@ func (m *Mesh) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (don
 			return err
 		}
 		j.Applied = true
-		return m.saveJournal(ctx, j)
+		return m.checkpoints.Set(ctx, journalKey, j)
 	})
 	return done, err
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/kv"
 )
 
 // relaysNotice is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
@@ -56,7 +58,7 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 	if err != nil {
 		return err
 	}
-	if err := m.purgeKeys(ctx, "KV_"+m.Names.FailuresBucket(), copied); err != nil {
+	if err := kv.Purge(ctx, m.js, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
 		return err
 	}
 	for _, consumer := range p.Consumers {
@@ -117,7 +119,7 @@ func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h
 	for {
 		msg, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(filter))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			_, err := m.purgeSubject(ctx, m.Names.EventsStream(), filter)
+			_, err := m.js.PurgeSubject(ctx, m.Names.EventsStream(), filter)
 			return err
 		}
 		if err != nil {

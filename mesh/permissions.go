@@ -1,7 +1,5 @@
 package mesh
 
-import "slices"
-
 // A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's permissions.
 type Role string
 
@@ -63,14 +61,6 @@ func (n Names) Permissions(r Role) Permissions {
 	list := func(stream string) {
 		add("$JS.API.CONSUMER.CREATE."+stream+".>", "$JS.API.CONSUMER.INFO."+stream+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+stream+".*", "$JS.API.CONSUMER.DELETE."+stream+".*")
-	}
-
-	for _, s := range laterStreams(Topology{}, n) {
-		if r == RoleAdmin {
-			all = append(all, s.Name)
-		} else if slices.Contains(s.roles, r) {
-			add("$JS.API.STREAM.INFO." + s.Name)
-		}
 	}
 
 	switch r {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/version"
 )
 
@@ -60,7 +61,7 @@ func (s *Subscribed) handles(e *Event) bool {
 func (m *Mesh) Processes(ctx context.Context) ([]Process, error) {
 	var list []Process
 	now := m.Now()
-	err := m.checkpoints.all(ctx, processKey+"*", func(_ string, data []byte) {
+	err := m.checkpoints.All(ctx, processKey+"*", func(_ string, data []byte, _ uint64) {
 		var p Process
 		if json.Unmarshal(data, &p) == nil && now.Sub(p.SeenAt) < processLost {
 			list = append(list, p)
@@ -74,7 +75,7 @@ func (m *Mesh) Processes(ctx context.Context) ([]Process, error) {
 func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 	now := m.Now()
 	var gone []string
-	err := m.checkpoints.all(ctx, processKey+"*", func(key string, data []byte) {
+	err := m.checkpoints.All(ctx, processKey+"*", func(key string, data []byte, _ uint64) {
 		var p Process
 		if json.Unmarshal(data, &p) != nil || now.Sub(p.SeenAt) > 10*processLost {
 			gone = append(gone, key)
@@ -84,7 +85,7 @@ func (m *Mesh) ForgetProcesses(ctx context.Context) error {
 		return err
 	}
 	for _, key := range gone {
-		if err := remove(ctx, m.checkpoints, key, func(p Process) bool { return now.Sub(p.SeenAt) < processLost }); err != nil {
+		if err := kv.DeleteUnless(ctx, m.checkpoints.Bucket, key, func(p Process) bool { return now.Sub(p.SeenAt) < processLost }); err != nil {
 			return err
 		}
 	}
@@ -137,7 +138,7 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 		if shown && m.nc.IsConnected() {
 			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 			defer cancel()
-			_ = remove(ending, m.checkpoints, key, func(Process) bool { return false }) // or it is forgotten later
+			_ = m.checkpoints.Delete(ending, key) // or it is forgotten later
 		}
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/mesh"
 )
 
@@ -68,7 +69,7 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.ForgetDeleted(t.Context(), time.Now().Add(time.Minute)); err != nil {
+	if err := kv.Open(m.JetStream(), m.Names.FloorsBucket()).ForgetDeleted(t.Context(), time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := msg.GetLastMsgForSubject(t.Context(), killed); !errors.Is(err, jetstream.ErrMsgNotFound) {

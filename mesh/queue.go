@@ -2,13 +2,14 @@ package mesh
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/kv"
 )
 
 // QueuePrefix begins the name of every [Queue]; the id of a webhook endpoint follows.
@@ -37,33 +38,15 @@ func (m *Mesh) PlaceQueue(ctx context.Context, name string, consumers []string) 
 
 // Queues lists all queues by name.
 func (m *Mesh) Queues(ctx context.Context) (map[string]Queue, error) {
-	return checkpointsUnder[Queue](ctx, m.checkpoints, queueKey(""))
-}
-
-// checkpointsUnder decodes the documents whose key is a prefix and one more token, by that token.
-func checkpointsUnder[T any](ctx context.Context, f checkpoints, prefix string) (map[string]T, error) {
-	all := map[string]T{}
-	var broken error
-	err := f.all(ctx, prefix+"*", func(key string, data []byte) {
-		var value T
-		if err := json.Unmarshal(data, &value); err != nil {
-			broken = fmt.Errorf("mesh: decode checkpoint %s: %w", key, err)
-			return
-		}
-		all[strings.TrimPrefix(key, prefix)] = value
-	})
-	return all, errors.Join(err, broken)
+	return kv.Under[Queue](ctx, m.checkpoints.Bucket, queueKey(""))
 }
 
 // RemoveQueue deletes a queue with its waiting events and gaps. [Mesh.EndSubscription] deletes its failures.
 func (m *Mesh) RemoveQueue(ctx context.Context, name string) error {
-	if _, err := m.purgeSubject(ctx, m.Names.QueuesStream(), m.Names.QueueSubject(name)); err != nil {
+	if _, err := m.js.PurgeSubject(ctx, m.Names.QueuesStream(), m.Names.QueueSubject(name)); err != nil {
 		return err
 	}
-	if err := remove(ctx, m.checkpoints, queueGapsKey(name), func([]QueueGap) bool { return false }); err != nil {
-		return err
-	}
-	return remove(ctx, m.checkpoints, queueKey(name), func(Queue) bool { return false })
+	return m.checkpoints.Delete(ctx, queueGapsKey(name), queueKey(name))
 }
 
 // Destination is [Mesh.Subscription] that also finds queues.
@@ -96,14 +79,6 @@ func (m *Mesh) noSubscription(ctx context.Context, name string) error {
 
 // Exists reports whether the server keeps events for the subscription.
 func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
-
-// ReplayTo is the subject on which an event goes to one subscription alone.
-func (n Names) ReplayTo(s *SubscriptionState, e *Event) string {
-	if s.Queue != nil {
-		return n.QueueSubject(s.Name)
-	}
-	return n.ReplaySubject(s.Name, e.Consumer, e.Type)
-}
 
 // DecideAt is [Mesh.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
 // If it is nearly full the error is [ErrQueueFull], and nothing has changed.

@@ -168,7 +168,7 @@ func (d *queueDelivery) remove(ctx context.Context) queueOutcome {
 			}
 		}
 		sure = false
-		return d.r.stream.use(ctx, func(s jetstream.Stream) error { return s.DeleteMsg(ctx, d.msg.Sequence) })
+		return d.r.stream.Use(ctx, func(s jetstream.Stream) error { return s.DeleteMsg(ctx, d.msg.Sequence) })
 	})}
 }
 

@@ -65,8 +65,5 @@ func (m *Mesh) RetireTap(ctx context.Context, name string) error {
 	if err := m.RemoveSubscription(ctx, name, RemoveOptions{}); err != nil {
 		return err
 	}
-	if err := remove(ctx, m.checkpoints, retriesKey(name), func(int) bool { return false }); err != nil {
-		return err
-	}
-	return remove(ctx, m.checkpoints, m.Names.TapDurable(name), func(Checkpoint) bool { return false })
+	return m.checkpoints.Delete(ctx, retriesKey(name), m.Names.TapDurable(name))
 }

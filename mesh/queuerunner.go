@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
@@ -31,7 +29,7 @@ type QueueHandler struct {
 type QueueRunner struct {
 	m       *Mesh
 	handler func(name string) *QueueHandler
-	stream  handle
+	stream  read.Handle
 	memory  *semaphore.Weighted // bytes of deliveries under way
 	log     zerolog.Logger      // sampled: thousands of queues may meet the same fault
 	wg      sync.WaitGroup
@@ -51,7 +49,7 @@ const queueMemory, requestMemory = 128 << 20, 64 << 10
 // NewQueueRunner starts nothing. handler is asked before each delivery; if it returns nil, the queue rests until [QueueRunner.Wake].
 func NewQueueRunner(m *Mesh, handler func(name string) *QueueHandler) *QueueRunner {
 	return &QueueRunner{
-		m: m, handler: handler, stream: handle{m.js, m.Names.QueuesStream(), new(atomic.Pointer[jetstream.Stream])},
+		m: m, handler: handler, stream: read.Handle{JS: m.js, Stream: m.Names.QueuesStream()},
 		memory: semaphore.NewWeighted(queueMemory), log: m.log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
 		last: map[string]uint64{}, workers: map[string]*queueWorker{}, paused: map[string]time.Time{},
 	}
@@ -138,7 +136,7 @@ func (r *QueueRunner) followEvents(ctx context.Context) {
 }
 
 func (r *QueueRunner) followPauses(ctx context.Context, current func()) {
-	prefix := r.m.checkpoints.subject(queueKey(""))
+	prefix := r.m.checkpoints.Subject(queueKey(""))
 	read.Source{JS: r.m.js, Stream: "KV_" + r.m.Names.FloorsBucket(), Subject: prefix + "*"}.Follow(ctx, read.Follower{
 		Failed:  r.failed,
 		Current: func(at read.Moment) { r.m.clock.set(at.Server); current() },

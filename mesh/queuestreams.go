@@ -131,7 +131,7 @@ func (m *Mesh) HasStream(ctx context.Context, name string) (bool, error) {
 
 // optionalStream asks for the user's rights first, so that a look leaves no violation in the server's log.
 func (m *Mesh) optionalStream(ctx context.Context, name string) (jetstream.Stream, error) {
-	if subject := jsAPI + "STREAM.INFO." + name; !m.rights(ctx).All(subject) {
+	if subject := jsAPI + "STREAM.INFO." + name; !m.js.Rights(ctx, m.log).All(subject) {
 		return nil, &PermissionError{Subject: subject}
 	}
 	return m.js.Stream(ctx, name)

@@ -169,7 +169,7 @@ func (w *queueWorker) read(ctx context.Context, from uint64, base int64) (*jetst
 
 // first asks the leader for a queue's first message from a sequence on; nil if there is none.
 func (r *QueueRunner) first(ctx context.Context, name string, from uint64) (msg *jetstream.RawStreamMsg, err error) {
-	err = r.stream.use(ctx, func(s jetstream.Stream) (err error) {
+	err = r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
 		msg, err = s.GetMsg(ctx, from, jetstream.WithGetMsgSubject(r.m.Names.QueueSubject(name)))
 		return err
 	})

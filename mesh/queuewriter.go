@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"jetmesh/internal/kv"
 )
 
 // ErrQueueFull says that a queue, or the stream of all queues, has no room for an event.
@@ -45,7 +47,7 @@ func queueGapsKey(name string) string { return "queue-gaps." + name }
 
 // QueueGaps lists the open gaps of all queues that have some, the oldest first.
 func (m *Mesh) QueueGaps(ctx context.Context) (map[string][]QueueGap, error) {
-	gaps, err := checkpointsUnder[[]QueueGap](ctx, m.checkpoints, queueGapsKey(""))
+	gaps, err := kv.Under[[]QueueGap](ctx, m.checkpoints.Bucket, queueGapsKey(""))
 	maps.DeleteFunc(gaps, func(_ string, list []QueueGap) bool { return len(list) == 0 })
 	return gaps, err
 }

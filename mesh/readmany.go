@@ -31,7 +31,7 @@ func (l ledger) readMany(ctx context.Context, subscription string, eventIDs []st
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	nc := l.js.Conn()
+	nc := l.JS.Conn()
 	inbox := nc.NewInbox()
 	answers := make(chan *nats.Msg, len(list))
 	sub, err := nc.ChanSubscribe(inbox+".*", answers)
@@ -44,7 +44,7 @@ func (l ledger) readMany(ctx context.Context, subscription string, eventIDs []st
 			Last string `json:"last_by_subj"`
 		}{l.subject(subscription, eventIDs[i])})
 		if err == nil {
-			err = nc.PublishRequest(jsAPI+"STREAM.MSG.GET.KV_"+l.names.FailuresBucket(), inbox+"."+strconv.Itoa(i), asked)
+			err = nc.PublishRequest(jsAPI+"STREAM.MSG.GET."+l.Stream, inbox+"."+strconv.Itoa(i), asked)
 		}
 		if err != nil {
 			return fmt.Errorf("mesh: read failure records: %w", err)

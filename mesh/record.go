@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
+	"jetmesh/internal/kv"
 )
 
 // States of a [Record].
@@ -131,78 +129,47 @@ var ErrUnreadable = errors.New("the record does not decode: delete its key in th
 // ledger reads and writes records. Reads ask the stream's leader: the bucket has no
 // direct access, see [Topology].
 type ledger struct {
-	js     jetstream.JetStream
-	names  Names
-	opened *atomic.Pointer[jetstream.Stream] // the bucket's, so that a read is one request; nil after a fault
-	fill   *fill
+	*kv.Bucket
+	fill *fill
 }
 
 func (l ledger) subject(subscription, eventID string) string {
-	return "$KV." + l.names.FailuresBucket() + "." + subscription + "." + eventID
+	return l.Subject(subscription + "." + eventID)
 }
 
 // get returns nil without error when there is no record. The revision is 0 only where there
 // never was one: a deleted record has the revision of its deletion.
 func (l ledger) get(ctx context.Context, subscription, eventID string) (r *Record, revision uint64, err error) {
-	known := l.opened.Load()
-	if known == nil {
-		s, err := l.js.Stream(ctx, "KV_"+l.names.FailuresBucket())
-		if err != nil {
-			return nil, 0, fmt.Errorf("mesh: open failure records: %w", err)
-		}
-		known = &s
-		l.opened.Store(known)
+	data, revision, found, err := l.Get(ctx, subscription+"."+eventID)
+	if !found {
+		return nil, revision, err
 	}
-	r, revision, err = l.read(ctx, *known, subscription, eventID)
-	if err != nil {
-		l.opened.CompareAndSwap(known, nil) // it may have been made anew, and otherwise
-	}
-	return r, revision, err
-}
-
-func (l ledger) read(ctx context.Context, s jetstream.Stream, subscription, eventID string) (r *Record, revision uint64, err error) {
-	msg, err := s.GetLastMsgForSubject(ctx, l.subject(subscription, eventID))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, 0, nil
-	}
-	if err != nil {
-		return nil, 0, fmt.Errorf("mesh: read failure record of event %s: %w", eventID, err)
-	}
-	if msg.Header.Get("KV-Operation") != "" {
-		return nil, msg.Sequence, nil // deleted
-	}
-	if err := json.Unmarshal(msg.Data, &r); err != nil {
+	if err := json.Unmarshal(data, &r); err != nil {
 		return nil, 0, fmt.Errorf("mesh: failure record of event %s: %w: %w", eventID, ErrUnreadable, err)
 	}
-	return r, msg.Sequence, nil
+	return r, revision, nil
 }
 
 // put stores the record if its revision is still the given one, else [ErrConflict]. Of a
 // record that is larger than the server's max_payload the oldest attempts go.
 func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, error) {
-	msg, err := l.message(r)
+	data, err := l.encode(r)
 	if err != nil {
 		return 0, err
 	}
-	ack, err := l.js.PublishMsg(ctx, msg, jetstream.WithExpectLastSequencePerSubject(revision))
-	if IsConflict(err) {
-		return 0, ErrConflict
-	}
-	if err != nil {
-		return 0, fmt.Errorf("mesh: write failure record of event %s: %w", r.EventID, err)
-	}
-	return ack.Sequence, nil
+	return l.Put(ctx, r.key(), data, revision)
 }
 
-// message builds the message that stores a record.
-func (l ledger) message(r *Record) (*nats.Msg, error) {
+func (r *Record) key() string { return r.Subscription + "." + r.EventID }
+
+func (l ledger) encode(r *Record) ([]byte, error) {
 	for {
 		data, err := json.Marshal(r)
 		if err != nil {
 			return nil, fmt.Errorf("mesh: encode failure record of event %s: %w", r.EventID, err)
 		}
-		if len(data) <= int(l.js.Conn().MaxPayload())-headerRoom || len(r.Attempts) <= 1 {
-			return &nats.Msg{Subject: l.subject(r.Subscription, r.EventID), Data: data}, nil
+		if len(data) <= int(l.JS.Conn().MaxPayload())-headerRoom || len(r.Attempts) <= 1 {
+			return data, nil
 		}
 		r.Attempts = r.Attempts[1:]
 	}
@@ -211,6 +178,5 @@ func (l ledger) message(r *Record) (*nats.Msg, error) {
 // IsConflict recognises a lost compare-and-set: 10071 from a single server, 10164 from a
 // cluster under contention.
 func IsConflict(err error) bool {
-	var api *jetstream.APIError
-	return errors.As(err, &api) && (api.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence || api.ErrorCode == 10164)
+	return kv.IsConflict(err)
 }

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
 )
 
@@ -115,9 +115,9 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	if _, revision, err := m.ledger.readLease(ctx, from); err != nil {
 		return err
 	} else if revision > 0 {
-		copied = append(copied, storedKey{m.ledger.leaseSubject(from), revision}) // nobody needs it under the new name
+		copied = append(copied, kv.Version{Subject: m.ledger.Subject(leaseKey(from)), Revision: revision}) // nobody needs it under the new name
 	}
-	if err := m.purgeKeys(ctx, "KV_"+m.Names.FailuresBucket(), copied); err != nil {
+	if err := kv.Purge(ctx, m.js, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
 		return err
 	}
 	return m.checkpoints.release(ctx, nameKey(from), from)
@@ -125,7 +125,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 
 // moveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
 // consumers that the subscription keeps, and returns the keys that it needs no more.
-func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []storedKey, err error) {
+func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
 	var records, decisions []*read.Message
 	if err := m.ledger.each(ctx, m.ledger.subject(from, "*"), func(msg *read.Message) { records = append(records, msg) }); err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 		if slices.Contains(keeps, r.Consumer) {
 			continue
 		}
-		if copied = append(copied, storedKey{msg.Subject, msg.Seq}); !readable {
+		if copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq}); !readable {
 			continue
 		}
 		r.Subscription = to
@@ -149,18 +149,14 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 	}
 	for _, msg := range decisions {
 		if len(keeps) == 0 { // otherwise both have the decision, and a relay closes it where there is no record
-			copied = append(copied, storedKey{msg.Subject, msg.Seq})
+			copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq})
 		}
 		var d decisionsWire
 		if json.Unmarshal(msg.Data, &d) != nil || cmp.Or(d.Batch, d.EventID) == "" {
 			continue
 		}
 		d.Subscription = to
-		data, err := json.Marshal(d)
-		if err != nil {
-			return nil, fmt.Errorf("mesh: encode decision about event %s: %w", d.EventID, err)
-		}
-		if err := m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(to, cmp.Or(d.Batch, d.EventID)), Data: data}); err != nil {
+		if err := m.openDecision(ctx, d); err != nil {
 			return nil, err
 		}
 	}

@@ -3,6 +3,7 @@ package mesh
 import (
 	"testing"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/natstest"
 )
 
@@ -31,7 +32,7 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 	if _, err := m.ledger.put(ctx, &Record{EventID: "b", Subscription: "old", Status: RecordFailed, RetryCount: 1}, revisions["b"]); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.purgeKeys(ctx, "KV_"+m.Names.FailuresBucket(), copied); err != nil {
+	if err := kv.Purge(ctx, m.js, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string][2]bool{"old": {false, true}, "new": {true, true}} {

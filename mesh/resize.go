@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets. sizes holds bytes by
@@ -18,7 +20,7 @@ import (
 // It deletes nothing: a smaller size of which the stream's messages fill more than four fifths is refused. It needs the admin role.
 func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
-	for _, cfg := range t.streams(m.Names, RoleAdmin) {
+	for _, cfg := range t.firstStreams(m.Names) {
 		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
 		wanted[cfg.Name] = cfg
 	}
@@ -92,7 +94,7 @@ func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (c
 	if replicas == got.Replicas && size == got.MaxBytes {
 		return changes, nil
 	}
-	err = m.updateStream(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
+	err = m.js.SetStreamFields(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
 	if denied, ok := errors.AsType[*PermissionError](err); ok && want.Name == m.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}
@@ -104,13 +106,13 @@ func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (c
 
 // raiseAckPending asks again for the max_ack_pending that a limit refused.
 func (m *Mesh) raiseAckPending(ctx context.Context, events jetstream.Stream) (raised int, err error) {
-	durables, _, err := m.listDurables(ctx, m.Names.EventsStream())
+	durables, _, err := m.js.Durables(ctx, m.Names.EventsStream())
 	for _, d := range durables {
 		cfg := d.Config
-		if cfg.MaxAckPending = wantedAckPending(cfg); cfg.MaxAckPending == d.Config.MaxAckPending {
+		if cfg.MaxAckPending = natsconn.WantedAckPending(cfg); cfg.MaxAckPending == d.Config.MaxAckPending {
 			continue
 		}
-		c, err := withinAckLimit(ctx, cfg, events.UpdateConsumer)
+		c, err := natsconn.WithinAckLimit(ctx, cfg, events.UpdateConsumer)
 		if err != nil {
 			return raised, fmt.Errorf("mesh: raise max_ack_pending of durable %s: %w", d.Name, err)
 		}

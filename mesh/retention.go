@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
 )
 
@@ -32,17 +33,9 @@ func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *Record, revision uin
 // ForgetRecord deletes a failure record and the decision it states, unless the record has changed since the given
 // revision.
 func (m *Mesh) ForgetRecord(ctx context.Context, subscription, eventID string, revision uint64) error {
-	s, err := m.js.Stream(ctx, "KV_"+m.Names.FailuresBucket())
-	if err != nil {
-		return fmt.Errorf("mesh: open failure records: %w", err)
-	}
 	// A decision is stored before its record, so one that is newer than the record stays, too.
-	for _, subject := range []string{m.ledger.subject(subscription, eventID), m.ledger.decisionSubject(subscription, eventID)} {
-		if err := s.Purge(ctx, jetstream.WithPurgeSubject(subject), jetstream.WithPurgeSequence(revision+1)); err != nil {
-			return fmt.Errorf("mesh: forget the failure record of event %s: %w", eventID, err)
-		}
-	}
-	return nil
+	return kv.Purge(ctx, m.js, m.ledger.Stream, kv.Version{Subject: m.ledger.subject(subscription, eventID), Revision: revision},
+		kv.Version{Subject: m.ledger.decisionSubject(subscription, eventID), Revision: revision})
 }
 
 // Outstanding is when the oldest message was published, of one consumer and type, that a subscription may not have

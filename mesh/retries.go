@@ -43,7 +43,7 @@ type retriesView struct {
 }
 
 func (v *retriesView) follow(ctx context.Context, m *Mesh) {
-	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.subject(retriesKey("*"))}
+	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.Subject(retriesKey("*"))}
 	source.Follow(ctx, read.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
@@ -57,7 +57,7 @@ func (v *retriesView) follow(ctx context.Context, m *Mesh) {
 			if v.of == nil {
 				v.of = map[string]int{}
 			}
-			v.of[strings.TrimPrefix(msg.Subject, m.checkpoints.subject(retriesKey("")))] = n
+			v.of[strings.TrimPrefix(msg.Subject, m.checkpoints.Subject(retriesKey("")))] = n
 		},
 	})
 }

@@ -3,46 +3,13 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/nats-io/nats.go"
-
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/natsrights"
 )
-
-// rightsTimeout is short: a server without a system account never answers.
-const rightsTimeout = 2 * time.Second
-
-// rights are the subjects that the connection's user may publish to. If the server does not tell, everything counts as allowed.
-func (m *Mesh) rights(ctx context.Context) natsrights.Rights {
-	if m.denials.noUserInfo.Load() {
-		return natsrights.Rights{}
-	}
-	ctx, cancel := context.WithTimeout(ctx, rightsTimeout)
-	defer cancel()
-	var info natsrights.Info
-	msg, err := m.request(ctx, natsrights.Subject, nil)
-	if err == nil {
-		err = json.Unmarshal(msg.Data, &info)
-	}
-	if err != nil {
-		m.denials.noUserInfo.Store(errors.Is(err, nats.ErrPermissionViolation))
-		m.log.Debug().Err(err).Msg("the NATS user's rights are unknown")
-	}
-	p := info.Data.Permissions
-	if err != nil || p == nil {
-		return natsrights.Rights{}
-	}
-	if p.Responses != nil && len(p.Publish.Allow) > 0 {
-		p.Publish.Allow = append(p.Publish.Allow, "$JS.ACK.>")
-	}
-	return p.Publish
-}
 
 // CheckRights returns a [*PermissionError] if the connection's user cannot do the main work of [Config].Role. A user who may do a
 // part of it, as for some consumers only, passes. So does every user if Role is not set, or the server does not tell its rights.
@@ -59,13 +26,13 @@ func (m *Mesh) CheckRights(ctx context.Context) error {
 	default:
 		return nil
 	}
-	return m.need(m.rights(ctx), m.cfg.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
+	return m.need(m.js.Rights(ctx, m.log), m.cfg.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
 }
 
 // checkSettling refuses a user of the wrong role, who may neither store an owner's outcomes nor ack its events. Other missing rights
 // are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
 func (m *Mesh) checkSettling(ctx context.Context, subs []*Subscription) error {
-	rights := m.rights(ctx)
+	rights := m.js.Rights(ctx, m.log)
 	storing := m.need(rights, RoleHandler, m.Names.OutcomeSubject("*"))
 	var missing error
 	for _, s := range subs {
@@ -93,7 +60,7 @@ func consuming(stream, durable string) []string {
 func (m *Mesh) need(rights natsrights.Rights, role Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
-			denied := &PermissionError{Subject: subject, User: userOf(m.nc.ConnectedUrl())}
+			denied := &PermissionError{Subject: subject, User: natsconn.UserOf(m.nc.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.Names.User(role))
 		}
 	}

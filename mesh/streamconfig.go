@@ -3,13 +3,14 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // manyConsumers is the consumer limit of the mesh's streams. A server allows 1,000 on a stream
@@ -41,17 +42,17 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 		if tooManyConsumers(err) {
 			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
 		}
-		if _, is := refusedWith(err, codeMaxBytesRequired); is {
+		if _, is := natsconn.RefusedWith(err, codeMaxBytesRequired); is {
 			again = lower(&cfg.MaxBytes, min(t.withDefaults().MaxLedger, requiredSize))
 		}
-		if _, is := refusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
+		if _, is := natsconn.RefusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
 			limits, err := m.accountLimits(ctx)
 			if err != nil {
 				return nil, err
 			}
 			again = lower(&cfg.MaxBytes, limits.MaxStreamBytes)
 		}
-		if text, is := refusedWith(err, codeInvalidStream); is && strings.Contains(err.Error(), "server limit") &&
+		if text, is := natsconn.RefusedWith(err, codeInvalidStream); is && strings.Contains(err.Error(), "server limit") &&
 			(t.DedupeWindow == 0 || cfg.Name != m.Names.EventsStream()) {
 			window, _ := time.ParseDuration(text)
 			again = lower(&cfg.Duplicates, window)
@@ -92,38 +93,9 @@ func (m *Mesh) compareOwnStream(want, got jetstream.StreamConfig) error {
 
 // allowConsumers raises the limit of a stream that was made without one, if the account allows that.
 func (m *Mesh) allowConsumers(ctx context.Context, stream string) error {
-	err := m.updateStream(ctx, stream, map[string]int64{"max_consumers": manyConsumers})
-	if _, sizeless := refusedWith(err, codeMaxBytesRequired); err != nil && !sizeless && !tooManyConsumers(err) {
+	err := m.js.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": manyConsumers})
+	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless && !tooManyConsumers(err) {
 		return fmt.Errorf("mesh: raise max_consumers of stream %s: %w", stream, err)
 	}
 	return nil
-}
-
-// updateStream sets fields of a stream's configuration. The others stay as the server has them, also those that this client does not know.
-func (m *Mesh) updateStream(ctx context.Context, stream string, fields map[string]int64) error {
-	var answer struct {
-		Error  *jetstream.APIError        `json:"error"`
-		Config map[string]json.RawMessage `json:"config"`
-	}
-	ask := func(what string, data []byte) error {
-		msg, err := m.request(ctx, jsAPI+"STREAM."+what+"."+stream, data)
-		if err == nil {
-			err = json.Unmarshal(msg.Data, &answer)
-		}
-		if err == nil && answer.Error != nil {
-			err = answer.Error
-		}
-		return err
-	}
-	if err := ask("INFO", nil); err != nil {
-		return err
-	}
-	for name, value := range fields {
-		answer.Config[name] = json.RawMessage(fmt.Sprint(value))
-	}
-	data, err := json.Marshal(answer.Config)
-	if err != nil {
-		return err
-	}
-	return ask("UPDATE", data)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -28,29 +27,8 @@ const maxWebhooks, maxWebhook = 64 << 20, 64 << 10
 // The latest request results of each endpoint are kept for operators.
 const maxAttempts, maxAttemptsOfOne = 128 << 20, 1000
 
-// A laterStream came after the first release. It is looked up by programs of its roles alone, and by the admin user's: a NATS user
-// that still has the permissions of the release before may not.
-type laterStream struct {
-	jetstream.StreamConfig
-	roles []Role
-}
-
-// laterStreams are all of these; tests add one.
-var laterStreams = func(Topology, Names) []laterStream { return nil }
-
-// streams are those that programs of a role look up at their start, buckets among them. The admin user's look up all.
-func (t Topology) streams(n Names, r Role) []jetstream.StreamConfig {
-	list := t.firstStreams(n)
-	for _, s := range laterStreams(t, n) {
-		if r == RoleAdmin || slices.Contains(s.roles, r) {
-			list = append(list, s.StreamConfig)
-		}
-	}
-	return list
-}
-
 // firstStreams are those of the first release. Its programs look up all of them at their start and refuse one that differs: none may
-// be added, left out or changed, except in its size.
+// be added, left out or changed, except in its size. A new stream must be optional, like those of [Mesh.ApplyWebhookStreams].
 func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{
@@ -151,7 +129,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 func (m *Mesh) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	for _, cfg := range (Topology{}).streams(m.Names, m.role(RoleAdmin)) {
+	for _, cfg := range (Topology{}).firstStreams(m.Names) {
 		s, err := m.js.Stream(ctx, cfg.Name)
 		switch {
 		case err == nil:

@@ -3,7 +3,6 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/retry"
 )
 
@@ -53,18 +53,13 @@ var ErrInUse = errors.New("mesh: the subscription is being consumed: stop its pr
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
 func (m *Mesh) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
-	byDurable := map[string]*SubscriptionState{}
-	var broken error
-	err := m.checkpoints.all(ctx, "*", func(key string, data []byte) {
-		f := new(Checkpoint)
-		if err := json.Unmarshal(data, f); err != nil {
-			broken = fmt.Errorf("mesh: decode checkpoint %s: %w", key, err)
-			return
-		}
-		byDurable[key] = &SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: f}
-	})
-	if err = errors.Join(err, broken); err != nil {
+	checkpoints, err := kv.Under[Checkpoint](ctx, m.checkpoints.Bucket, "")
+	if err != nil {
 		return nil, err
+	}
+	byDurable := map[string]*SubscriptionState{}
+	for key, f := range checkpoints {
+		byDurable[key] = &SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
 	}
 	durables, err := m.Durables(ctx)
 	if err != nil {
@@ -183,16 +178,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := remove(ctx, m.checkpoints, m.Names.durableName(s.Kind, name), func(Checkpoint) bool { return false }); err != nil {
-			return done, err
-		}
-		if err := remove(ctx, m.checkpoints, limitKey(name), func(limitState) bool { return false }); err != nil {
-			return done, err
-		}
-		if err := remove(ctx, m.checkpoints, retriesKey(name), func(int) bool { return false }); err != nil {
-			return done, err
-		}
-		if err := remove(ctx, m.checkpoints, assignmentKey(name), func(assignment) bool { return false }); err != nil {
+		if err := m.checkpoints.Delete(ctx, m.Names.durableName(s.Kind, name), limitKey(name), retriesKey(name), assignmentKey(name)); err != nil {
 			return done, err
 		}
 	}
@@ -206,7 +192,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 // consumers that are not kept.
 func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) error {
 	var keys []string
-	err := m.checkpoints.all(ctx, ownerKey("*"), func(key string, _ []byte) {
+	err := m.checkpoints.All(ctx, ownerKey("*"), func(key string, _ []byte, _ uint64) {
 		if consumer := strings.TrimPrefix(key, ownerKey("")); !slices.Contains(keep, consumer) {
 			keys = append(keys, key)
 		}

@@ -71,22 +71,20 @@ func (e *TopologyError) Error() string {
 // EnsureTopology verifies that streams and buckets have the configuration that a relay needs,
 // ignoring their sizes, and creates missing ones if [Config].CreateStreams is set.
 func (m *Mesh) EnsureTopology(ctx context.Context) error {
-	role := m.role(RoleRelay)
-	err := m.verifyStreams(ctx, Topology{}, role)
+	err := m.VerifyTopology(ctx, Topology{})
 	if missing := (*TopologyError)(nil); m.cfg.CreateStreams && errors.As(err, &missing) && missing.Missing {
-		_, err = m.applyStreams(ctx, m.cfg.Topology, role)
+		_, err = m.applyStreams(ctx, m.cfg.Topology, m.role(RoleRelay))
 	}
 	return err
 }
 
 // verifyOwn is for a start: here sizes that were set must agree.
 func (m *Mesh) verifyOwn(ctx context.Context) error {
-	role := m.role(RoleHandler)
 	if m.cfg.CreateStreams {
-		_, err := m.applyStreams(ctx, m.cfg.Topology, role)
+		_, err := m.applyStreams(ctx, m.cfg.Topology, m.role(RoleHandler))
 		return err
 	}
-	return m.verifyStreams(ctx, m.cfg.Topology, role)
+	return m.VerifyTopology(ctx, m.cfg.Topology)
 }
 
 // States of a stream after [Mesh.ApplyStreams].
@@ -109,7 +107,7 @@ type StreamState struct {
 // ApplyTopology creates the streams and buckets that do not exist and verifies those that
 // do; it changes nothing but the limit of consumers, where the admin role finds none. All that differ are reported at once, as [TopologyError]s.
 // It is safe to run in many processes at once. A cluster that is not formed yet, or elects a
-// leader, it waits out for up to 30 seconds. These are the streams of all roles, unless [Config].Role names one.
+// leader, it waits out for up to 30 seconds.
 func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
 	_, err := m.ApplyStreams(ctx, t)
 	return err
@@ -133,12 +131,12 @@ func (m *Mesh) applyStreams(ctx context.Context, t Topology, r Role) ([]StreamSt
 
 func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created map[string]bool) ([]StreamState, error) {
 	full := map[string]jetstream.StreamConfig{}
-	for _, cfg := range t.withDefaults().streams(m.Names, r) {
+	for _, cfg := range t.withDefaults().firstStreams(m.Names) {
 		full[cfg.Name] = cfg
 	}
 	var states []StreamState
 	note := ""
-	err := m.eachStream(ctx, t, r, func(ctx context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
+	err := m.eachStream(ctx, t, func(ctx context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
 		note = ""
 		s, err := m.js.Stream(ctx, want.Name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -179,14 +177,9 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 	return states, err
 }
 
-// VerifyTopology reports missing or differing streams, and changes nothing. Like [Mesh.ApplyTopology] it looks at the streams of all
-// roles, unless [Config].Role names one.
+// VerifyTopology reports missing or differing streams, and changes nothing.
 func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
-	return m.verifyStreams(ctx, t, m.role(RoleAdmin))
-}
-
-func (m *Mesh) verifyStreams(ctx context.Context, t Topology, r Role) error {
-	return m.eachStream(ctx, t, r, func(ctx context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
+	return m.eachStream(ctx, t, func(ctx context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
 		s, err := m.js.Stream(ctx, want.Name)
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			return nil, &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}}
@@ -198,11 +191,11 @@ func (m *Mesh) verifyStreams(ctx context.Context, t Topology, r Role) error {
 	}, func(string, error) {})
 }
 
-// MissingStreams returns an error that names the streams of the mesh's role that do not exist, and says who makes them; nil if all do. It
+// MissingStreams returns an error that names the streams of the mesh that do not exist, and says who makes them; nil if all do. It
 // compares nothing. A stream that this user may not look up counts as there.
 func (m *Mesh) MissingStreams(ctx context.Context) error {
 	var errs []error
-	for _, want := range (Topology{}).streams(m.Names, m.role(RoleAdmin)) {
+	for _, want := range (Topology{}).firstStreams(m.Names) {
 		_, err := m.js.Stream(ctx, want.Name)
 		switch {
 		case errors.Is(err, jetstream.ErrStreamNotFound):
@@ -214,8 +207,8 @@ func (m *Mesh) MissingStreams(ctx context.Context) error {
 	return joinMissing(errs)
 }
 
-// eachStream gets and compares each stream of a role, and calls done with the result.
-func (m *Mesh) eachStream(ctx context.Context, t Topology, role Role, get func(context.Context, jetstream.StreamConfig) (*jetstream.StreamInfo, error), done func(stream string, err error)) error {
+// eachStream gets and compares each stream, and calls done with the result.
+func (m *Mesh) eachStream(ctx context.Context, t Topology, get func(context.Context, jetstream.StreamConfig) (*jetstream.StreamInfo, error), done func(stream string, err error)) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err
 	}
@@ -223,7 +216,7 @@ func (m *Mesh) eachStream(ctx context.Context, t Topology, role Role, get func(c
 		return fieldErrorf("replicas", "must be 1 or 3, not %d", r)
 	}
 	var errs []error
-	for _, want := range t.streams(m.Names, role) {
+	for _, want := range t.firstStreams(m.Names) {
 		info, err := get(ctx, want)
 		if err == nil {
 			err = m.compareOwnStream(want, info.Config)

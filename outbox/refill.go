@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/mesh"
 )
@@ -35,9 +34,6 @@ type RefillOptions struct {
 
 // refillBatch bounds the rows that are read, and published, at once; readBytes their payloads.
 const refillBatch = 200
-
-// refillTimeout is the time that the server may take to store a batch.
-const refillTimeout = 30 * time.Second
 
 const refillRows = `
 select ` + rowColumns + ` from (
@@ -133,8 +129,15 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 				return done, err
 			}
 		}
-		if err := o.refill(ctx, &s, run, batch, &done); err != nil {
-			return done, err
+		var events []mesh.Event
+		for _, r := range batch {
+			if !purged(r) {
+				events = append(events, r.Event)
+			}
+		}
+		done.Missing += len(batch) - len(events)
+		if err := o.sendTo(ctx, &s, run, &done, events...); err != nil {
+			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
 	}
 }
@@ -190,54 +193,6 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 		kept = append(kept, r)
 	}
 	return kept, nil
-}
-
-// refill publishes a batch and waits until it is stored.
-func (o Operator) refill(ctx context.Context, to *mesh.SubscriptionState, run string, batch []Row, done *Refilled) error {
-	subscription := to.Name
-	ctx, cancel := context.WithTimeout(ctx, refillTimeout)
-	defer cancel()
-	denied := make(chan error, 1)
-	defer o.Mesh.OnDenied(func(e *mesh.PermissionError) bool {
-		if !strings.HasPrefix(e.Subject, strings.TrimSuffix(o.Mesh.Names.ReplayFilter(subscription), ">")) {
-			return false
-		}
-		select {
-		case denied <- e:
-		default:
-		}
-		return true
-	})()
-	var stored []jetstream.PubAckFuture
-	for _, r := range batch {
-		if purged(r) {
-			done.Missing++
-			continue
-		}
-		msg := r.Message(o.Mesh.Names.ReplayTo(to, &r.Event), fmt.Sprintf("%s#%s#%s", r.ID, subscription, run))
-		future, err := o.Mesh.JetStream().PublishMsgAsync(msg)
-		if err != nil {
-			return fmt.Errorf("outbox: refill %s with event %s: %w", subscription, r.ID, err)
-		}
-		stored = append(stored, future)
-	}
-	for _, future := range stored {
-		select {
-		case ack := <-future.Ok():
-			if ack.Duplicate {
-				done.Duplicate++
-			} else {
-				done.Published++
-			}
-		case err := <-future.Err():
-			return fmt.Errorf("outbox: refill %s: %w", subscription, err)
-		case err := <-denied:
-			return fmt.Errorf("outbox: refill %s: %w", subscription, err)
-		case <-ctx.Done():
-			return fmt.Errorf("outbox: refill %s: %w", subscription, ctx.Err())
-		}
-	}
-	return nil
 }
 
 // purged reports whether a row has lost its payload: JSON is never empty.

@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
 
 // A replay has up to three steps, whoever asks for it: the failure record moves to the next generation (nextRecord),
-// the owner's row follows the record (followAll), and one message goes to the subscription (replayID).
+// the owner's row follows the record (followAll), and one message goes to the subscription (sendTo).
 // Skips and marks take the first two steps. A refill takes only the last.
 
 // firstRecord stands in for the failure record of an event that has none.
@@ -66,8 +68,34 @@ func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState,
 	if to.Kind == mesh.KindOwner {
 		e.Failures = rec.RetryCount
 	}
-	_, err := o.Mesh.JetStream().PublishMsg(ctx, e.Message(o.Mesh.Names.ReplayTo(to, &e), replayID(&e, to.Name)))
-	return err
+	return o.sendTo(ctx, to, "", new(Refilled), e)
+}
+
+// sendTo publishes events to one subscription alone, and counts them in done. A refill raises no record's generation,
+// so the name of its run takes that place in the message ids.
+func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
+	msgs := make([]*nats.Msg, len(events))
+	for i, e := range events {
+		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), replayID(&e, to.Name)
+		if to.Queue != nil {
+			subject = o.Mesh.Names.QueueSubject(to.Name)
+		}
+		if run != "" {
+			id = e.ID + "#" + to.Name + "#" + run
+		}
+		msgs[i] = e.Message(subject, id)
+	}
+	acks, errs := natsconn.Of(o.Mesh.JetStream()).PublishAll(ctx, msgs...)
+	for i, ack := range acks {
+		switch {
+		case errs[i] != nil:
+		case ack.Duplicate:
+			done.Duplicate++
+		default:
+			done.Published++
+		}
+	}
+	return cmp.Or(errs...)
 }
 
 // Only a statement about one row may wait for a lock. A statement that holds other rows meanwhile could deadlock with the relay.

@@ -33,7 +33,7 @@ func (b *Backoff) Wait(ctx context.Context) {
 	if b.Pause > 0 {
 		_ = Sleep(ctx, b.Pause) // the loop checks ctx
 	}
-	b.Pause, b.began = min(max(2*b.Pause, b.first), b.limit), time.Now()
+	b.Pause, b.began = Next(b.Pause, b.first, b.limit), time.Now()
 }
 
 // ResetAfter starts over if the current attempt has run for longer than healthy: its failure is a new one.
@@ -42,6 +42,18 @@ func (b *Backoff) ResetAfter(healthy time.Duration) {
 		b.Pause = b.first
 	}
 }
+
+// Delay is the pause before retry n, counted from 1: first, doubled each time, at most limit.
+func Delay(n int, first, limit time.Duration) time.Duration {
+	// The limit is shifted down, since first shifted up may overflow.
+	if shift := max(n-1, 0); first <= limit>>shift {
+		return first << shift
+	}
+	return limit
+}
+
+// Next is the pause that follows another; 0 is followed by first.
+func Next(pause, first, limit time.Duration) time.Duration { return min(max(2*pause, first), limit) }
 
 // Sleep waits for d. If ctx ends first, it returns ctx.Err().
 func Sleep(ctx context.Context, d time.Duration) error {

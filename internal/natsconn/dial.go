@@ -1,4 +1,4 @@
-package mesh
+package natsconn
 
 import (
 	"cmp"
@@ -72,4 +72,17 @@ func (d *dialer) Dial(network, address string) (net.Conn, error) {
 func (d *dialer) SkipTLSHandshake() bool {
 	skips, ok := d.CustomDialer.(interface{ SkipTLSHandshake() bool })
 	return ok && skips.SkipTLSHandshake()
+}
+
+// UserOf is the user that a URL, or the first of several, names; "" if it names none, or holds a token.
+func UserOf(urls string) string {
+	first, _, _ := strings.Cut(urls, ",")
+	u, err := parseServer(first)
+	if err != nil || u.User == nil {
+		return ""
+	}
+	if _, ok := u.User.Password(); !ok {
+		return ""
+	}
+	return u.User.Username()
 }

@@ -1,12 +1,10 @@
-package mesh
+package natsconn
 
 import (
 	"errors"
-	"runtime"
 	"strings"
 	"sync"
 	"time"
-	"weak"
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
@@ -14,7 +12,7 @@ import (
 	"jetmesh/internal/logging"
 )
 
-// connectGrace is how long the first connect may take without a warning. By then [New] has usually supplied the logger.
+// connectGrace is how long the first connect may take without a warning. By then mesh.New has usually supplied the logger.
 const connectGrace = time.Second
 
 // A connLog logs the outages of one connection, once, however many meshes share it.
@@ -26,28 +24,16 @@ type connLog struct {
 	lostAt time.Time
 }
 
-var connLogs sync.Map // weak.Pointer[nats.Conn] to *connLog
-
-// attach makes c the log of a connection unless that has one, and returns the connection's log.
-func (c *connLog) attach(nc *nats.Conn) *connLog {
-	key := weak.Make(nc)
-	actual, known := connLogs.LoadOrStore(key, c)
-	if !known {
-		runtime.AddCleanup(nc, func(key weak.Pointer[nats.Conn]) { connLogs.Delete(key) }, key)
-	}
-	return actual.(*connLog)
-}
-
 func (c *connLog) logger() *zerolog.Logger {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return new(logging.Or(c.log, logging.Default()))
 }
 
-// logOutages logs when the connection is lost and when it is back, to the first logger that a mesh on it was given.
+// LogOutages logs when the connection is lost and when it is back, to the first logger that a mesh on it was given.
 // The connection's own handlers are still called.
-func logOutages(nc *nats.Conn, log zerolog.Logger) {
-	c := new(connLog).attach(nc)
+func LogOutages(nc *nats.Conn, log zerolog.Logger) {
+	c := sharedBy(nc, new(connLog)).log
 	c.mu.Lock()
 	if logging.IsZero(c.log) || c.log.GetLevel() == zerolog.Disabled {
 		c.log = logging.Or(log, c.log)
@@ -102,7 +88,7 @@ func serverFields(o *nats.Options) map[string]any {
 		}
 	}
 	fields := map[string]any{"address": strings.Join(hosts, ",")}
-	if user := userOf(strings.Join(o.Servers, ",")); user != "" {
+	if user := UserOf(strings.Join(o.Servers, ",")); user != "" {
 		fields["user"] = user
 	}
 	return fields

@@ -1,8 +1,9 @@
-package mesh
+package natsconn
 
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -10,33 +11,25 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// guarded runs a request to a subject, which may end in ".>". When the server denies it, the error is
-// a [*PermissionError], at once.
-func guarded[T any](ctx context.Context, nc *nats.Conn, d *denials, subject string, do func(context.Context) (T, error)) (T, error) {
+// guarded runs a request to a subject, which may end in ".>". It ends at once when the server denies the request.
+func guarded[T any](ctx context.Context, g *JS, subject string, do func(context.Context) (T, error)) (T, error) {
 	var none T
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer d.watch(&denialWatch{heed: func(e *PermissionError) bool {
-		if e.about(subject) {
-			cancel(e)
-			return true
-		}
-		return false
-	}})()
-	if err := d.answersDenied(nc); err != nil {
-		return none, err
+	ctx, stop := g.UntilDenied(ctx, subject)
+	defer stop()
+	if denied := g.d.answersDenied(g.Conn()); denied != nil {
+		return none, g.asError(denied)
 	}
 	v, err := do(ctx)
 	if err == nil {
 		return v, nil
 	}
-	if denied := (*PermissionError)(nil); errors.As(context.Cause(ctx), &denied) {
+	if denied := context.Cause(ctx); errors.Is(denied, nats.ErrPermissionViolation) {
 		return none, denied
 	}
 	if errors.Is(err, nats.ErrTimeout) || errors.Is(err, context.DeadlineExceeded) {
 		// For a connection whose error handler was replaced.
-		if denied := deniedBy(nc, nc.LastError()); denied != nil && denied.about(subject) {
-			return none, denied
+		if denied := deniedBy(g.Conn(), g.Conn().LastError()); denied != nil && denied.About(subject) {
+			return none, g.asError(denied)
 		}
 	}
 	return v, err
@@ -53,96 +46,98 @@ func inTime(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, requestTimeout)
 }
 
-// request is a request outside of the client's JetStream interface.
-func (m *Mesh) request(ctx context.Context, subject string, data []byte) (*nats.Msg, error) {
-	ctx, cancel := inTime(ctx)
-	defer cancel()
-	return guarded(ctx, m.nc, m.denials, subject, func(ctx context.Context) (*nats.Msg, error) {
-		return m.nc.RequestWithContext(ctx, subject, data)
-	})
-}
-
 const jsAPI = jetstream.DefaultAPIPrefix
 
-// A guardedJS is the client's JetStream interface whose requests end at once when they are denied.
+// A JS is the client's JetStream interface whose requests end at once when they are denied.
 // Methods not overridden here are unused, or learn of denials in another way.
-type guardedJS struct {
+type JS struct {
 	jetstream.JetStream
-	d *denials
+	d       *denials
+	asError func(*Denial) error
 }
 
-func newGuardedJS(nc *nats.Conn, d *denials, opts ...jetstream.JetStreamOpt) (jetstream.JetStream, error) {
-	js, err := jetstream.New(nc, append(opts, jetstream.WithPublishAsyncTimeout(decideTimeout))...)
-	if err != nil {
-		return nil, err
-	}
-	return guardedJS{js, d}, nil
+// New makes the interface of a connection. The errors that asError makes must wrap [nats.ErrPermissionViolation].
+func New(nc *nats.Conn, asError func(*Denial) error) (*JS, error) {
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(requestTimeout), jetstream.WithPublishAsyncTimeout(batchTimeout))
+	return &JS{js, denialsOf(nc), asError}, err
 }
 
-func guardedBy[T any](ctx context.Context, g guardedJS, subject string, do func(context.Context) (T, error)) (T, error) {
-	return guarded(ctx, g.Conn(), g.d, subject, do)
+// Of unwraps the result of mesh.Mesh.JetStream.
+func Of(js jetstream.JetStream) *JS { return js.(*JS) }
+
+// UntilDenied returns a context that ends, with the error as its cause, when the server denies one of the subjects.
+func (g *JS) UntilDenied(ctx context.Context, subjects ...string) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	unwatch := g.OnDenied(func(d *Denial) bool {
+		ours := slices.ContainsFunc(subjects, d.About)
+		if ours {
+			cancel(g.asError(d))
+		}
+		return ours
+	})
+	return ctx, func() { unwatch(); cancel(nil) }
 }
 
-func (g guardedJS) AccountInfo(ctx context.Context) (*jetstream.AccountInfo, error) {
-	return guardedBy(ctx, g, jsAPI+"INFO", g.JetStream.AccountInfo)
+func (g *JS) AccountInfo(ctx context.Context) (*jetstream.AccountInfo, error) {
+	return guarded(ctx, g, jsAPI+"INFO", g.JetStream.AccountInfo)
 }
 
-func (g guardedJS) PublishMsg(ctx context.Context, msg *nats.Msg, opts ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
-	return guardedBy(ctx, g, msg.Subject, func(ctx context.Context) (*jetstream.PubAck, error) {
+func (g *JS) PublishMsg(ctx context.Context, msg *nats.Msg, opts ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
+	return guarded(ctx, g, msg.Subject, func(ctx context.Context) (*jetstream.PubAck, error) {
 		return g.JetStream.PublishMsg(ctx, msg, opts...)
 	})
 }
 
-func (g guardedJS) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
-	s, err := guardedBy(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
+func (g *JS) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
+	s, err := guarded(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.Stream(ctx, name)
 	})
 	return g.stream(s, name, err)
 }
 
-func (g guardedJS) CreateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
-	s, err := guardedBy(ctx, g, jsAPI+"STREAM.CREATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
+func (g *JS) CreateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
+	s, err := guarded(ctx, g, jsAPI+"STREAM.CREATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.CreateStream(ctx, cfg)
 	})
 	return g.stream(s, cfg.Name, err)
 }
 
-func (g guardedJS) stream(s jetstream.Stream, name string, err error) (jetstream.Stream, error) {
+func (g *JS) stream(s jetstream.Stream, name string, err error) (jetstream.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
 	return &guardedStream{s, g, name}, nil
 }
 
-func (g guardedJS) Consumer(ctx context.Context, stream, name string) (jetstream.Consumer, error) {
+func (g *JS) Consumer(ctx context.Context, stream, name string) (jetstream.Consumer, error) {
 	return g.consumer(ctx, stream, jsAPI+"CONSUMER.INFO."+stream+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
 		return g.JetStream.Consumer(ctx, stream, name)
 	})
 }
 
-func (g guardedJS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+func (g *JS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return g.consumer(ctx, stream, (&guardedStream{name: stream}).creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return withinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+		return WithinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 			return g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
 		})
 	})
 }
 
-func (g guardedJS) OrderedConsumer(ctx context.Context, stream string, cfg jetstream.OrderedConsumerConfig) (jetstream.Consumer, error) {
+func (g *JS) OrderedConsumer(ctx context.Context, stream string, cfg jetstream.OrderedConsumerConfig) (jetstream.Consumer, error) {
 	return g.consumer(ctx, stream, jsAPI+"CONSUMER.CREATE."+stream+".>", func(ctx context.Context) (jetstream.Consumer, error) {
 		return g.JetStream.OrderedConsumer(ctx, stream, cfg)
 	})
 }
 
-func (g guardedJS) DeleteConsumer(ctx context.Context, stream, name string) error {
-	_, err := guardedBy(ctx, g, jsAPI+"CONSUMER.DELETE."+stream+"."+name, func(ctx context.Context) (struct{}, error) {
+func (g *JS) DeleteConsumer(ctx context.Context, stream, name string) error {
+	_, err := guarded(ctx, g, jsAPI+"CONSUMER.DELETE."+stream+"."+name, func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, g.JetStream.DeleteConsumer(ctx, stream, name)
 	})
 	return err
 }
 
-func (g guardedJS) consumer(ctx context.Context, stream, subject string, get func(context.Context) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
-	c, err := guardedBy(ctx, g, subject, get)
+func (g *JS) consumer(ctx context.Context, stream, subject string, get func(context.Context) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
+	c, err := guarded(ctx, g, subject, get)
 	if err != nil {
 		return nil, err
 	}
@@ -151,30 +146,30 @@ func (g guardedJS) consumer(ctx context.Context, stream, subject string, get fun
 
 type guardedStream struct {
 	jetstream.Stream
-	g    guardedJS
+	g    *JS
 	name string
 }
 
 func (s *guardedStream) Info(ctx context.Context, opts ...jetstream.StreamInfoOpt) (*jetstream.StreamInfo, error) {
-	return guardedBy(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
+	return guarded(ctx, s.g, jsAPI+"STREAM.INFO."+s.name, func(ctx context.Context) (*jetstream.StreamInfo, error) {
 		return s.Stream.Info(ctx, opts...)
 	})
 }
 
 func (s *guardedStream) GetMsg(ctx context.Context, seq uint64, opts ...jetstream.GetMsgOpt) (*jetstream.RawStreamMsg, error) {
-	return guardedBy(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+	return guarded(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 		return s.Stream.GetMsg(ctx, seq, opts...)
 	})
 }
 
 func (s *guardedStream) GetLastMsgForSubject(ctx context.Context, subject string) (*jetstream.RawStreamMsg, error) {
-	return guardedBy(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+	return guarded(ctx, s.g, jsAPI+"STREAM.MSG.GET."+s.name, func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 		return s.Stream.GetLastMsgForSubject(ctx, subject)
 	})
 }
 
 func (s *guardedStream) do(ctx context.Context, subject string, do func(context.Context) error) error {
-	_, err := guardedBy(ctx, s.g, subject, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
+	_, err := guarded(ctx, s.g, subject, func(ctx context.Context) (struct{}, error) { return struct{}{}, do(ctx) })
 	return err
 }
 
@@ -198,13 +193,13 @@ func (s *guardedStream) Consumer(ctx context.Context, name string) (jetstream.Co
 
 func (s *guardedStream) CreateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.consumer(ctx, s.name, s.creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return withinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
+		return WithinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
 	})
 }
 
 func (s *guardedStream) CreateOrUpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 	return s.g.consumer(ctx, s.name, s.creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
-		return withinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
+		return WithinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
 	})
 }
 
@@ -233,14 +228,14 @@ func (s *guardedStream) OrderedConsumer(ctx context.Context, cfg jetstream.Order
 
 type guardedConsumer struct {
 	jetstream.Consumer
-	g      guardedJS
+	g      *JS
 	stream string
 }
 
 func (c *guardedConsumer) Info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	ctx, cancel := inTime(ctx) // an ordered consumer waits for ever
 	defer cancel()
-	return guardedBy(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
+	return guarded(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
 }
 
 // Messages ends with the denial when the server denies its requests.
@@ -251,27 +246,27 @@ func (c *guardedConsumer) Messages(opts ...jetstream.PullMessagesOpt) (jetstream
 	}
 	g := &guardedMessages{MessagesContext: it}
 	pulls := jsAPI + "CONSUMER.MSG.NEXT." + c.stream + "." + c.CachedInfo().Name
-	g.unwatch = c.g.d.watch(&denialWatch{heed: func(e *PermissionError) bool {
-		if !e.about(pulls) {
+	g.unwatch = c.g.OnDenied(func(e *Denial) bool {
+		if !e.About(pulls) {
 			return false
 		}
-		g.denied.Store(e)
+		g.denied.Store(new(c.g.asError(e)))
 		it.Stop()
 		return true
-	}})
+	})
 	return g, nil
 }
 
 type guardedMessages struct {
 	jetstream.MessagesContext
-	denied  atomic.Pointer[PermissionError]
+	denied  atomic.Pointer[error]
 	unwatch func()
 }
 
 func (g *guardedMessages) Next(opts ...jetstream.NextOpt) (jetstream.Msg, error) {
 	msg, err := g.MessagesContext.Next(opts...)
 	if denied := g.denied.Load(); err != nil && denied != nil {
-		return nil, denied
+		return nil, *denied
 	}
 	return msg, err
 }

@@ -1,0 +1,125 @@
+package natsconn
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// Request is a request for which the client's JetStream interface has no method.
+func (g *JS) Request(ctx context.Context, subject string, data []byte) (*nats.Msg, error) {
+	ctx, cancel := inTime(ctx)
+	defer cancel()
+	return guarded(ctx, g, subject, func(ctx context.Context) (*nats.Msg, error) { return g.Conn().RequestWithContext(ctx, subject, data) })
+}
+
+// apiAnswer is embedded in each answer of the JetStream API.
+type apiAnswer struct {
+	Error *jetstream.APIError `json:"error"`
+}
+
+func (a *apiAnswer) refusal() error {
+	if a.Error == nil {
+		return nil
+	}
+	return a.Error
+}
+
+// call sends JSON to the JetStream API and decodes the answer.
+func (g *JS) call(ctx context.Context, endpoint string, request any, answer interface{ refusal() error }) error {
+	data, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	msg, err := g.Request(ctx, jsAPI+endpoint, data)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(msg.Data, answer); err != nil {
+		return err
+	}
+	return answer.refusal()
+}
+
+// listTimeout is longer than the 4 s for which JetStream's leader waits for the leaders of durables.
+const listTimeout = 8 * time.Second
+
+// Durables lists the consumers of a stream, and the names of those whose leader did not answer.
+// (The client's own listing drops those silently, or asks for them for ever if they come last.)
+func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.ConsumerInfo, unanswered []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	for offset := 0; ; {
+		var page struct {
+			apiAnswer
+			Total     int                       `json:"total"`
+			Limit     int                       `json:"limit"`
+			Consumers []*jetstream.ConsumerInfo `json:"consumers"`
+			Missing   []string                  `json:"missing"`
+		}
+		if err := g.call(ctx, "CONSUMER.LIST."+stream, map[string]int{"offset": offset}, &page); err != nil {
+			return nil, nil, fmt.Errorf("mesh: list durables: %w", err)
+		}
+		infos = append(infos, page.Consumers...)
+		for _, name := range page.Missing {
+			// One whose servers are all down is missing and listed nevertheless.
+			if !slices.ContainsFunc(page.Consumers, func(c *jetstream.ConsumerInfo) bool { return c.Config.Name == name || c.Config.Durable == name }) {
+				unanswered = append(unanswered, name)
+			}
+		}
+		// Missing durables count in the offset too.
+		if offset += page.Limit; page.Limit <= 0 || offset >= page.Total {
+			return infos, unanswered, nil
+		}
+	}
+}
+
+// purgeSlice is how many sequences of a stream one purge goes through: the stream accepts no writes meanwhile.
+const purgeSlice = 20_000
+
+// PurgeSubject deletes the messages of a stream whose subjects match, and counts them.
+func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, err error) {
+	s, err := g.Stream(ctx, stream)
+	if err != nil {
+		return 0, fmt.Errorf("mesh: open stream %s: %w", stream, err)
+	}
+	for next := uint64(1); ; {
+		msg, err := s.GetMsg(ctx, next, jetstream.WithGetMsgSubject(filter))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			return n, nil
+		}
+		if err != nil {
+			return n, fmt.Errorf("mesh: look for messages of %s: %w", filter, err)
+		}
+		next = msg.Sequence + purgeSlice
+		var purged struct {
+			apiAnswer
+			Purged int `json:"purged"`
+		}
+		if err := g.call(ctx, "STREAM.PURGE."+stream, map[string]any{"filter": filter, "seq": next}, &purged); err != nil {
+			return n, fmt.Errorf("mesh: delete messages of %s: %w", filter, err)
+		}
+		n += purged.Purged
+	}
+}
+
+// SetStreamFields sets fields of a stream's configuration. The others stay as the server has them, also those that this client does not know.
+func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[string]int64) error {
+	var info struct {
+		apiAnswer
+		Config map[string]json.RawMessage `json:"config"`
+	}
+	if err := g.call(ctx, "STREAM.INFO."+stream, struct{}{}, &info); err != nil {
+		return err
+	}
+	for name, value := range fields {
+		info.Config[name] = json.RawMessage(fmt.Sprint(value))
+	}
+	return g.call(ctx, "STREAM.UPDATE."+stream, info.Config, new(apiAnswer))
+}

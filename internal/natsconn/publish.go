@@ -1,0 +1,79 @@
+package natsconn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// PublishTimeout is short, since a server that dies takes its answer with it, and harmless, since these messages may be stored twice.
+const PublishTimeout = 2 * time.Second
+
+// publishTries bounds how often a message is sent without a reply.
+const publishTries = 3
+
+// Store publishes a message that may be stored twice.
+func (g *JS) Store(ctx context.Context, msg *nats.Msg) error {
+	for try := 1; ; try++ {
+		trying, cancel := context.WithTimeout(ctx, PublishTimeout)
+		_, err := g.PublishMsg(trying, msg)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		if try == publishTries && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && g.Conn().IsConnected() {
+			err = fmt.Errorf("%w (if NATS' /healthz names a write error: free the disk, then restart NATS)", err)
+		}
+		if try == publishTries || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return fmt.Errorf("mesh: publish to %s: %w", msg.Subject, err)
+		}
+	}
+}
+
+// batchTimeout is the time that the server may take to store the messages of [JS.PublishAll].
+const batchTimeout = 30 * time.Second
+
+// PublishAll publishes messages without a wait for each. It returns an ack or an error for every message.
+func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.PubAck, []error) {
+	acks, errs := make([]*jetstream.PubAck, len(msgs)), make([]error, len(msgs))
+	if len(msgs) == 1 { // a person may wait for this one, so it keeps the shorter timeout of a request
+		acks[0], errs[0] = g.PublishMsg(ctx, msgs[0])
+		return acks, errs
+	}
+	subjects := make([]string, len(msgs))
+	for i, msg := range msgs {
+		subjects[i] = msg.Subject
+	}
+	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
+	defer cancel()
+	ctx, stop := g.UntilDenied(ctx, subjects...)
+	defer stop()
+	futures := make([]jetstream.PubAckFuture, len(msgs))
+	for i, msg := range msgs {
+		if errs[i] = context.Cause(ctx); errs[i] == nil {
+			futures[i], errs[i] = g.PublishMsgAsync(msg, jetstream.WithStallWait(PublishTimeout))
+		}
+	}
+	for i, future := range futures {
+		if errs[i] != nil {
+			continue
+		}
+		select {
+		case acks[i] = <-future.Ok():
+		case errs[i] = <-future.Err():
+		case <-ctx.Done():
+			errs[i] = context.Cause(ctx)
+		}
+	}
+	return acks, errs
+}
+
+// StreamFull recognises that a stream refuses a message because it is full.
+func StreamFull(err error) bool {
+	var api *jetstream.APIError
+	return errors.As(err, &api) && api.ErrorCode == 10077
+}
