@@ -1,5 +1,5 @@
-// Command peers measures what a user would pick instead of jetmesh, next to what JetStream itself does: Watermill's SQL outbox
-// with its forwarder, and River. It is a module of its own, so that jetmesh's knows nothing of these libraries.
+// Command peers measures jetmesh and its alternatives in one run: Watermill's SQL outbox with its forwarder, River, and a
+// LISTEN/NOTIFY loop. It is a module of its own, so that jetmesh's knows nothing of these libraries.
 //
 //	make peers
 //	go run . -runs 5 -o json    # in this folder: each run, for scripts
@@ -9,13 +9,11 @@
 //
 //	raw publish, per second   from the first asynchronous publish to the last ack; no Postgres.
 //	raw consume, per second   those messages: from the start of consuming to the last ack that is sent.
-//	Watermill, per second     a committed backlog of N: from the start of the forwarder until a plain JetStream consumer
-//	                          has received the last event.
-//	River, per second         a committed backlog of N: from the start of the client until the worker is entered for the
-//	                          last job. It may be settled a moment later.
-//	latency of both           one transaction per event at a steady rate, once the backlog is gone: from the return of
-//	                          the commit until the event is received, both on this process's monotonic clock, as that of
-//	                          jetmesh. The first second does not count.
+//	each peer, per second     a committed backlog of N: from the peer's start until the last event enters its handler.
+//	                          Rows may be settled later.
+//	latency                   one transaction per event at a steady rate, once the backlog is gone: from the return of
+//	                          the commit until the event is received, both on this process's monotonic clock. The first
+//	                          second does not count.
 //
 // The ratios are over the raw publish of the same run.
 package main

@@ -13,25 +13,29 @@ import (
 
 func main() {
 	runs := flag.Int("runs", 5, "how often everything is measured")
-	events := flag.Int("events", 20_000, "of each backlog")
+	events := flag.Int("events", 100_000, "of each backlog")
+	rate := flag.Int("rate", 200, "events per second while latency is measured")
 	output := flag.String("o", "table", "table, of medians, or json, of each run")
 	flag.Parse()
 	debug.SetGCPercent(400) // as in jetmesh bench
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := measure(ctx, *runs, *events, *output); err != nil {
+	if err := measure(ctx, *runs, *events, *rate, *output); err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
 	}
 }
 
-func measure(ctx context.Context, runs, events int, output string) error {
+func measure(ctx context.Context, runs, events, rate int, output string) error {
 	var errs []error
 	if runs < 1 {
 		errs = append(errs, fmt.Errorf("-runs must be at least 1, not %d", runs))
 	}
 	if events < 1 || events > 1_000_000 {
 		errs = append(errs, fmt.Errorf("-events must be between 1 and 1000000, not %d", events))
+	}
+	if rate < 1 || rate > 10_000 {
+		errs = append(errs, fmt.Errorf("-rate must be between 1 and 10000, not %d", rate))
 	}
 	write, ok := map[string]func([]result) error{"table": writeTable, "json": writeJSON}[output]
 	if !ok {
@@ -46,7 +50,7 @@ func measure(ctx context.Context, runs, events int, output string) error {
 	var results []result
 	for i := range runs {
 		fmt.Fprintf(os.Stderr, "peers: run %d of %d\n", i+1, runs)
-		r, err := measureOnce(ctx, events)
+		r, err := measureOnce(ctx, events, rate)
 		if err != nil {
 			return fmt.Errorf("run %d: %w", i+1, err)
 		}

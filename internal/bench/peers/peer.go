@@ -10,13 +10,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-const (
-	batch = 500 // events of a transaction, in a backlog
+const batch = 500 // events of a transaction, in a backlog
 
-	rate   = 200      // events per second, while latency is measured
-	warmUp = 1 * rate // events that do not count
-	timed  = 5 * rate
-)
+// single is the number of events that are written one by one: a second of warm-up, and five that count.
+func (r *run) single() int { return 6 * r.rate }
 
 // A peer carries events from a transaction to a consumer.
 type peer interface {
@@ -34,7 +31,7 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 			return figures{}, err
 		}
 	}
-	w := newStopwatch(r.events + warmUp + timed)
+	w := newStopwatch(r.events + r.single())
 	group, ctx := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(ctx)
 	group.Go(func() error {
@@ -52,12 +49,12 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 		if err := r.writeOnSchedule(ctx, p, w); err != nil {
 			return err
 		}
-		return w.await(ctx, r.events+warmUp+timed)
+		return w.await(ctx, r.events+r.single())
 	})
 	if err := group.Wait(); err != nil {
 		return figures{}, err
 	}
-	latencies := w.latencies(r.events + warmUp)
+	latencies := w.latencies(r.events + r.rate)
 	return figures{
 		PerSecond: perSecond(r.events, w.last(r.events)),
 		P50:       milliseconds(percentile(latencies, 50)),
@@ -69,16 +66,16 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 // after the other: commits that notify, as River's do, wait for each other.
 func (r *run) writeOnSchedule(ctx context.Context, p peer, w *stopwatch) error {
 	began := time.Now()
-	for i := range warmUp + timed {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / rate)))
+	for i := range r.single() {
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(r.rate))))
 		number := r.events + i
 		if err := r.commit(ctx, p, number, number+1); err != nil {
 			return err
 		}
 		w.setOut[number] = time.Since(w.started)
 	}
-	if reached := perSecond(warmUp+timed, time.Since(began)); reached < 0.9*rate {
-		return fmt.Errorf("this machine commits %.0f events per second, not %d, so latencies would be those of a queue: let nothing else run on it", reached, rate)
+	if reached := perSecond(r.single(), time.Since(began)); reached < 0.9*float64(r.rate) {
+		return fmt.Errorf("this machine commits %.0f events per second, not %d, so latencies would be those of a queue: let nothing else run on it, or lower -rate", reached, r.rate)
 	}
 	return nil
 }

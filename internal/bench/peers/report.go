@@ -24,12 +24,14 @@ type result struct {
 	RawConsume figures `json:"raw_consume"`
 	Watermill  figures `json:"watermill"`
 	River      figures `json:"river"`
+	Jetmesh    figures `json:"jetmesh"`
+	Listen     figures `json:"listen_notify"`
 }
 
 // finish computes the ratios and cuts digits that mean nothing.
 func (r *result) finish() {
 	raw := r.RawPublish.PerSecond
-	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River} {
+	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River, &r.Jetmesh, &r.Listen} {
 		f.Ratio = round(f.PerSecond/raw, 3)
 		f.PerSecond, f.P50, f.P99 = round(f.PerSecond, 0), round(f.P50, 3), round(f.P99, 3)
 	}
@@ -49,10 +51,12 @@ func writeTable(results []result) error {
 		name string
 		of   func(result) figures
 	}{
-		{"raw JetStream: publish", func(r result) figures { return r.RawPublish }},
-		{"raw JetStream: consume and ack", func(r result) figures { return r.RawConsume }},
-		{"Watermill: SQL outbox, forwarder, JetStream", func(r result) figures { return r.Watermill }},
-		{"River: jobs in Postgres, no broker", func(r result) figures { return r.River }},
+		{"raw publish", func(r result) figures { return r.RawPublish }},
+		{"raw consume", func(r result) figures { return r.RawConsume }},
+		{"jetmesh", func(r result) figures { return r.Jetmesh }},
+		{"Watermill", func(r result) figures { return r.Watermill }},
+		{"River", func(r result) figures { return r.River }},
+		{"LISTEN/NOTIFY", func(r result) figures { return r.Listen }},
 	} {
 		spread := func(digits int, figure func(figures) float64) string {
 			var all []float64

@@ -40,7 +40,7 @@ func (r *run) river(ctx context.Context, all *result) error {
 	river.AddWorker(workers, p)
 	p.client, err = river.NewClient(driver, &river.Config{
 		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 2000}}, Workers: workers,
-		FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 50 * time.Millisecond, Logger: log,
+		FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond, Logger: log, // as in `river bench`
 	})
 	if err != nil {
 		return fmt.Errorf("make the client: %w", err)

@@ -24,13 +24,14 @@ var payload = []byte(`"` + strings.Repeat("a", 298) + `"`)
 // run is what all loops of one run share.
 type run struct {
 	events int // of a backlog
+	rate   int // events per second, while latency is measured
 	pool   *pgxpool.Pool
 	nats   string // URL
 	js     jetstream.JetStream
 }
 
 // measureOnce takes all figures once. The servers it starts are gone when it returns, also when ctx ends early.
-func measureOnce(ctx context.Context, events int) (_ result, err error) {
+func measureOnce(ctx context.Context, events, rate int) (_ result, err error) {
 	dir, err := disk.MakeFolder()
 	if err != nil {
 		return result{}, err
@@ -44,7 +45,7 @@ func measureOnce(ctx context.Context, events int) (_ result, err error) {
 	if err != nil {
 		return result{}, err
 	}
-	pool, err := pgxpool.New(ctx, database.URL("postgres"))
+	pool, err := pgxpool.New(ctx, database.URL("postgres")+"&pool_max_conns=50")
 	if err != nil {
 		return result{}, errors.Join(fmt.Errorf("connect to Postgres: %w", err), database.Stop())
 	}
@@ -67,7 +68,7 @@ func measureOnce(ctx context.Context, events int) (_ result, err error) {
 	if err != nil {
 		return result{}, fmt.Errorf("open JetStream: %w", err)
 	}
-	return (&run{events: events, pool: pool, nats: broker.URL(), js: js}).loops(ctx)
+	return (&run{events: events, rate: rate, pool: pool, nats: broker.URL(), js: js}).loops(ctx)
 }
 
 // loops takes the figures of one loop after the other.
@@ -76,7 +77,12 @@ func (r *run) loops(ctx context.Context) (result, error) {
 	for _, loop := range []struct {
 		name string
 		run  func(context.Context, *result) error
-	}{{"raw JetStream", r.raw}, {"Watermill", r.watermill}, {"River", r.river}} {
+	}{{"raw JetStream", r.raw}, {"jetmesh", r.jetmesh}, {"Watermill", r.watermill}, {"River", r.river}, {"LISTEN/NOTIFY", r.listen}} {
+		for _, statement := range []string{"vacuum (analyze)", "checkpoint"} { // no peer pays for the one before
+			if _, err := r.pool.Exec(ctx, statement); err != nil {
+				return result{}, fmt.Errorf("%s: %w", statement, err)
+			}
+		}
 		if err := r.within(ctx, func(ctx context.Context) error { return loop.run(ctx, &all) }); err != nil {
 			return result{}, fmt.Errorf("%s: %w", loop.name, err)
 		}
