@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -114,7 +115,7 @@ func problemOf(err error) *problem {
 		return problemf(404, codeNotFound, plain(err))
 	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
 		return problemf(409, codeConflict, plain(err))
-	case errors.Is(err, command.ErrFull), errors.Is(err, mesh.ErrQueueFull):
+	case errors.Is(err, command.ErrFull), errors.Is(err, hookqueue.ErrFull):
 		return problemf(503, codeUnavailable, plain(err)).header(fiber.HeaderRetryAfter, "60")
 	}
 	if p := invalid(err); p != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -17,7 +18,7 @@ func (t *endpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) 
 		return never, nil
 	}
 	m := t.s.Mesh
-	able, _, err := m.QueueRunners(ctx)
+	able, _, err := hookqueue.Of(m).Runners(ctx)
 	if err != nil || len(able) == 0 {
 		return never, err
 	}
@@ -42,7 +43,7 @@ func (t *endpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, ta
 	if e.Draining {
 		return t.s.Endpoints.EndMove(ctx, *e, tap.Durable)
 	}
-	if err := t.s.Mesh.RetireTap(ctx, tap.Name); err != nil {
+	if err := hookqueue.Of(t.s.Mesh).RetireTap(ctx, tap.Name); err != nil {
 		return err
 	}
 	t.log.Info().Str("endpoint", e.ID).Msg("a webhook endpoint has moved from its durable to a queue")
@@ -55,7 +56,7 @@ func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 		own, err := t.s.ownSources(ctx)
 		if err == nil && gap.Since.Before(e.QueuedAt) {
 			until := slices.MinFunc([]time.Time{gap.Until, e.QueuedAt}, time.Time.Compare)
-			err = t.s.Mesh.AddQueueGap(ctx, name, mesh.QueueGap{Consumer: consumer, Source: own[0], Since: gap.Since, Until: until})
+			err = hookqueue.Of(t.s.Mesh).AddGap(ctx, name, hookqueue.Gap{Consumer: consumer, Source: own[0], Since: gap.Since, Until: until})
 		}
 		if err == nil {
 			err = t.s.Mesh.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
@@ -97,8 +98,8 @@ func (t *endpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, s
 		return err
 	}
 	for _, consumer := range e.Consumers {
-		gap := mesh.QueueGap{Consumer: consumer, Source: own[0], Since: since, Until: restored.Time}
-		if err := m.AddQueueGap(ctx, endpoints.SubscriptionOf(e.ID), gap); err != nil {
+		gap := hookqueue.Gap{Consumer: consumer, Source: own[0], Since: since, Until: restored.Time}
+		if err := hookqueue.Of(m).AddGap(ctx, endpoints.SubscriptionOf(e.ID), gap); err != nil {
 			return err
 		}
 	}
@@ -124,7 +125,7 @@ func (t *endpointTaps) refillQueues(ctx context.Context) error {
 // refillGaps works on the oldest gap of each queue that is at least half empty.
 func (t *endpointTaps) refillGaps(ctx context.Context) error {
 	m := t.s.Mesh
-	all, err := m.QueueGaps(ctx)
+	all, err := hookqueue.Of(m).Gaps(ctx)
 	if err != nil || len(all) == 0 {
 		return err
 	}
@@ -135,12 +136,12 @@ func (t *endpointTaps) refillGaps(ctx context.Context) error {
 	if _, err := m.Events(ctx); err != nil { // sets the clock
 		return err
 	}
-	depths, err := m.QueueDepths(ctx, "*")
+	depths, err := hookqueue.Of(m).Depths(ctx, "*")
 	if err != nil {
 		return err
 	}
 	for name, gaps := range all {
-		i := slices.IndexFunc(gaps, func(g mesh.QueueGap) bool { return slices.Contains(own, g.Source) })
+		i := slices.IndexFunc(gaps, func(g hookqueue.Gap) bool { return slices.Contains(own, g.Source) })
 		if i >= 0 && depths.Waiting[name] <= depths.Limit/2 {
 			err = errors.Join(err, t.refillGap(ctx, name, gaps[i], depths.Room(name)))
 		}
@@ -148,16 +149,16 @@ func (t *endpointTaps) refillGaps(ctx context.Context) error {
 	return err
 }
 
-func (t *endpointTaps) refillGap(ctx context.Context, queue string, gap mesh.QueueGap, room int) error {
+func (t *endpointTaps) refillGap(ctx context.Context, queue string, gap hookqueue.Gap, room int) error {
 	id, _ := endpoints.IDOf(queue)
 	e, err := t.s.Endpoints.Get(ctx, id)
 	if errors.Is(err, endpoints.ErrNotFound) {
-		return t.s.Mesh.RemoveQueue(ctx, queue)
+		return hookqueue.Of(t.s.Mesh).Remove(ctx, queue)
 	}
 	if err != nil {
 		return err
 	}
-	done, err := t.s.Operator.RefillQueue(ctx, queue, gap, selectionOf(&e), room)
+	done, err := refillQueue(ctx, t.s.Operator, queue, gap, selectionOf(&e), room)
 	if done.Missing > 0 {
 		t.log.Warn().Str("endpoint", id).Int("events", done.Missing).Msg("events that waited for a webhook endpoint were purged and are not sent")
 	}

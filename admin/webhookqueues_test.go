@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -24,7 +25,7 @@ func runQueues(t *testing.T, env *meshtest.Env, m *mesh.Mesh, depth int64) {
 		t.Fatal(err)
 	}
 	runEndpoints(t, env)
-	meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := m.QueueRunners(t.Context()); return ever })
+	meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := hookqueue.Of(m).Runners(t.Context()); return ever })
 }
 
 func runEndpoints(t *testing.T, env *meshtest.Env) (stop func()) {
@@ -85,7 +86,7 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	}
 	as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
 	away.await(t, 1, ids...)
-	meshtest.Await(t, "the gap to close", func() bool { gaps, err := m.QueueGaps(t.Context()); return err == nil && len(gaps) == 0 })
+	meshtest.Await(t, "the gap to close", func() bool { gaps, err := hookqueue.Of(m).Gaps(t.Context()); return err == nil && len(gaps) == 0 })
 	if away.count(foreign) > 0 {
 		t.Error("the refill sent another tenant's event")
 	}
@@ -94,7 +95,7 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	}
 	meshtest.Await(t, "queues and router to go", func() bool {
 		s.admin.LookAtEndpoints(t.Context())
-		queues, err := m.Queues(t.Context())
+		queues, err := hookqueue.Of(m).List(t.Context())
 		subs, err2 := m.Subscriptions(t.Context())
 		return err == nil && err2 == nil && len(queues)+len(subs) == 0
 	})

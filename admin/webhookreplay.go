@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -24,8 +25,8 @@ func (s *service) replayTarget(ctx context.Context, id string) (endpoints.Endpoi
 	return e, err
 }
 
-func selectionOf(e *endpoints.Endpoint) outbox.Selection {
-	return outbox.Selection{Headers: e.Headers(), Type: e.WantsType}
+func selectionOf(e *endpoints.Endpoint) eventSelection {
+	return eventSelection{Headers: e.Headers(), Type: e.WantsType}
 }
 
 // redeliverToWebhookEndpoint answers the operation. The event's dead letters there go with it.
@@ -79,7 +80,7 @@ func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client
 	doc := job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond}
 	choose := func(take func(target) error) error {
 		for _, consumer := range e.Consumers {
-			err := s.Operator.EachWritten(ctx, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(target{ID: id, Subscription: name}) })
+			err := eachWritten(ctx, s.Operator, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(target{ID: id, Subscription: name}) })
 			if err != nil {
 				return err
 			}
@@ -148,7 +149,7 @@ func (j *Jobs) unlessHopeless(ctx context.Context, doc job, t target, err error)
 	if errors.Is(err, mesh.ErrNoSubscription) {
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
 	}
-	if !errors.Is(err, mesh.ErrQueueFull) {
+	if !errors.Is(err, hookqueue.ErrFull) {
 		return err
 	}
 	st, stateErr := webhook.NewStates(j.bucket.Mesh).Get(ctx, t.Subscription, endpoints.StateKey)

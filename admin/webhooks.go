@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -106,7 +107,7 @@ func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebh
 
 // waitingIn counts the events of one queue, or of all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
 func (s *service) waitingIn(ctx context.Context, queue string) map[string]int {
-	depths, err := s.Mesh.QueueDepths(ctx, queue)
+	depths, err := hookqueue.Of(s.Mesh).Depths(ctx, queue)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -46,7 +47,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	queues, err := t.s.Mesh.Queues(ctx)
+	queues, err := hookqueue.Of(t.s.Mesh).List(ctx)
 	if err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func (t *endpointTaps) remove(ctx context.Context, tap string, queued bool) erro
 		return err
 	}
 	if queued {
-		if err := t.s.Mesh.RemoveQueue(ctx, tap); err != nil {
+		if err := hookqueue.Of(t.s.Mesh).Remove(ctx, tap); err != nil {
 			return err
 		}
 	}

@@ -12,11 +12,11 @@ import (
 // allowed lists, for each package of the product, the packages of this module it may import. The
 // order is the architecture: imports point downwards only.
 var allowed = map[string][]string{
-	"mesh":    {"internal/natsrights", "internal/errorgroup", "internal/version", "internal/read"},
-	"outbox":  {"mesh", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted"},
+	"mesh":    {"internal/jsonfields", "internal/natsrights", "internal/errorgroup", "internal/version", "internal/read"},
+	"outbox":  {"mesh", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted", "internal/hookqueue", "internal/upkeep"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
-	"webhook": {"mesh", "outbox", "internal/read"},
-	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl"},
+	"webhook": {"mesh", "outbox", "internal/read", "internal/hookqueue"},
+	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl", "internal/hookqueue", "internal/upkeep"},
 }
 
 // shared lists packages that every package of the product may import.

@@ -15,7 +15,7 @@ import (
 func TestPageNamesEveryWarning(t *testing.T) {
 	page := manual(t)
 	found := 0
-	for _, dir := range []string{"mesh", "outbox", "saga", "saga/command", "webhook", "webhook/endpoints", "admin", "admin/backup", "admin/notify", "cmd/jetmesh", "internal/logging", "internal/natsconn"} {
+	for _, dir := range []string{"mesh", "outbox", "saga", "saga/command", "webhook", "webhook/endpoints", "admin", "admin/backup", "admin/notify", "cmd/jetmesh", "internal/logging", "internal/natsconn", "internal/hookqueue"} {
 		files, err := filepath.Glob("../" + dir + "/*.go")
 		if err != nil {
 			t.Fatal(err)

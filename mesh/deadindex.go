@@ -70,3 +70,11 @@ func (i *deadIndex) forget(eventID string, seq uint64) {
 		delete(i.seqs, eventID)
 	}
 }
+
+// Settled reports whether a dead letter's event was dispatched or skipped since. Such a letter stays until the next sweep.
+func (v *View) Settled(d *DeadLetter) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r, ok := v.records[d.Subscription+"."+d.ID]
+	return ok && r.Closed() && r.Generation >= d.Generation
+}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"testing"
 
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -18,7 +19,7 @@ func TestSweepKeepsDeadLettersThatStillNeedAnOperator(t *testing.T) {
 	ev := e.event("orders")
 	ev.Generation = 2
 	e.awaitSettled("orders", e.publish(ev))
-	sweeper := mesh.DeadSweeper{Mesh: p.Mesh, Owns: func(source string) bool { return source == e.source }}
+	sweeper := upkeep.DeadSweeper{Mesh: p.Mesh, Owns: func(source string) bool { return source == e.source }}
 	for _, c := range []struct {
 		name, subscription, source, status string
 		generation, left                   int
@@ -59,7 +60,7 @@ func TestSweepFollowsRenamesAndMovesAndIsCheapAtRest(t *testing.T) {
 	for _, subscription := range []string{"shop", "log", "trail", "webhook"} {
 		bury(subscription, ev.Type)
 	}
-	sweeper := mesh.DeadSweeper{Mesh: m, Owns: func(source string) bool { return source == e.source }}
+	sweeper := upkeep.DeadSweeper{Mesh: m, Owns: func(source string) bool { return source == e.source }}
 	sweep := func() (received uint64) {
 		before := m.Conn().Stats().InBytes
 		if err := sweeper.Sweep(t.Context()); err != nil {

@@ -13,10 +13,6 @@ import (
 	"jetmesh/internal/natsconn"
 )
 
-// maxAckPending bounds the messages of one durable that are running or wait for a retry.
-// The server's default of 1,000 would let a thousand failing events stop the rest.
-const maxAckPending = 100_000
-
 // bindMost is how many subscriptions of a process are bound at once. Each takes a dozen requests, and after a restart of the server
 // hundreds of processes may come with theirs.
 const bindMost = 4

@@ -23,10 +23,6 @@ func (n Names) QueueSubject(name string) string {
 	return n.prefix + ".hooks." + strings.TrimPrefix(name, QueuePrefix)
 }
 
-func (n Names) queueOf(subject string) string {
-	return QueuePrefix + strings.TrimPrefix(subject, n.QueueSubject(""))
-}
-
 // FailedAttemptsStream holds the failed requests to webhook endpoints, where successes do not push them out.
 func (n Names) FailedAttemptsStream() string { return n.stream("WEBHOOK_FAILURES") }
 

@@ -6,17 +6,14 @@ import (
 	"strings"
 	"sync"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
 )
-
-// How often an event is retried that says nothing of it, its subscription decides. Operators count by the same number: a subscription that
-// runs leaves it in the bucket mesh-floors.
-func retriesKey(subscription string) string { return "retries." + subscription }
 
 // noteRetries stores the subscription's number where it is another one.
 func (r *runner) noteRetries(ctx context.Context) {
 	want := r.sub.retries(new(Event))
-	_, err := change(ctx, r.m.checkpoints, retriesKey(r.sub.Name), func(n *int, found bool) bool {
+	_, err := change(ctx, r.m.checkpoints, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want
 		return !same
@@ -32,7 +29,7 @@ func (m *Mesh) Retries(ctx context.Context, subscription string, maxRetries int)
 		return MaxRetries(maxRetries), nil
 	}
 	n := defaultMaxRetries
-	_, _, err := m.checkpoints.get(ctx, retriesKey(subscription), &n)
+	_, _, err := m.checkpoints.get(ctx, kv.RetriesKey(subscription), &n)
 	return n, err
 }
 
@@ -43,7 +40,7 @@ type retriesView struct {
 }
 
 func (v *retriesView) follow(ctx context.Context, m *Mesh) {
-	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.Subject(retriesKey("*"))}
+	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.Subject(kv.RetriesKey("*"))}
 	source.Follow(ctx, read.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
@@ -57,7 +54,7 @@ func (v *retriesView) follow(ctx context.Context, m *Mesh) {
 			if v.of == nil {
 				v.of = map[string]int{}
 			}
-			v.of[strings.TrimPrefix(msg.Subject, m.checkpoints.Subject(retriesKey("")))] = n
+			v.of[strings.TrimPrefix(msg.Subject, m.checkpoints.Subject(kv.RetriesKey("")))] = n
 		},
 	})
 }

@@ -43,19 +43,19 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
 		}
 		if _, is := natsconn.RefusedWith(err, codeMaxBytesRequired); is {
-			again = lower(&cfg.MaxBytes, min(t.withDefaults().MaxLedger, requiredSize))
+			again = natsconn.Lower(&cfg.MaxBytes, min(t.withDefaults().MaxLedger, requiredSize))
 		}
 		if _, is := natsconn.RefusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
-			limits, err := m.accountLimits(ctx)
+			limits, err := m.js.AccountLimits(ctx)
 			if err != nil {
 				return nil, err
 			}
-			again = lower(&cfg.MaxBytes, limits.MaxStreamBytes)
+			again = natsconn.Lower(&cfg.MaxBytes, limits.MaxStreamBytes)
 		}
 		if text, is := natsconn.RefusedWith(err, codeInvalidStream); is && strings.Contains(err.Error(), "server limit") &&
 			(t.DedupeWindow == 0 || cfg.Name != m.Names.EventsStream()) {
 			window, _ := time.ParseDuration(text)
-			again = lower(&cfg.Duplicates, window)
+			again = natsconn.Lower(&cfg.Duplicates, window)
 		}
 		if !again {
 			return s, err

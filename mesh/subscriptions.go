@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/kv"
-	"jetmesh/internal/retry"
 )
 
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
@@ -105,22 +104,11 @@ func (m *Mesh) checkIdle(ctx context.Context, s SubscriptionState, force bool) e
 	if s.Durable == nil || force {
 		return nil
 	}
-	for range 5 { // between two requests nobody waits
-		c, err := m.js.Consumer(ctx, m.Names.EventsStream(), s.Durable.Name)
-		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("mesh: look up durable %s: %w", s.Durable.Name, err)
-		}
-		if c.CachedInfo().NumWaiting > 0 {
-			return fmt.Errorf("%w (%s)", ErrInUse, s.Name)
-		}
-		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
+	seen, err := m.js.Observe(ctx, m.Names.EventsStream(), s.Durable.Name)
+	if seen.Pulled {
+		return fmt.Errorf("%w (%s)", ErrInUse, s.Name)
 	}
-	return nil
+	return err
 }
 
 // RemoveOptions of [Mesh.RemoveSubscription].
@@ -178,7 +166,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := m.checkpoints.Delete(ctx, m.Names.durableName(s.Kind, name), limitKey(name), retriesKey(name), assignmentKey(name)); err != nil {
+		if err := m.checkpoints.Delete(ctx, m.Names.durableName(s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name)); err != nil {
 			return done, err
 		}
 	}

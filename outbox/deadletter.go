@@ -92,7 +92,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	next := cmp.Or(rec, firstRecord(&letter.Event, s.Name, letter.RetryCount, retries, now))
 	if !interrupted {
 		next = nextRecord(opReplay, *next, row.Generation, a, now)
-		switch err := o.Mesh.DecideAt(ctx, &s, next, revision); {
+		switch err := o.decideAt(ctx, &s, next, revision); {
 		case errors.Is(err, mesh.ErrConflict):
 			return refuse(mesh.RecordReplaying, "")
 		case err != nil:

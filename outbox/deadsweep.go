@@ -7,14 +7,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
+	"jetmesh/internal/upkeep"
 )
 
 var deadSweepEvery = 10 * time.Second
 
 // deadSweepLoop removes the dead letters of settled events, so that every dead letter that remains needs an operator.
 func (s *session) deadSweepLoop(ctx context.Context) error {
-	sweeper := mesh.DeadSweeper{Mesh: s.m, Owns: s.owns}
+	sweeper := upkeep.DeadSweeper{Mesh: s.m, Owns: s.owns}
 	for {
 		began := time.Now()
 		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {

@@ -116,7 +116,7 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 func (d Database) forgetNotes(ctx context.Context, subscription string, rows []Row) (n int, err error) {
 	var subscriptions, consumers, types, keys []string
 	for _, r := range rows {
-		if !purged(r) {
+		if !r.Purged() {
 			subscriptions, consumers = append(subscriptions, subscription), append(consumers, r.Consumer)
 			types, keys = append(types, r.Type), append(keys, inboxKey(&r.Event))
 		}

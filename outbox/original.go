@@ -4,41 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/retry"
+	"jetmesh/internal/natsconn"
+	"jetmesh/internal/read"
 	"jetmesh/mesh"
-)
-
-const (
-	restLooks = 6 // between two requests for outcomes nobody seems to ask
-	restEvery = 60 * time.Millisecond
 )
 
 // originalRests refuses ids whose outcomes a relay reads.
 func (o Operator) originalRests(ctx context.Context, ids []string) error {
-	for look := range restLooks {
-		if look > 0 {
-			if err := retry.Sleep(ctx, restEvery); err != nil {
-				return err
-			}
-		}
-		readers, err := o.Mesh.OutcomeReaders(ctx)
-		if unanswered := (*mesh.UnansweredError)(nil); errors.As(err, &unanswered) {
-			if slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(unanswered.Durables, o.Mesh.Names.OutcomesDurable(id)) }) {
-				return err
-			}
-		} else if err != nil {
+	for _, id := range ids {
+		seen, err := natsconn.Of(o.Mesh.JetStream()).Observe(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
+		if err != nil {
 			return err
 		}
-		for _, r := range readers {
-			if r.Waiting > 0 && slices.Contains(ids, r.Source) {
-				return &AdoptionError{r.Source, "its relay is active, so the original is in use: stop that relay permanently, then try again in 5 s. " +
-					"If both databases stay in use there is nothing to adopt: run `jetmesh outbox detach` on a clone, or start it with `jetmesh serve --adopt-copy`"}
-			}
+		if seen.Pulled {
+			return &AdoptionError{id, "its relay is active, so the original is in use: stop that relay permanently, then try again in 5 s. " +
+				"If both databases stay in use there is nothing to adopt: run `jetmesh outbox detach` on a clone, or start it with `jetmesh serve --adopt-copy`"}
 		}
 	}
 	return nil
@@ -58,12 +41,9 @@ func (o Operator) shares(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("outbox: look up durable %s: %w", names.OutcomesDurable(id), err)
 	}
-	oldest, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(names.OutcomeSubject(id)))
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("outbox: read the outcomes of %s: %w", id, err)
+	oldest, err := read.First(ctx, stream, names.OutcomeSubject(id), 1)
+	if oldest == nil {
+		return err
 	}
 	batch, err := mesh.ParseOutcomes(oldest.Data)
 	if err != nil {

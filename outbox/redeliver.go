@@ -35,7 +35,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 	case s.Kind != mesh.KindTap || !s.Exists() || !slices.Contains(s.Consumers, row.Consumer):
 		return refuse("", fmt.Sprintf("%s is not a tap on the events of %s", tap, row.Consumer))
-	case purged(row):
+	case row.Purged():
 		return refuse("", "its payload was purged")
 	}
 	source, err := o.source(ctx)
@@ -59,7 +59,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 			return refuse(next.Status, "")
 		}
 		next = nextRecord(opReplay, *next, 0, a, now)
-		if err := o.Mesh.DecideAt(ctx, &s, next, revision); err != nil {
+		if err := o.decideAt(ctx, &s, next, revision); err != nil {
 			return err
 		}
 	}

@@ -131,7 +131,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		var events []mesh.Event
 		for _, r := range batch {
-			if !purged(r) {
+			if !r.Purged() {
 				events = append(events, r.Event)
 			}
 		}
@@ -195,8 +195,8 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 	return kept, nil
 }
 
-// purged reports whether a row has lost its payload: JSON is never empty.
-func purged(r Row) bool {
+// Purged reports whether a row has lost its payload: JSON is never empty.
+func (r Row) Purged() bool {
 	media, _, _ := strings.Cut(r.ContentType, ";")
 	return r.Payload == nil || r.ContentType == mesh.ErasedContentType || len(r.Payload) == 0 && strings.HasSuffix(strings.TrimSpace(media), "json")
 }

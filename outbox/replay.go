@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsconn"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
@@ -55,6 +56,16 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 		r.Exhausted, r.NextRetryAt = true, time.Time{}
 	}
 	return &r
+}
+
+// decideAt stores the record of a replay to a subscription. It changes nothing if that is a queue without room.
+func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec *mesh.Record, revision uint64) error {
+	if to.Queue != nil {
+		if depths, err := hookqueue.Of(o.Mesh).Depths(ctx, to.Name); err != nil || depths.Room(to.Name) == 0 {
+			return cmp.Or(err, hookqueue.ErrFull)
+		}
+	}
+	return o.Mesh.DecideAt(ctx, to, rec, revision)
 }
 
 // replayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one message.

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/consoleurl"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -121,7 +122,7 @@ func (s *survey) events(ctx context.Context) (result, error) {
 		found.partial = true
 		return found, nil
 	}
-	if err := s.cfg.Failures.SubtractDiscarded(ctx, groups); err != nil {
+	if err := upkeep.SubtractDiscarded(ctx, s.m, s.cfg.Failures, groups); err != nil {
 		return found, err
 	}
 	for _, g := range groups {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
 	"jetmesh/mesh"
@@ -189,7 +190,7 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	c.check(err)
 	_, err = c.admin.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
 	c.check(err)
-	c.check(c.admin.Enqueue(t.Context(), "hook_a", meshtest.Event("mail"), ""))
+	c.check(hookqueue.Of(c.admin).Enqueue(t.Context(), "hook_a", meshtest.Event("mail"), ""))
 	var written command.Enqueued
 	refund.IdempotencyKey = "refund-2"
 	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) (err error) { written, err = command.EnqueueTx(t.Context(), tx, refund); return err }))
@@ -222,7 +223,7 @@ func TestChangeToAnotherNATS(t *testing.T) {
 	c.eachOnce()
 	copied, err := mesh.New(next.Connect(mesh.RoleWebhook), mesh.Config{Logger: c.Log})
 	c.check(err)
-	if depths, err := copied.QueueDepths(t.Context(), "*"); depths.Waiting["hook_a"] != 1 {
+	if depths, err := hookqueue.Of(copied).Depths(t.Context(), "*"); depths.Waiting["hook_a"] != 1 {
 		t.Errorf("webhook queues of the copy: %+v, %v", depths, err)
 	}
 }

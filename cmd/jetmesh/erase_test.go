@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
 	streams "jetmesh/internal/read"
@@ -95,7 +96,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
 			return err
 		}))
-		must(nil, m.Enqueue(ctx, mesh.QueuePrefix+"partner", w[0].Row.Event, ""))
+		must(nil, hookqueue.Of(m).Enqueue(ctx, mesh.QueuePrefix+"partner", w[0].Row.Event, ""))
 		for _, subject := range []string{m.Names.AttemptSubject("partner"), m.Names.FailedAttemptSubject("partner"), m.Names.NotificationSubject("ops")} {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))
 		}

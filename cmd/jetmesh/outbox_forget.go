@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -27,11 +28,11 @@ all, its unsettled events are delivered again. If its database has moved, use je
 				ask = nil
 			}
 			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				purged, err := m.ForgetOutbox(ctx, args[0], ask)
+				purged, err := upkeep.ForgetOutbox(ctx, m, args[0], ask)
 				switch {
-				case errors.Is(err, mesh.ErrNoOutbox):
+				case errors.Is(err, upkeep.ErrNoOutbox):
 					return operate.NotFound(err.Error())
-				case errors.Is(err, mesh.ErrOutboxInUse):
+				case errors.Is(err, upkeep.ErrOutboxInUse):
 					return operate.Conflict(err.Error())
 				case err != nil:
 					return err

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/logtest"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -105,7 +106,7 @@ func TestOutboxForgetFreesTheOutcomesOfOneOutbox(t *testing.T) {
 	in.expect(exitUsage, "Is its database gone for good?", "outbox", "forget", source)
 	in.expect(exitOK, "1 messages purged", "outbox", "forget", source, "--yes")
 	in.expect(operate.ExitNotFound, "no outbox", "outbox", "forget", source, "--yes")
-	if left, err := m.UnreadOutcomes(t.Context()); err != nil || len(left) != 1 || left[withoutDurable] != 1 {
+	if left, err := upkeep.UnreadOutcomes(t.Context(), m); err != nil || len(left) != 1 || left[withoutDurable] != 1 {
 		t.Errorf("outcomes left: %v, error %v", left, err)
 	}
 	in.expect(exitOK, "1 messages purged", "outbox", "forget", withoutDurable, "--yes")

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -34,7 +35,7 @@ For the time of the copy, the admin user of both servers must also be allowed to
 			target.nats.keys, target.nats.creds, target.nats.ca = keys, creds, ca
 			return s.withSubscriptions(cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return target.withMesh(cmd, func(ctx context.Context, to *mesh.Mesh) error {
-					err := from.CopyStreams(ctx, to, replicas, func(info *jetstream.StreamInfo) {
+					err := upkeep.CopyStreams(ctx, from, to, replicas, func(info *jetstream.StreamInfo) {
 						fmt.Fprintf(cmd.OutOrStdout(), "copied %-24s %9d messages\n", info.Config.Name, info.State.Msgs)
 					})
 					if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {

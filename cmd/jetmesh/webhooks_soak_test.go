@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -32,7 +33,7 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 	}
 	turnOnQueues := func() {
 		m.expect(exitOK, "MESH_HOOKS", "", "topology apply --webhook-queues")
-		meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := s.Mesh.QueueRunners(ctx); return ever })
+		meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := hookqueue.Of(s.Mesh).Runners(ctx); return ever })
 	}
 	m.Relay(outbox.RelayConfig{})
 	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: m.NC, Mesh: mesh.Config{Logger: m.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
@@ -47,7 +48,7 @@ func TestSoakWebhookQueuesSurviveAKilledNATSAndALostStore(t *testing.T) {
 
 	m.expect(exitOK, "", "", "webhooks disable "+id)
 	waiting := write()
-	meshtest.Await(t, "the event to be queued", func() bool { d, _ := s.Mesh.QueueDepths(ctx, queue); return d.Waiting[queue] == 1 })
+	meshtest.Await(t, "the event to be queued", func() bool { d, _ := hookqueue.Of(s.Mesh).Depths(ctx, queue); return d.Waiting[queue] == 1 })
 	m.server.Kill()
 	meanwhile := write()
 	if err := m.server.Restart(ctx); err != nil {

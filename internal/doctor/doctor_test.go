@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/doctor"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/leaktest"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natsd"
@@ -351,7 +352,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 		}
 	}
 	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
-	if err != nil || m.PlaceQueue(t.Context(), "hook_4", nil) != nil || m.AddQueueGap(t.Context(), "hook_4", mesh.QueueGap{}) != nil {
+	if err != nil || hookqueue.Of(m).Place(t.Context(), "hook_4", nil) != nil || hookqueue.Of(m).AddGap(t.Context(), "hook_4", hookqueue.Gap{}) != nil {
 		t.Fatal("no queue with a gap: ", err)
 	}
 	_, by = examine(t, p.cfg)

@@ -3,6 +3,8 @@ package doctor
 import (
 	"context"
 	"time"
+
+	"jetmesh/internal/natsconn"
 )
 
 // Below these a limit is worth a warning.
@@ -13,7 +15,7 @@ const (
 
 // checkLimits names each limit of the NATS account and server, with its consequence.
 var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination) ([]Finding, error) {
-	l, err := e.m.Limits(ctx)
+	l, err := natsconn.Of(e.m.JetStream()).Limits(ctx, e.m.Names.EventsStream(), e.m.Names.DeadStream())
 	var findings []Finding
 	add := func(limit string, value any, f Finding) {
 		f.Subject = limit

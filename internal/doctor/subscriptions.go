@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -191,7 +192,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	}
 	own := e.sources.Source
 	_, known := readers[own]
-	unread, err := e.m.UnreadOutcomes(ctx)
+	unread, err := upkeep.UnreadOutcomes(ctx, e.m)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -71,7 +72,7 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 }
 
 func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err error) {
-	queues, err := e.m.Queues(ctx)
+	queues, err := hookqueue.Of(e.m).List(ctx)
 	if err != nil || len(queues) == 0 {
 		return nil, err
 	}
@@ -82,14 +83,14 @@ func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err
 		return []Finding{ok("%d endpoints need the stream %s, which is missing or denied", len(queues), stream).
 			level(Error, "give the NATS users the rights of `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}, nil
 	}
-	runners, _, err := e.m.QueueRunners(ctx)
+	runners, _, err := hookqueue.Of(e.m).Runners(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(runners) == 0 {
 		findings = append(findings, ok("no process delivers to %d endpoints", len(queues)).level(Warning, "start `jetmesh serve` with the role webhook"))
 	}
-	gaps, err := e.m.QueueGaps(ctx)
+	gaps, err := hookqueue.Of(e.m).Gaps(ctx)
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
 		var f Finding
 		switch until := queues[name].PausedUntil; {

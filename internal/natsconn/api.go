@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // Request is a request for which the client's JetStream interface has no method.
@@ -122,4 +124,42 @@ func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[stri
 		info.Config[name] = json.RawMessage(fmt.Sprint(value))
 	}
 	return g.call(ctx, "STREAM.UPDATE."+stream, info.Config, new(apiAnswer))
+}
+
+// CountSubjects returns a stream's state with the number of messages of each subject that matches.
+func (g *JS) CountSubjects(ctx context.Context, stream, filter string) (info *jetstream.StreamInfo, err error) {
+	s, err := g.Stream(ctx, stream)
+	if err == nil {
+		if info = s.CachedInfo(); info.State.Msgs > 0 {
+			info, err = s.Info(ctx, jetstream.WithSubjectFilter(filter))
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mesh: count the messages of stream %s: %w", stream, err)
+	}
+	return info, nil
+}
+
+// Activity is what [JS.Observe] saw of a durable.
+type Activity struct{ Exists, Pulled, Acked bool }
+
+// Observe finds out whether a process uses a durable. It looks several times, since no request waits between two pulls.
+func (g *JS) Observe(ctx context.Context, stream, durable string) (a Activity, err error) {
+	var floor uint64
+	for look := 0; look < 6 && err == nil; look++ {
+		var c jetstream.Consumer
+		if c, err = g.Consumer(ctx, stream, durable); errors.Is(err, jetstream.ErrConsumerNotFound) {
+			return Activity{}, nil
+		}
+		if err != nil {
+			return a, fmt.Errorf("mesh: look up durable %s: %w", durable, err)
+		}
+		info := c.CachedInfo()
+		a = Activity{Exists: true, Pulled: info.NumWaiting > 0, Acked: a.Acked || look > 0 && info.AckFloor.Consumer != floor}
+		if a.Pulled {
+			break
+		}
+		floor, err = info.AckFloor.Consumer, retry.Sleep(ctx, 50*time.Millisecond)
+	}
+	return a, err
 }

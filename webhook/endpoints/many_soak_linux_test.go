@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -67,7 +68,7 @@ func TestSoakTenThousandEndpoints(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return f.m.PlaceQueue(t.Context(), endpoints.SubscriptionOf(e.ID), e.Consumers)
+			return hookqueue.Of(f.m).Place(t.Context(), endpoints.SubscriptionOf(e.ID), e.Consumers)
 		})
 	}
 	if err := creating.Wait(); err != nil {

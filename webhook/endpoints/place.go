@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 )
 
@@ -32,7 +33,7 @@ func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 	if err := m.Place(ctx, subs...); err != nil || !e.Queued() {
 		return err
 	}
-	return m.PlaceQueue(ctx, name, e.Consumers)
+	return hookqueue.Of(m).Place(ctx, name, e.Consumers)
 }
 
 // Queued reports whether new events reach the endpoint through a queue.
@@ -58,7 +59,7 @@ func (r Registry) admit(ctx context.Context, e *Endpoint) (queued bool, err erro
 		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, mostEndpoints)}
 	}
 	full := len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= mostDurables
-	_, served, err := m.QueueRunners(ctx)
+	_, served, err := hookqueue.Of(m).Runners(ctx)
 	if err == nil && !e.Owner && (served || full) {
 		queued, err = m.HasStream(ctx, m.Names.QueuesStream())
 	}
@@ -90,7 +91,7 @@ func (r Registry) Move(ctx context.Context, e Endpoint) error {
 
 // EndMove stops the tap of an endpoint that was moved, once it has nothing left to deliver.
 func (r Registry) EndMove(ctx context.Context, e Endpoint, tap *mesh.Durable) error {
-	drained, err := r.documents.Mesh.Drained(ctx, tap, e.QueuedAt)
+	drained, err := hookqueue.Of(r.documents.Mesh).Drained(ctx, tap, e.QueuedAt)
 	if drained {
 		e.Draining = false
 		_, err = r.store(ctx, e, e.Revision)

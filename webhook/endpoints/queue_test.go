@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/promtest"
 	"jetmesh/mesh"
@@ -34,7 +35,7 @@ func newQueueFixture(t *testing.T) *fixture {
 func (f *fixture) awaitRunners(n int) {
 	f.t.Helper()
 	meshtest.Await(f.t, "processes that deliver queues", func() bool {
-		list, _, err := f.m.QueueRunners(f.t.Context())
+		list, _, err := hookqueue.Of(f.m).Runners(f.t.Context())
 		return err == nil && len(list) == n
 	})
 }
@@ -44,7 +45,7 @@ func (f *fixture) awaitEmpty() {
 	f.t.Helper()
 	meshtest.Await(f.t, "empty queues", func() bool {
 		router, err := f.m.Subscription(f.t.Context(), endpoints.RouterOf("webhook"))
-		depths, err2 := f.m.QueueDepths(f.t.Context(), "*")
+		depths, err2 := hookqueue.Of(f.m).Depths(f.t.Context(), "*")
 		return err == nil && err2 == nil && router.Lag() == 0 && len(depths.Waiting) == 0
 	})
 }
@@ -165,7 +166,7 @@ func TestQueueKeepsEventsOrderAndAttemptsOverAKill(t *testing.T) {
 	e := f.queued(p, endpoints.Endpoint{Name: "ordered", Ordered: true})
 	first := f.Write(numbered(1, "a", nil), numbered(2, "a", nil), numbered(3, "a", nil), numbered(4, "b", nil))[0].Row.ID
 	meshtest.Await(t, "the other aggregate to pass, and the retry to hang", func() bool {
-		depths, _ := f.m.QueueDepths(t.Context(), "*")
+		depths, _ := hookqueue.Of(f.m).Depths(t.Context(), "*")
 		return tries.Load() >= 2 && len(p.bodies("ordered")) > 0 && depths.Waiting[endpoints.SubscriptionOf(e.ID)] == 3
 	})
 	child.Kill()
@@ -233,7 +234,7 @@ func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 	enqueue := func(queue string, size int) {
 		e := meshtest.Event("webhook")
 		e.ID, e.Source, e.Time, e.Payload = uuid.NewString(), "test", time.Now(), make([]byte, size)
-		if err := f.m.Enqueue(t.Context(), queue, e, ""); err != nil {
+		if err := hookqueue.Of(f.m).Enqueue(t.Context(), queue, e, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -252,7 +253,7 @@ func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 		delivered.Add(1)
 		return nil
 	}}
-	runner := mesh.NewQueueRunner(f.m, func(string) *mesh.QueueHandler { return handler })
+	runner := hookqueue.NewRunner(f.m, 0, func(string) *mesh.QueueHandler { return handler })
 	f.Run("runner of queues", func(ctx context.Context) error { runner.Run(ctx); return nil })
 	meshtest.Await(t, "deliveries to hang", func() bool { return hanging.Load() >= share })
 	enqueue("hook_well", 1)

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -36,8 +37,8 @@ type Runner struct {
 	log      zerolog.Logger
 	registry Registry
 	client   *webhook.Client // of all queues
-	queues   *mesh.QueueRunner
-	writer   *mesh.QueueWriter
+	queues   *hookqueue.Runner
+	writer   *hookqueue.Writer
 	rarely   rate.Sometimes // logs a fault that every event meets
 
 	hasQueues, logsFailures atomic.Bool // the optional streams can be used
@@ -69,10 +70,10 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 		cfg.Metrics = webhook.NewMetrics() // nobody looks at them
 	}
 	r := &Runner{
-		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: mesh.NewQueueWriter(m), rarely: rate.Sometimes{Interval: time.Minute},
+		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: hookqueue.NewWriter(m), rarely: rate.Sometimes{Interval: time.Minute},
 		running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
 	}
-	r.queues = mesh.NewQueueRunner(m, r.handlerOf)
+	r.queues = hookqueue.NewRunner(m, cfg.Mesh.DrainTimeout, r.handlerOf)
 	r.registry.directory.changed = func(id string) {
 		if r.registry.directory.get(id) == nil {
 			cfg.Metrics.SetDisabled(SubscriptionOf(id), false) // drops its series

@@ -1,14 +1,17 @@
-package mesh
+package upkeep
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
+	"jetmesh/mesh"
 )
 
 // settledPerSweep bounds the memory of one sweep; the next one continues.
@@ -17,7 +20,7 @@ const settledPerSweep = 100_000
 // A DeadSweeper removes the dead letters of events that were settled since: replayed with success, marked dispatched, or
 // skipped. A relay runs one. It is not safe for concurrent use.
 type DeadSweeper struct {
-	Mesh *Mesh
+	Mesh *mesh.Mesh
 	Owns func(source string) bool // selects events by their outbox
 
 	bucket time.Time // when the bucket of failure records was created: a new one numbers from 1
@@ -36,7 +39,7 @@ type settlements map[string][]settlement
 // Sweep reads the failure records that changed since the last sweep, and reads dead letters only if one of those is settled.
 // At rest it takes two small requests, however many dead letters there are.
 func (s *DeadSweeper) Sweep(ctx context.Context) error {
-	dead, err := s.Mesh.js.Stream(ctx, s.Mesh.Names.DeadStream())
+	dead, err := s.Mesh.JetStream().Stream(ctx, s.Mesh.Names.DeadStream())
 	if err != nil {
 		return fmt.Errorf("mesh: open stream %s: %w", s.Mesh.Names.DeadStream(), err)
 	}
@@ -47,12 +50,10 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("mesh: list failure records: %w", err)
 	}
-	names := lineages{m: s.Mesh, known: map[string]lineage{}}
+	names := newLineages(s.Mesh)
 	for kind, events := range settled {
-		if _, err := s.Mesh.deadFilter(kind); err != nil {
-			continue // a row with an illegal name was never published
-		}
-		if err := s.Mesh.EachDeadLetter(ctx, kind, func(d DeadLetter) error { return s.remove(ctx, &d, events[d.ID], names) }); err != nil {
+		err := s.Mesh.EachDeadLetter(ctx, kind, func(d mesh.DeadLetter) error { return s.remove(ctx, &d, events[d.ID], names) })
+		if err != nil && !errors.As(err, new(*mesh.FieldError)) { // a row with an illegal name was never published
 			return err
 		}
 	}
@@ -61,7 +62,7 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 }
 
 // remove deletes a dead letter if one of its event's settlements applies to it.
-func (s *DeadSweeper) remove(ctx context.Context, d *DeadLetter, list []settlement, names lineages) error {
+func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []settlement, names lineages) error {
 	for _, by := range list {
 		if d.Generation > by.generation || !s.Owns(d.Source) { // a later generation is a new failure
 			continue
@@ -77,7 +78,7 @@ func (s *DeadSweeper) remove(ctx context.Context, d *DeadLetter, list []settleme
 		if err != nil || rec != nil && !rec.Closed() {
 			return err
 		}
-		if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); !errors.Is(err, ErrNoDeadLetter) {
+		if err := s.Mesh.DiscardDeadLetter(ctx, d.Seq); !errors.Is(err, mesh.ErrNoDeadLetter) {
 			return err
 		}
 		return nil
@@ -87,9 +88,17 @@ func (s *DeadSweeper) remove(ctx context.Context, d *DeadLetter, list []settleme
 
 // lineages tell which subscription took over another's events: records move with the events, dead letters keep the old name.
 type lineages struct {
-	m     *Mesh
-	known map[string]lineage
+	floors *kv.Bucket
+	names  mesh.Names
+	known  map[string]lineage
 }
+
+func newLineages(m *mesh.Mesh) lineages {
+	return lineages{kv.Open(m.JetStream(), m.Names.FloorsBucket()), m.Names, map[string]lineage{}}
+}
+
+// subscriptionName keeps a damaged header of a dead letter out of subjects.
+var subscriptionName = regexp.MustCompile(`^[\w-]{1,64}$`)
 
 type lineage struct {
 	owner  bool
@@ -111,16 +120,16 @@ func (l lineages) continues(ctx context.Context, now, before string) (bool, erro
 
 func (l lineages) of(ctx context.Context, subscription string) (lineage, error) {
 	found, ok := l.known[subscription]
-	if ok || !validName(subscription, maxConsumer) {
+	if ok || !subscriptionName.MatchString(subscription) {
 		return found, nil
 	}
-	for _, kind := range []string{KindOwner, KindTap} {
-		var f Checkpoint
-		if _, _, err := l.m.checkpoints.get(ctx, l.m.Names.durableName(kind, subscription), &f); err != nil {
+	for _, durable := range []string{l.names.OwnerDurable(subscription), l.names.TapDurable(subscription)} {
+		var f mesh.Checkpoint
+		if _, _, err := l.floors.Load(ctx, durable, &f); err != nil {
 			return lineage{}, err
 		}
 		if f.Subscription != "" {
-			found.owner = kind == KindOwner
+			found.owner = f.Kind == mesh.KindOwner
 		}
 		for _, r := range f.Renames {
 			found.former = append(found.former, r.From)
@@ -131,8 +140,8 @@ func (l lineages) of(ctx context.Context, subscription string) (lineage, error) 
 }
 
 // settled returns the newly settled events, by consumer and type.
-func (s *DeadSweeper) settled(ctx context.Context) (settled map[DeadFilter]settlements, last uint64, err error) {
-	records := s.Mesh.ledger.source(s.Mesh.ledger.subject("*", "*"))
+func (s *DeadSweeper) settled(ctx context.Context) (settled map[mesh.DeadFilter]settlements, last uint64, err error) {
+	records := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FailuresBucket()).Source("*.*")
 	if records.Opened, err = records.JS.Stream(ctx, records.Stream); err != nil {
 		return nil, 0, err
 	}
@@ -143,14 +152,14 @@ func (s *DeadSweeper) settled(ctx context.Context) (settled map[DeadFilter]settl
 	if s.read == info.State.LastSeq {
 		return nil, s.read, nil
 	}
-	settled = map[DeadFilter]settlements{}
+	settled = map[mesh.DeadFilter]settlements{}
 	found := 0
 	err = records.Between(ctx, s.read+1, info.State.LastSeq+1, func(msg *read.Message) bool {
 		last = msg.Seq
-		var rec Record
+		var rec mesh.Record
 		// Only an operator's decision settles a dead event, and it raises the generation. Ordinary retries end at 0.
 		if json.Unmarshal(msg.Data, &rec) == nil && rec.Closed() && rec.Generation > 0 && rec.Subscription != "" && s.Owns(rec.Source) {
-			kind := DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
+			kind := mesh.DeadFilter{Consumer: rec.Consumer, Type: rec.EventType}
 			if settled[kind] == nil {
 				settled[kind] = settlements{}
 			}
@@ -163,12 +172,4 @@ func (s *DeadSweeper) settled(ctx context.Context) (settled map[DeadFilter]settl
 		last = info.State.LastSeq
 	}
 	return settled, last, err
-}
-
-// Settled reports whether a dead letter's event was dispatched or skipped since. Such a letter stays until the next sweep.
-func (v *View) Settled(d *DeadLetter) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	r, ok := v.records[d.Subscription+"."+d.ID]
-	return ok && r.Closed() && r.Generation >= d.Generation
 }

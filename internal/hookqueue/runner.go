@@ -1,8 +1,10 @@
-package mesh
+package hookqueue
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -11,24 +13,18 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/internal/kv"
+	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
+	"jetmesh/mesh"
 )
 
-// A QueueHandler says how the events of one [Queue] are handled.
-type QueueHandler struct {
-	// Handle must return when its context ends. [Postpone] holds back the whole queue, not just the event.
-	Handle      Handler
-	MaxRetries  int
-	Backoff     Backoff
-	Concurrency int  // requests at once; at least 1
-	Batch       int  // calls of Handle that share one request; at least 1
-	Ordered     bool // the events of an aggregate run one at a time, and a failed one blocks its followers
-}
-
-// A QueueRunner delivers the queues of the shards that this process holds. An empty queue costs it nothing.
-type QueueRunner struct {
-	m       *Mesh
-	handler func(name string) *QueueHandler
+// A Runner delivers the queues of the shards that this process holds. An empty queue costs it nothing.
+type Runner struct {
+	store   Store
+	m       *mesh.Mesh
+	drain   time.Duration
+	handler func(name string) *mesh.QueueHandler
 	stream  read.Handle
 	memory  *semaphore.Weighted // bytes of deliveries under way
 	log     zerolog.Logger      // sampled: thousands of queues may meet the same fault
@@ -37,7 +33,7 @@ type QueueRunner struct {
 	mu       sync.Mutex
 	handlers context.Context   // ends when deliveries are cut off
 	last     map[string]uint64 // the latest sequence of each queue that may hold events
-	workers  map[string]*queueWorker
+	workers  map[string]*worker
 	paused   map[string]time.Time
 	share    shardSet
 	leaseEnd time.Time
@@ -46,17 +42,19 @@ type QueueRunner struct {
 // The deliveries under way may take queueMemory, each counted as its payload and its part of a request. That is 2,048 small requests.
 const queueMemory, requestMemory = 128 << 20, 64 << 10
 
-// NewQueueRunner starts nothing. handler is asked before each delivery; if it returns nil, the queue rests until [QueueRunner.Wake].
-func NewQueueRunner(m *Mesh, handler func(name string) *QueueHandler) *QueueRunner {
-	return &QueueRunner{
-		m: m, handler: handler, stream: read.Handle{JS: m.js, Stream: m.Names.QueuesStream()},
-		memory: semaphore.NewWeighted(queueMemory), log: m.log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
-		last: map[string]uint64{}, workers: map[string]*queueWorker{}, paused: map[string]time.Time{},
+// NewRunner starts nothing. handler is asked before each delivery; if it returns nil, the queue rests until [Runner.Wake].
+// drain is the DrainTimeout of the mesh's settings.
+func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *mesh.QueueHandler) *Runner {
+	return &Runner{
+		store: Of(m), m: m, drain: cmp.Or(drain, 30*time.Second),
+		handler: handler, stream: read.Handle{JS: m.JetStream(), Stream: m.Names.QueuesStream()},
+		memory: semaphore.NewWeighted(queueMemory), log: m.Logger().Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
+		last: map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
 	}
 }
 
 // Run delivers until ctx ends, lets deliveries finish for up to DrainTimeout, and hands its shards on. It waits out faults of NATS.
-func (r *QueueRunner) Run(ctx context.Context) {
+func (r *Runner) Run(ctx context.Context) {
 	handlers, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	r.mu.Lock()
@@ -67,14 +65,13 @@ func (r *QueueRunner) Run(ctx context.Context) {
 	pausesRead := make(chan struct{})
 	following.Go(func() { r.followPauses(ctx, sync.OnceFunc(func() { close(pausesRead) })) })
 	following.Go(func() { r.followEvents(ctx) })
-	following.Go(func() { r.m.keepClock(ctx) })
 	select {
 	case <-pausesRead:
 	case <-ctx.Done():
 		return
 	}
 
-	lease := shardLease{m: r.m, id: uuid.NewString()}
+	lease := shardLease{Store: r.store, id: uuid.NewString()}
 	tick := time.NewTicker(shardRenew)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -91,7 +88,7 @@ func (r *QueueRunner) Run(ctx context.Context) {
 	}
 
 	r.hold(0, time.Time{})
-	defer time.AfterFunc(r.m.cfg.DrainTimeout, cutOff).Stop()
+	defer time.AfterFunc(r.drain, cutOff).Stop()
 	drained := make(chan struct{})
 	following.Go(func() { r.wg.Wait(); close(drained) })
 	for done := false; !done; {
@@ -100,22 +97,24 @@ func (r *QueueRunner) Run(ctx context.Context) {
 			done = true
 		case <-tick.C:
 		}
-		if r.m.nc.IsConnected() {
+		if r.m.Conn().IsConnected() {
 			_, _ = lease.renew(context.WithoutCancel(ctx), r.busy(), true) // else the leases run out
 		}
 	}
 }
 
-func (r *QueueRunner) failed(err error) {
-	if r.m.nc.IsConnected() { // a lost connection is logged once, elsewhere
-		logFault(r.log, err).Msg("webhook queues cannot be read or written, trying again")
+func (r *Runner) failed(err error) {
+	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
+		r.log.Error().Err(err).Str("subject", denied.Subject).Msg("webhook queues cannot be read or written, trying again")
+	} else if r.m.Conn().IsConnected() { // a lost connection is logged once, elsewhere
+		logging.Retry(r.log, err).Msg("webhook queues cannot be read or written, trying again")
 	}
 }
 
 // followEvents learns which queues get events. Workers read the events themselves, from the stream's leader.
-func (r *QueueRunner) followEvents(ctx context.Context) {
+func (r *Runner) followEvents(ctx context.Context) {
 	n := r.m.Names
-	read.Source{JS: r.m.js, Stream: n.QueuesStream(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, read.Follower{
+	read.Source{JS: r.store.js, Stream: n.QueuesStream(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, read.Follower{
 		Failed: r.failed,
 		Begin: func() { // in a new stream the sequences that workers hold mean nothing
 			r.mu.Lock()
@@ -125,9 +124,9 @@ func (r *QueueRunner) followEvents(ctx context.Context) {
 				w.stop()
 			}
 		},
-		Take: func(msg *read.Message) { r.stored(n.queueOf(msg.Subject), msg.Seq) },
+		Take: func(msg *read.Message) { r.stored(r.store.queueOf(msg.Subject), msg.Seq) },
 		Current: func(read.Moment) { // the follower's replica may have lacked a message
-			depths, _ := r.m.QueueDepths(ctx, "*") // after a fault, at the next look
+			depths, _ := r.store.Depths(ctx, "*") // after a fault, at the next look
 			for name := range depths.Waiting {
 				r.stored(name, depths.last)
 			}
@@ -135,13 +134,18 @@ func (r *QueueRunner) followEvents(ctx context.Context) {
 	})
 }
 
-func (r *QueueRunner) followPauses(ctx context.Context, current func()) {
-	prefix := r.m.checkpoints.Subject(queueKey(""))
-	read.Source{JS: r.m.js, Stream: "KV_" + r.m.Names.FloorsBucket(), Subject: prefix + "*"}.Follow(ctx, read.Follower{
-		Failed:  r.failed,
-		Current: func(at read.Moment) { r.m.clock.set(at.Server); current() },
+func (r *Runner) followPauses(ctx context.Context, current func()) {
+	prefix := r.store.floors.Subject(kv.QueueKey(""))
+	r.store.floors.Source(kv.QueueKey("*")).Follow(ctx, read.Follower{
+		Failed: r.failed,
+		Current: func(read.Moment) {
+			// Pauses and retries go by the server's clock, which opening a stream sets.
+			if r.persist(ctx, func() error { _, err := r.m.Open(ctx, r.store.floors.Stream); return err }) {
+				current()
+			}
+		},
 		Take: func(msg *read.Message) {
-			var q Queue
+			var q mesh.Queue
 			name := strings.TrimPrefix(msg.Subject, prefix)
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -156,7 +160,7 @@ func (r *QueueRunner) followPauses(ctx context.Context, current func()) {
 	})
 }
 
-func (r *QueueRunner) stored(name string, seq uint64) {
+func (r *Runner) stored(name string, seq uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last[name] = max(r.last[name], seq)
@@ -164,7 +168,7 @@ func (r *QueueRunner) stored(name string, seq uint64) {
 }
 
 // Wake says that a queue's handler has changed. A queue that was postponed is tried at once.
-func (r *QueueRunner) Wake(name string) {
+func (r *Runner) Wake(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w := r.workers[name]; w != nil {
@@ -174,7 +178,7 @@ func (r *QueueRunner) Wake(name string) {
 }
 
 // workLocked wakes a queue's worker, or starts one if the queue is this process's and may hold events.
-func (r *QueueRunner) workLocked(name string) {
+func (r *Runner) workLocked(name string) {
 	if w := r.workers[name]; w != nil {
 		select {
 		case w.wake <- struct{}{}:
@@ -187,7 +191,7 @@ func (r *QueueRunner) workLocked(name string) {
 	}
 	handlers := r.handlers
 	taking, stop := context.WithCancel(handlers)
-	w := &queueWorker{r: r, name: name, stop: stop, wake: make(chan struct{}, 1), ended: make(chan queueResult), next: 1, window: firstWindow}
+	w := &worker{r: r, name: name, stop: stop, wake: make(chan struct{}, 1), ended: make(chan queueResult), next: 1, window: firstWindow}
 	r.workers[name] = w
 	r.wg.Go(func() {
 		defer stop()
@@ -205,7 +209,7 @@ func (r *QueueRunner) workLocked(name string) {
 }
 
 // hold starts and stops workers as the lease says.
-func (r *QueueRunner) hold(share shardSet, end time.Time) {
+func (r *Runner) hold(share shardSet, end time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	same := share == r.share
@@ -223,7 +227,7 @@ func (r *QueueRunner) hold(share shardSet, end time.Time) {
 }
 
 // busy are the shards in which deliveries run or may start.
-func (r *QueueRunner) busy() shardSet {
+func (r *Runner) busy() shardSet {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	busy := r.share
@@ -234,7 +238,7 @@ func (r *QueueRunner) busy() shardSet {
 }
 
 // standing returns a queue's latest sequence, and how long it must wait for the end of a pause or for the lease.
-func (r *QueueRunner) standing(name string) (last uint64, wait time.Duration) {
+func (r *Runner) standing(name string) (last uint64, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if until, paused := r.paused[name]; paused {

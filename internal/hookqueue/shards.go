@@ -1,4 +1,4 @@
-package mesh
+package hookqueue
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"math/bits"
 	"slices"
 	"time"
+
+	"jetmesh/internal/kv"
 )
 
 // Queues are split into shards by their names, and each shard is leased to one process. All leases are in one document, which every process
@@ -39,15 +41,15 @@ type shardHolder struct {
 	At       time.Time `json:"at"` // by the server's clock, for operators
 }
 
-// QueueRunners lists the instances that deliver queues now. ever reports whether any process has done so.
-func (m *Mesh) QueueRunners(ctx context.Context) (instances []string, ever bool, err error) {
-	if _, err := m.Events(ctx); err != nil { // sets the clock
+// Runners lists the instances that deliver queues now. ever reports whether any process has done so.
+func (s Store) Runners(ctx context.Context) (instances []string, ever bool, err error) {
+	if _, err := s.m.Events(ctx); err != nil { // sets the clock
 		return nil, false, err
 	}
 	var holders map[string]shardHolder
-	_, ever, err = m.checkpoints.get(ctx, shardsKey, &holders)
+	_, ever, err = s.floors.Load(ctx, shardsKey, &holders)
 	for _, h := range holders {
-		if m.Now().Sub(h.At) < 4*shardTTL {
+		if s.m.Now().Sub(h.At) < 4*shardTTL {
 			instances = append(instances, h.Instance)
 		}
 	}
@@ -55,7 +57,7 @@ func (m *Mesh) QueueRunners(ctx context.Context) (instances []string, ever bool,
 }
 
 type shardLease struct {
-	m    *Mesh
+	Store
 	id   string
 	beat uint64
 	seen map[string]shardBeat // of the other holders
@@ -72,7 +74,7 @@ func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (sh
 	ctx, cancel := context.WithTimeout(ctx, shardTTL/2)
 	defer cancel()
 	l.beat++
-	_, err = change(ctx, l.m.checkpoints, shardsKey, func(doc *map[string]shardHolder, _ bool) bool {
+	_, err = kv.Change(ctx, l.floors, shardsKey, func(doc *map[string]shardHolder, _ bool) bool {
 		held, holders := (*doc)[l.id].Shards, l.living(*doc)
 		free := ^held
 		for _, h := range holders {
@@ -87,7 +89,7 @@ func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (sh
 			fair = 0
 		}
 		share = held.lowest(fair) | free.lowest(fair-bits.OnesCount32(uint32(held)))
-		holders[l.id] = shardHolder{l.m.cfg.Instance, share | held&busy, l.beat, l.m.Now().UTC()}
+		holders[l.id] = shardHolder{l.m.Instance(), share | held&busy, l.beat, l.m.Now().UTC()}
 		if leaving && held&busy == 0 {
 			delete(holders, l.id)
 		}

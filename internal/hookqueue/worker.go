@@ -1,8 +1,7 @@
-package mesh
+package hookqueue
 
 import (
 	"context"
-	"errors"
 	"hash/maphash"
 	"slices"
 	"sort"
@@ -10,12 +9,15 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/read"
+	"jetmesh/mesh"
 )
 
-// A queueWorker decides which event of one queue runs next. It lives while the queue holds events. Of those that wait it keeps
+// A worker decides which event of one queue runs next. It lives while the queue holds events. Of those that wait it keeps
 // only the sequence; a new worker finds them in the stream, and their times in the failure records.
-type queueWorker struct {
-	r       *QueueRunner
+type worker struct {
+	r       *Runner
 	name    string
 	stop    context.CancelFunc
 	wake    chan struct{}
@@ -44,14 +46,15 @@ type queueEntry struct {
 
 type queueResult struct {
 	queueEntry
-	queueOutcome
+	mesh.QueueResult
+	by    *mesh.QueueHandler
 	bytes int
 }
 
 var aggregateSeed = maphash.MakeSeed()
 
 // run returns when the queue is empty or rests, or taking has ended; never while a delivery runs.
-func (w *queueWorker) run(taking, handlers context.Context) (empty bool) {
+func (w *worker) run(taking, handlers context.Context) (empty bool) {
 	defer func() {
 		for w.running > 0 {
 			w.settle(<-w.ended)
@@ -98,19 +101,19 @@ func (w *queueWorker) run(taking, handlers context.Context) (empty bool) {
 }
 
 // start reads the retry that is due, or else the next new event, and starts its delivery.
-func (w *queueWorker) start(taking, handlers context.Context, h *QueueHandler, retry bool, last uint64) error {
+func (w *worker) start(taking, handlers context.Context, h *mesh.QueueHandler, retry bool, last uint64) error {
 	entry := queueEntry{seq: w.next}
 	if retry {
 		entry = w.waiting[0]
 	}
-	d := &queueDelivery{r: w.r, name: w.name, h: h, readAt: time.Now(), reconnects: w.r.m.nc.Stats().Reconnects}
+	d := &delivery{r: w.r, Queued: mesh.Queued{Queue: w.name, Handler: h}, readAt: time.Now(), reconnects: w.r.m.Conn().Stats().Reconnects}
 	msg, memory, err := w.read(taking, entry.seq, requestMemory/int64(h.Batch))
 	if err != nil {
 		return err
 	}
 	if msg != nil {
 		d.msg = msg
-		d.event, d.malformed = ParseMessage(msg.Header, msg.Data)
+		d.Event, d.Malformed = mesh.ParseMessage(msg.Header, msg.Data)
 	}
 	run := msg != nil
 	switch {
@@ -124,7 +127,7 @@ func (w *queueWorker) start(taking, handlers context.Context, h *QueueHandler, r
 	default:
 		entry.seq, w.next = msg.Sequence, msg.Sequence+1
 		if h.Ordered {
-			entry.aggregate = maphash.Comparable(aggregateSeed, [2]string{d.event.AggregateType, d.event.AggregateID}) | 1
+			entry.aggregate = maphash.Comparable(aggregateSeed, [2]string{d.Event.AggregateType, d.Event.AggregateID}) | 1
 			run = w.lead(entry)
 		}
 	}
@@ -138,14 +141,14 @@ func (w *queueWorker) start(taking, handlers context.Context, h *QueueHandler, r
 	go func() { // run waits for it
 		outcome := d.run(taking, handlers)
 		w.r.memory.Release(memory)
-		w.ended <- queueResult{entry, outcome, size}
+		w.ended <- queueResult{entry, outcome, h, size}
 	}()
 	return nil
 }
 
 // read returns the queue's first message from a sequence on, or nil, and the memory that was reserved for it. No payload is held while
 // the worker waits for memory.
-func (w *queueWorker) read(ctx context.Context, from uint64, base int64) (*jetstream.RawStreamMsg, int64, error) {
+func (w *worker) read(ctx context.Context, from uint64, base int64) (*jetstream.RawStreamMsg, int64, error) {
 	for reserved := base; ; {
 		if err := w.r.memory.Acquire(ctx, reserved); err != nil {
 			return nil, 0, err
@@ -168,19 +171,16 @@ func (w *queueWorker) read(ctx context.Context, from uint64, base int64) (*jetst
 }
 
 // first asks the leader for a queue's first message from a sequence on; nil if there is none.
-func (r *QueueRunner) first(ctx context.Context, name string, from uint64) (msg *jetstream.RawStreamMsg, err error) {
+func (r *Runner) first(ctx context.Context, name string, from uint64) (msg *jetstream.RawStreamMsg, err error) {
 	err = r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
-		msg, err = s.GetMsg(ctx, from, jetstream.WithGetMsgSubject(r.m.Names.QueueSubject(name)))
+		msg, err = read.First(ctx, s, r.m.Names.QueueSubject(name), from)
 		return err
 	})
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return nil, nil
-	}
 	return msg, err
 }
 
 // lead reports whether an event is the first unsettled one of its aggregate. If not, it is lined up.
-func (w *queueWorker) lead(e queueEntry) bool {
+func (w *worker) lead(e queueEntry) bool {
 	if w.followers == nil {
 		w.followers = map[uint64][]uint64{}
 	}
@@ -193,7 +193,7 @@ func (w *queueWorker) lead(e queueEntry) bool {
 }
 
 // release lets the next event of an aggregate run.
-func (w *queueWorker) release(aggregate uint64) {
+func (w *worker) release(aggregate uint64) {
 	line := w.followers[aggregate]
 	if len(line) == 0 {
 		delete(w.followers, aggregate)
@@ -203,29 +203,29 @@ func (w *queueWorker) release(aggregate uint64) {
 	w.schedule(queueEntry{seq: line[0], aggregate: aggregate}, 0)
 }
 
-func (w *queueWorker) schedule(e queueEntry, delay time.Duration) {
+func (w *worker) schedule(e queueEntry, delay time.Duration) {
 	e.due = time.Now().Add(delay)
 	w.waiting = slices.Insert(w.waiting, sort.Search(len(w.waiting), func(i int) bool { return w.waiting[i].due.After(e.due) }), e)
 }
 
-func (w *queueWorker) settle(r queueResult) {
+func (w *worker) settle(r queueResult) {
 	w.running--
 	w.bytes -= r.bytes
-	if r.failed {
+	if r.Failed {
 		w.window = max(w.window/2, 2) // two, so that one event that always hangs does not block the others
-	} else if r.settled {
+	} else if r.Done {
 		w.window++
 	}
 	switch {
-	case r.settled:
+	case r.Done:
 		w.release(r.aggregate)
-	case r.postponed:
+	case r.Postponed:
 		if r.by == w.r.handler(w.name) { // else the reason may be gone
-			w.quiet = time.Now().Add(min(r.delay, longestQuiet))
+			w.quiet = time.Now().Add(min(r.Delay, longestQuiet))
 		}
 		w.schedule(r.queueEntry, 0)
 	default:
-		w.schedule(r.queueEntry, r.delay)
+		w.schedule(r.queueEntry, r.Delay)
 	}
 }
 

@@ -1,4 +1,4 @@
-package outbox
+package admin
 
 import (
 	"cmp"
@@ -9,11 +9,13 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/readcommitted"
+	"jetmesh/outbox"
 )
 
-// A Selection chooses among the events of a consumer.
-type Selection struct {
+// An eventSelection chooses among the events of a consumer.
+type eventSelection struct {
 	Headers map[string]string // that an event must have, with these values
 	Type    func(string) bool // reports whether an event type is wanted
 }
@@ -34,16 +36,16 @@ type periodRow struct {
 	Type string
 }
 
-// EachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
+// eachWritten calls fn with the id of every selected event of a consumer that was written from one time up to, and without, another; the
 // oldest first. Events that an operator kept from being published are left out.
-func (o Operator) EachWritten(ctx context.Context, consumer string, from, to time.Time, s Selection, fn func(id string) error) error {
-	return o.eachIn(ctx, mesh.QueueGap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
+func eachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
+	return eachIn(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
 }
 
 // eachIn goes through the rows that were written in a period, or else that may have been published in it.
-func (o Operator) eachIn(ctx context.Context, p mesh.QueueGap, published bool, s Selection, fn func(periodRow) error) error {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	if err := o.Schema.check(); err != nil {
+func eachIn(ctx context.Context, o outbox.Operator, p hookqueue.Gap, published bool, s eventSelection, fn func(periodRow) error) error {
+	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
+	if err := o.Schema.Check(); err != nil {
 		return err
 	}
 	var names, values []string
@@ -52,12 +54,12 @@ func (o Operator) eachIn(ctx context.Context, p mesh.QueueGap, published bool, s
 	}
 	for {
 		var page []periodRow
-		rows, err := o.db().Query(ctx, o.Schema.sql(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPage)
+		rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, o.Schema.SQL(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPage)
 		if err == nil {
 			page, err = pgx.CollectRows(rows, pgx.RowToStructByPos[periodRow])
 		}
 		if err != nil {
-			return fmt.Errorf("outbox: read events of %s: %w", p.Consumer, err)
+			return fmt.Errorf("admin: read events of %s: %w", p.Consumer, err)
 		}
 		for _, r := range page {
 			if p.After = r.Seq; s.Type != nil && !s.Type(r.Type) {
@@ -76,31 +78,31 @@ func (o Operator) eachIn(ctx context.Context, p mesh.QueueGap, published bool, s
 // gapSkew is how far the clocks of Postgres and NATS may be apart. Events that are this close to a gap may be sent twice.
 const gapSkew = 2 * time.Second
 
-var errNoRoom = errors.New("the queue has no more room")
+var errRefilledEnough = errors.New("the queue has no more room")
 
-// RefillQueue stores up to most selected events of a gap in their queue, and notes how far it got. It does nothing before the gap's time has
+// refillQueue stores up to most selected events of a gap in their queue, and notes how far it got. It does nothing before the gap's time has
 // passed. The gap must be of this outbox.
-func (o Operator) RefillQueue(ctx context.Context, queue string, gap mesh.QueueGap, s Selection, most int) (done Refilled, err error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
+func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, most int) (done outbox.Refilled, err error) {
+	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	wide := gap
 	wide.Since, wide.Until = gap.Since.Add(-gapSkew), gap.Until.Add(gapSkew)
 	if o.Mesh.Now().Before(wide.Until) {
 		return done, nil
 	}
-	err = o.eachIn(ctx, wide, true, s, func(r periodRow) error {
+	err = eachIn(ctx, o, wide, true, s, func(r periodRow) error {
 		if done.Published >= most {
-			return errNoRoom
+			return errRefilledEnough
 		}
-		row, _, err := o.Schema.Get(ctx, o.db(), r.ID)
+		row, _, err := o.Schema.Get(ctx, o.DB, r.ID)
 		switch {
-		case errors.Is(err, ErrNotFound), err == nil && purged(row):
+		case errors.Is(err, outbox.ErrNotFound), err == nil && row.Purged():
 			done.Missing++
 		case err != nil:
 			return err
 		default:
 			row.Source = gap.Source
 			// A server may remember the id of a message that it refused, and take the next try for a duplicate.
-			if err := o.Mesh.Enqueue(ctx, queue, row.Event, fmt.Sprintf("#gap%d", gap.Refusals)); err != nil {
+			if err := hookqueue.Of(o.Mesh).Enqueue(ctx, queue, row.Event, fmt.Sprintf("#gap%d", gap.Refusals)); err != nil {
 				return err
 			}
 			done.Published++
@@ -109,11 +111,11 @@ func (o Operator) RefillQueue(ctx context.Context, queue string, gap mesh.QueueG
 		return nil
 	})
 	whole := err == nil
-	if errors.Is(err, mesh.ErrQueueFull) {
+	if errors.Is(err, hookqueue.ErrFull) {
 		gap.Refusals++
 	}
-	if errors.Is(err, errNoRoom) || errors.Is(err, mesh.ErrQueueFull) {
+	if errors.Is(err, errRefilledEnough) || errors.Is(err, hookqueue.ErrFull) {
 		err = nil
 	}
-	return done, errors.Join(err, o.Mesh.AdvanceQueueGap(ctx, queue, gap, whole))
+	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, whole))
 }

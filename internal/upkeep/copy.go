@@ -1,25 +1,27 @@
-package mesh
+package upkeep
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
+	"jetmesh/mesh"
 )
 
 // CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS, by the server's snapshots. The
 // copies have the given number of replicas; 0 keeps it. It tells of each stream that is there, and goes on after an error if it is
-// called again. Both users need the admin role and the rights that a [PermissionError] names.
-func (m *Mesh) CopyStreams(ctx context.Context, to *Mesh, replicas int, copied func(*jetstream.StreamInfo)) error {
+// called again. Both users need the admin role and the rights that a [mesh.PermissionError] names.
+func CopyStreams(ctx context.Context, m, to *mesh.Mesh, replicas int, copied func(*jetstream.StreamInfo)) error {
 	if replicas != 0 && replicas != 1 && replicas != 3 {
 		return fieldErrorf("replicas", "must be 1 or 3, not %d", replicas)
 	}
-	if m.nc.ConnectedServerId() == to.nc.ConnectedServerId() && m.nc.ConnectedUrl() == to.nc.ConnectedUrl() {
+	if m.Conn().ConnectedServerId() == to.Conn().ConnectedServerId() && m.Conn().ConnectedUrl() == to.Conn().ConnectedUrl() {
 		return fieldErrorf("target", "is the mesh's current NATS: name the new one")
 	}
 	streams, err := m.Streams(ctx)
@@ -34,7 +36,7 @@ func (m *Mesh) CopyStreams(ctx context.Context, to *Mesh, replicas int, copied f
 		return err
 	}
 	for _, s := range streams {
-		if err := m.checkUnread(ctx, s.Config.Name); err != nil {
+		if err := checkUnread(ctx, m, s.Config.Name); err != nil {
 			return err
 		}
 		if other := streamNamed(there, s.Config.Name); other != nil && !sameEnd(s, other) {
@@ -43,7 +45,7 @@ func (m *Mesh) CopyStreams(ctx context.Context, to *Mesh, replicas int, copied f
 	}
 	for _, s := range streams {
 		if streamNamed(there, s.Config.Name) == nil {
-			if err := m.copyStream(ctx, to, s.Config.Name, replicas); err != nil {
+			if err := copyStream(ctx, m, to, s.Config.Name, replicas); err != nil {
 				return fmt.Errorf("mesh: copy stream %s: %w", s.Config.Name, err)
 			}
 		}
@@ -72,11 +74,11 @@ func streamNamed(list []*jetstream.StreamInfo, name string) *jetstream.StreamInf
 
 func sameEnd(a, b *jetstream.StreamInfo) bool { return a.State.LastSeq == b.State.LastSeq }
 
-func (m *Mesh) checkUnread(ctx context.Context, stream string) error {
+func checkUnread(ctx context.Context, m *mesh.Mesh, stream string) error {
 	if stream == m.Names.AuditStream() {
 		return nil // it has no durables, and nobody may list them
 	}
-	durables, _, err := m.js.Durables(ctx, stream)
+	durables, _, err := natsconn.Of(m.JetStream()).Durables(ctx, stream)
 	for _, d := range durables {
 		if d.NumWaiting > 0 && d.Config.Durable != "" {
 			return refuseChange("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", d.Name, stream)
@@ -96,15 +98,15 @@ type snapshotAnswer struct {
 	Subject string                     `json:"deliver_subject"`
 }
 
-func (m *Mesh) snapshotStep(ctx context.Context, subject string, data []byte) (a snapshotAnswer, err error) {
+func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte) (a snapshotAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
-	msg, err := m.js.Request(ctx, subject, data)
+	msg, err := natsconn.Of(m.JetStream()).Request(ctx, subject, data)
 	if err != nil || len(msg.Data) == 0 {
 		return a, err
 	}
 	if json.Unmarshal(msg.Data, &a) != nil {
-		return a, errors.New(clip(string(msg.Data), 200))
+		return a, fmt.Errorf("%.200s", msg.Data)
 	}
 	if a.Error != nil {
 		return a, a.Error
@@ -113,16 +115,16 @@ func (m *Mesh) snapshotStep(ctx context.Context, subject string, data []byte) (a
 }
 
 // copyStream passes the chunks of a snapshot on to a restore. The server sends at most a window of 8 MiB ahead.
-func (m *Mesh) copyStream(ctx context.Context, to *Mesh, name string, replicas int) error {
-	ctx, stop := m.js.UntilDenied(ctx, "$JS.SNAPSHOT.ACK.>")
+func copyStream(ctx context.Context, m, to *mesh.Mesh, name string, replicas int) error {
+	ctx, stop := natsconn.Of(m.JetStream()).UntilDenied(ctx, "$JS.SNAPSHOT.ACK.>")
 	defer stop()
-	chunks, err := m.nc.SubscribeSync(m.nc.NewInbox())
+	chunks, err := m.Conn().SubscribeSync(m.Conn().NewInbox())
 	if err != nil {
 		return err
 	}
 	defer chunks.Unsubscribe()
-	size := min(128<<10, m.nc.MaxPayload()/2, to.nc.MaxPayload()/2)
-	snapshot, err := m.snapshotStep(ctx, jsAPI+"STREAM.SNAPSHOT."+name, fmt.Appendf(nil, `{"deliver_subject":%q,"chunk_size":%d}`, chunks.Subject, size))
+	size := min(128<<10, m.Conn().MaxPayload()/2, to.Conn().MaxPayload()/2)
+	snapshot, err := snapshotStep(ctx, m, jetstream.DefaultAPIPrefix+"STREAM.SNAPSHOT."+name, fmt.Appendf(nil, `{"deliver_subject":%q,"chunk_size":%d}`, chunks.Subject, size))
 	if err != nil {
 		return err
 	}
@@ -133,9 +135,9 @@ func (m *Mesh) copyStream(ctx context.Context, to *Mesh, name string, replicas i
 	if err != nil {
 		return err
 	}
-	restore, err := to.snapshotStep(ctx, jsAPI+"STREAM.RESTORE."+name, request)
+	restore, err := snapshotStep(ctx, to, jetstream.DefaultAPIPrefix+"STREAM.RESTORE."+name, request)
 	for more := true; more && err == nil; {
-		more, err = to.restoreChunk(ctx, chunks, restore.Subject)
+		more, err = restoreChunk(ctx, to, chunks, restore.Subject)
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -143,7 +145,7 @@ func (m *Mesh) copyStream(ctx context.Context, to *Mesh, name string, replicas i
 	return err
 }
 
-func (m *Mesh) restoreChunk(ctx context.Context, chunks *nats.Subscription, subject string) (more bool, err error) {
+func restoreChunk(ctx context.Context, m *mesh.Mesh, chunks *nats.Subscription, subject string) (more bool, err error) {
 	waiting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	chunk, err := chunks.NextMsgWithContext(waiting)
@@ -153,8 +155,16 @@ func (m *Mesh) restoreChunk(ctx context.Context, chunks *nats.Subscription, subj
 	if status := chunk.Header.Get("Status"); status != "" && status != "204" {
 		return false, fmt.Errorf("the snapshot broke off: %s %s", status, chunk.Header.Get("Description"))
 	}
-	if _, err = m.snapshotStep(ctx, subject, chunk.Data); err == nil && chunk.Reply != "" {
+	if _, err = snapshotStep(ctx, m, subject, chunk.Data); err == nil && chunk.Reply != "" {
 		err = chunk.Respond(nil)
 	}
 	return len(chunk.Data) > 0, err // an empty chunk ends both
+}
+
+func refuseChange(format string, args ...any) error {
+	return &mesh.ChangeError{Reason: fmt.Sprintf(format, args...)}
+}
+
+func fieldErrorf(field, format string, args ...any) error {
+	return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
 }

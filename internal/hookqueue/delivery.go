@@ -1,0 +1,69 @@
+package hookqueue
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// faultDelay is the longest pause after a fault of NATS.
+const faultDelay = 5 * time.Second
+
+// A delivery is one look at one event of a queue.
+type delivery struct {
+	mesh.Queued
+	r          *Runner
+	msg        *jetstream.RawStreamMsg
+	readAt     time.Time
+	reconnects uint64 // of the connection, at readAt
+}
+
+// run deletes the copy after its record and dead letter are stored: a crash in between repeats a step and loses nothing.
+func (d *delivery) run(taking, ctx context.Context) mesh.QueueResult {
+	d.Seq, d.Stopping, d.Persist, d.Log = d.msg.Sequence, taking.Done(), d.r.persist, d.r.log
+	d.MayStart = func() bool {
+		_, wait := d.r.standing(d.Queue)
+		return wait <= 0 && taking.Err() == nil
+	}
+	result, err := d.r.m.HandleQueued(ctx, &d.Queued)
+	if err != nil {
+		d.r.failed(err)
+		result.Delay = max(result.Delay, faultDelay)
+	}
+	result.Done = result.Done && d.remove(ctx)
+	return result
+}
+
+// remove deletes the copy. Unless it was read a moment ago, it is read again first: in a
+// stream that was lost and recreated, the sequence belongs to another event.
+func (d *delivery) remove(ctx context.Context) bool {
+	sure := time.Since(d.readAt) < time.Second && d.reconnects == d.r.m.Conn().Stats().Reconnects
+	return d.r.persist(ctx, func() error {
+		if !sure {
+			msg, err := d.r.first(ctx, d.Queue, d.msg.Sequence)
+			if msg == nil || msg.Sequence != d.msg.Sequence || !msg.Time.Equal(d.msg.Time) {
+				return err
+			}
+		}
+		sure = false
+		return d.r.stream.Use(ctx, func(s jetstream.Stream) error { return s.DeleteMsg(ctx, d.msg.Sequence) })
+	})
+}
+
+// persist repeats a step that follows a request, since giving up would repeat the request.
+func (r *Runner) persist(ctx context.Context, step func() error) bool {
+	for b := retry.Start(50*time.Millisecond, faultDelay); ctx.Err() == nil && !r.m.Conn().IsClosed(); b.Wait(ctx) {
+		err := step()
+		if err == nil {
+			return true
+		}
+		if b.Pause > time.Second {
+			r.failed(err)
+		}
+	}
+	return false
+}
