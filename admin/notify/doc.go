@@ -18,5 +18,8 @@
 // it sends, another takes over after the lease. A message arrives twice, with the same id, only if its sender dies or loses
 // NATS between the receiver's acceptance and the write that records it.
 //
+// Attempts are run and retried by [mesh.Try] and [mesh.Record.FailWith], like those of events and commands. Their state stays in the
+// notice, where older servers claim it too: a second queue beside it would send messages twice.
+//
 // Each receiver has its own lane, so a dead receiver delays no other. Notifiers only read events and never delay them.
 package notify

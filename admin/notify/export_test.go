@@ -8,9 +8,9 @@ import (
 
 // QuickRetries makes the backoff short.
 func QuickRetries() (restore func()) {
-	old := backoffBase
-	backoffBase = time.Millisecond
-	return func() { backoffBase = old }
+	old := backoff.Base
+	backoff.Base = time.Millisecond
+	return func() { backoff.Base = old }
 }
 
 // Waits counts what is not sent yet, by a view that is up to date.

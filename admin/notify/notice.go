@@ -1,11 +1,15 @@
 package notify
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"math"
 	"strings"
 	"time"
+
+	"jetmesh/mesh"
 )
 
 // States of a notice; see the package.
@@ -89,6 +93,26 @@ func decodeNotice(key string, data []byte, revision uint64) (*notice, bool) {
 }
 
 func (n *notice) over() bool { return n.State == stateSent || n.State == stateFailed }
+
+// backoff is a variable for tests alone. Its base gives the first attempts the mean pause that older servers have.
+var backoff = mesh.Backoff{Base: 1500 * time.Millisecond, Cap: 5 * time.Minute}
+
+// planRetry counts a failed attempt by the rules for events and commands, and reports whether another one follows.
+// attempts is their limit; 0 means none.
+func (n *notice) planRetry(f mesh.Failure, attempts int, now time.Time) bool {
+	// A refusal ends only a program's notification. People need theirs after a password or a channel was mended.
+	f.Permanent = f.Permanent && !n.Receiver.forPeople()
+	if f.Delay > 0 {
+		n.HoldUntil = now.Add(f.Delay)
+	}
+	f.Delay = -1 // Retry-After holds the lane, and must not shorten the backoff
+	rec := mesh.Record{RetryCount: n.Attempts - 1, MaxRetries: cmp.Or(attempts, math.MaxInt), UpdatedAt: now}
+	if rec.FailWith(&f, backoff); rec.Exhausted {
+		return false
+	}
+	n.State, n.LeaseUntil, n.NextAt = stateWaiting, time.Time{}, rec.NextRetryAt
+	return true
+}
 
 // expired reports whether it was tried for long enough.
 func (n *notice) expired(now time.Time) bool {

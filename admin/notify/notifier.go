@@ -40,7 +40,7 @@ type Config struct {
 	HTTP HTTPClient
 	SMTP SMTP // without an address mail is left to other notifiers
 
-	Attempts int           // to send one message, 1 to 20; default: as many as fit a day. Their backoff is 1s, doubled each time, at most 5m
+	Attempts int           // to send one message, 1 to 20; default: as many as fit a day. The pause between two grows from about 1s to at most 5m
 	Timeout  time.Duration // of an attempt; default 10s, 100ms to 60s
 
 	ConsoleURL string // where people reach the console: links lead there. Without it they are paths

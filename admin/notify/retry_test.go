@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,11 +13,24 @@ import (
 	"jetmesh/internal/meshtest"
 )
 
+// panicsOnce panics at the first request to the path /panic.
+type panicsOnce struct {
+	notify.HTTPClient
+	done atomic.Bool
+}
+
+func (c *panicsOnce) Do(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.URL.Path, "/panic") && !c.done.Swap(true) {
+		panic("broken client")
+	}
+	return c.HTTPClient.Do(r)
+}
+
 func TestDelivery(t *testing.T) {
 	t.Parallel()
 	m, _ := newMesh(t)
 	c := new(clock)
-	n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: meshtest.Logger(t)}, c.drive)
+	n, _ := start(t, notify.Config{Mesh: m, HTTP: &panicsOnce{HTTPClient: httpClient(t)}, Logger: meshtest.Logger(t)}, c.drive)
 	tell := func(t *testing.T, consumer, id string) {
 		again(t, func(ctx context.Context) error {
 			return n.Notify(ctx, notify.Notification{Source: notify.SourceCommandFailed, Consumer: consumer, BusinessID: id})
@@ -51,6 +65,18 @@ func TestDelivery(t *testing.T) {
 		}
 		if calm(t, m, n); requests.Load() != 2 {
 			t.Errorf("%d requests", requests.Load())
+		}
+	})
+
+	t.Run("a panic is a failed attempt", func(t *testing.T) {
+		hook := newReceiver(t, func(int) int { return 200 })
+		to, before := webhook(hook), counted(t, n, notify.KindWebhook, "retried")
+		to.Target += "/panic"
+		rule(t, "panicked", to)
+		tell(t, "panicked", "c6")
+		calm(t, m, n)
+		if got, retried := len(hook.of("c6")), counted(t, n, notify.KindWebhook, "retried")-before; got != 1 || retried != 1 {
+			t.Errorf("%d requests after %v retries, want one of each", got, retried)
 		}
 	})
 

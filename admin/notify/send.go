@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -96,13 +95,12 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	if err := n.store(ctx, &it, it.revision); err != nil {
 		return errors.Is(err, mesh.ErrConflict) && n.lost(ctx) // another has it
 	}
-	err := n.try(ctx, &r, to, it.message)
-	if err == nil {
+	f, err := n.try(ctx, &r, to, it.message)
+	if f == nil {
 		n.keepLog(&it, nil)
 		return n.finish(ctx, it, stateSent, outcomeSent)
 	}
-	// A refusal ends only a program's notification. People need theirs after a password or a channel was mended.
-	if permanent := (*mesh.PermanentError)(nil); errors.As(err, &permanent) && !to.forPeople() || n.spent(&it) {
+	if !it.planRetry(*f, n.cfg.Attempts, n.m.Now().UTC()) {
 		n.failed(&r, &it, err)
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	}
@@ -112,10 +110,6 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	}
 	if n.meter.count(to.Kind, outcomeRetried); it.Attempts >= overdueAttempts {
 		n.meter.count(to.Kind, outcomeOverdue)
-	}
-	it.State, it.LeaseUntil, it.NextAt = stateWaiting, time.Time{}, n.m.Now().Add(backoff(it.Attempts)).UTC()
-	if answer := (*statusError)(nil); errors.As(err, &answer) && answer.retryAfter > 0 {
-		it.HoldUntil = n.m.Now().Add(answer.retryAfter).UTC()
 	}
 	// If it cannot be written, the lease ends all the same.
 	if err := n.store(context.WithoutCancel(ctx), &it, it.revision); err != nil {
@@ -144,17 +138,21 @@ func (n *Notifier) lost(ctx context.Context) bool {
 	return n.view.agree(ctx, always) == nil
 }
 
-// try sends, also to the end of a process.
-func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) error {
+// try runs one attempt as the mesh runs a handler, also while the process ends.
+func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) (f *mesh.Failure, err error) {
 	if m.Alert == nil && to.forPeople() {
 		m.Alert = n.alertOf(m.Notification, r)
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.cfg.Timeout)
-	defer cancel()
 	began := time.Now()
-	err := n.sinks[to.Kind].send(ctx, to, m)
+	mesh.Try(context.WithoutCancel(ctx), n.cfg.Timeout, &f, func(ctx context.Context) error {
+		err = n.sinks[to.Kind].send(ctx, to, m)
+		return err
+	})
 	n.meter.seconds.WithLabelValues(to.Kind).Observe(time.Since(began).Seconds())
-	return err
+	if f != nil && err == nil {
+		err = errors.New(f.Text) // a panic
+	}
+	return f, err
 }
 
 // LogOf is where the latest 1000 notifications of a rule are kept for 7 days, among the attempts at webhook endpoints: each with the id of the
@@ -212,10 +210,4 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 			return false
 		}
 	}
-}
-
-// backoff is 1s, doubled with each attempt, at most 5m; half of it at random, so that many do not come at once.
-func backoff(attempts int) time.Duration {
-	d := min(backoffBase<<min(attempts-1, 20), 5*time.Minute)
-	return d/2 + rand.N(d/2+1)
 }

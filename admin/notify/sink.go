@@ -4,16 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/mesh"
 )
-
-// backoffBase is a variable for tests alone.
-var backoffBase = time.Second
 
 // A sink sends a notification. Its errors hold no secret; a [mesh.PermanentError] says that a further attempt is in vain.
 type sink interface {

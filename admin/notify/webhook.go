@@ -30,10 +30,7 @@ const (
 )
 
 // A statusError is an answer other than 2xx.
-type statusError struct {
-	status     int
-	retryAfter time.Duration
-}
+type statusError struct{ status int }
 
 func (e *statusError) Error() string {
 	return fmt.Sprintf("the receiver answered %d %s", e.status, http.StatusText(e.status))
@@ -67,7 +64,7 @@ func (s webhookSink) send(ctx context.Context, to *Receiver, m message) error {
 	case status >= 200 && status <= 299:
 		return nil
 	case status == 408, status == 425, status == 429, status >= 500:
-		return &statusError{status, retryAfter(answer.Header.Get("Retry-After"))}
+		return mesh.RetryAfter(retryAfter(answer.Header.Get("Retry-After")), &statusError{status})
 	default:
 		return mesh.Permanent(&statusError{status: status})
 	}
