@@ -2,53 +2,14 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"reflect"
 
 	"jetmesh/admin/api"
 	"jetmesh/admin/client"
 )
 
-// This file serves programs that call operations without HTTP, using the types of package api.
+// These methods serve programs that call operations without HTTP, using the types of package api.
 
 var _ api.StrictServerInterface = (*Service)(nil)
-
-// old asks an operation in the types of package api. Its answer has one of some forms: the first one, or the second if something was created or accepted.
-func old[P, B, Answer any](ctx context.Context, s *Service, request any, do func(*service, context.Context, in[P, B]) (out, error), forms ...Answer) (answer Answer, err error) {
-	r := in[P, B]{Body: new(B)}
-	if err := convert(request, &r); err != nil {
-		return answer, err
-	}
-	done, err := do(&service{Service: s}, ctx, r)
-	if err != nil {
-		return answer, err
-	}
-	form := forms[0]
-	if done.Status > 200 && len(forms) > 1 {
-		form = forms[1]
-	}
-	to := reflect.New(reflect.TypeOf(form))
-	var from any = done.Body
-	if _, wrapped := to.Elem().Type().FieldByName("Headers"); wrapped {
-		from = map[string]any{"Body": done.Body, "Headers": map[string]string{"ETag": done.ETag, "Location": done.Location}}
-	}
-	if err := convert(from, to.Interface()); err != nil {
-		return answer, err
-	}
-	return to.Elem().Interface().(Answer), nil
-}
-
-func convert(from, to any) error {
-	text, err := json.Marshal(from)
-	if err == nil {
-		err = json.Unmarshal(text, to)
-	}
-	if err != nil {
-		return fmt.Errorf("admin: convert %T: %w", from, err)
-	}
-	return nil
-}
 
 // List reads a page of entries, newest first, with the cursor of the next one. limit is 1 to 200. A page may hold less than
 // limit, even nothing, while there is a next cursor.

@@ -122,19 +122,16 @@ func (m *Mesh) deadFilters(ctx context.Context, f DeadFilter) ([]string, error) 
 }
 
 func (m *Mesh) deadFilter(f DeadFilter) (string, error) {
-	part := func(field, value string, check error) (string, error) {
-		if value == "" {
-			return "*", nil
+	var errs []error
+	for _, name := range []string{f.Subscription, f.Consumer} {
+		if name != "" {
+			errs = append(errs, checkConsumer(name))
 		}
-		return value, check
 	}
-	subscription, err1 := part("subscription", f.Subscription, checkConsumer(f.Subscription))
-	consumer, err2 := part("consumer", f.Consumer, checkConsumer(f.Consumer))
-	eventType, err3 := ">", error(nil)
 	if f.Type != "" {
-		eventType, err3 = f.Type, checkType("eventType", f.Type)
+		errs = append(errs, checkType("eventType", f.Type))
 	}
-	return m.Names.DeadSubject(subscription, consumer, eventType), errors.Join(err1, err2, err3)
+	return m.Names.DeadSubject(cmp.Or(f.Subscription, "*"), cmp.Or(f.Consumer, "*"), cmp.Or(f.Type, ">")), errors.Join(errs...)
 }
 
 // deadBetween reads the headers of the dead letters from one number up to, and without, another.

@@ -43,6 +43,12 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 		{"$KV.mesh-failures.>", "$KV.mesh-failures.orders.id.open", func(ctx context.Context, m *mesh.Mesh) error {
 			return m.Decide(ctx, &mesh.Record{Subscription: "orders", EventID: "id"}, 0)
 		}},
+		{"$KV.mesh-failures.orders.b", "", func(ctx context.Context, m *mesh.Mesh) error {
+			_, errs := m.DecideMany(ctx, []mesh.Recorded{
+				{Record: &mesh.Record{Subscription: "orders", EventID: "a"}}, {Record: &mesh.Record{Subscription: "orders", EventID: "b"}},
+			}, false)
+			return errs[1]
+		}},
 		{"$JS.API.STREAM.MSG.GET.KV_mesh-failures", "", func(ctx context.Context, m *mesh.Mesh) error {
 			_, _, err := m.Record(ctx, "orders", "id")
 			return err

@@ -87,6 +87,8 @@ func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream
 // PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
 // the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
 // durable is left unchanged. It needs a connection of the admin role.
+//
+// Deprecated: use [Mesh.Place] with a [Tap].
 func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
 	var subs []Subscription
 	for _, consumer := range consumers {

@@ -39,7 +39,7 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 	go func() { defer close(ended); view.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-ended })
 	known := func() (n int) {
-		groups, fresh := view.Groups(mesh.RecordFilter{}, "")
+		groups, fresh := view.GroupsBeside(mesh.RecordFilter{}, []string{""})
 		for _, g := range groups {
 			n += g.Total
 		}

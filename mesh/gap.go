@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/read"
 )
 
 // A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had
@@ -61,9 +63,6 @@ func (f *Checkpoint) addGap(g Gap) {
 }
 
 func (g *Gap) join(o Gap) {
-	union := func(a, b []string) []string {
-		return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
-	}
 	g.Consumers, g.Open = union(g.Consumers, o.Consumers), union(g.Open, o.Open)
 	g.From, g.To, g.Count = min(g.From, o.From), max(g.To, o.To), g.Count+o.Count
 	if o.Since.Before(g.Since) {
@@ -157,12 +156,9 @@ func (m *Mesh) willMiss(ctx context.Context, stream jetstream.Stream, d Durable,
 	if ahead == 0 {
 		return Gap{}, nil
 	}
-	first, err := stream.GetMsg(ctx, max(d.AckFloor, counted)+1, jetstream.WithGetMsgSubject(filter))
-	if errors.Is(err, jetstream.ErrMsgNotFound) || err == nil && first.Sequence >= before {
-		return Gap{}, nil // whoever has purged them just now has counted them
-	}
-	if err != nil {
-		return Gap{}, fmt.Errorf("mesh: look for the first event that tap %s will miss: %w", d.Subscription, err)
+	first, err := read.First(ctx, stream, filter, max(d.AckFloor, counted)+1)
+	if first == nil || first.Sequence >= before {
+		return Gap{}, err // without an error, whoever has purged them just now has counted them
 	}
 	return Gap{
 		Consumers: []string{consumer}, Open: []string{consumer}, From: first.Sequence, To: before - 1, Count: ahead,

@@ -21,11 +21,6 @@ type FailureGroup struct {
 	Sample                                     string    // id of the event that failed last
 }
 
-// Groups is [View.GroupsBeside] for an outbox that never had another id.
-func (v *View) Groups(f RecordFilter, source string) ([]*FailureGroup, Freshness) {
-	return v.GroupsBeside(f, []string{source})
-}
-
 // GroupsBeside groups the failed and skipped records that match and that no row of an outbox tells of: those of taps, and of events of other
 // outboxes. own are the present and the former source ids of that outbox.
 func (v *View) GroupsBeside(f RecordFilter, own []string) ([]*FailureGroup, Freshness) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -37,14 +38,8 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 		return err
 	}
 	// Claims before durables: they keep processes of older releases from making the former durable again.
-	for _, consumer := range p.Consumers {
-		_, err := change(ctx, m.checkpoints, ownerKey(consumer), func(c *claim, _ bool) bool {
-			*c = claim{Subscription: to, Kind: KindOwner, At: time.Now()}
-			return true
-		})
-		if err != nil {
-			return err
-		}
+	if err := m.checkpoints.transfer(ctx, p.Consumers, to); err != nil {
+		return err
 	}
 	for _, name := range []string{from, to} {
 		if err := m.deleteDurable(ctx, m.Names.OwnerDurable(name)); err != nil {
@@ -93,7 +88,7 @@ func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gain
 		if err := m.deleteDurable(ctx, durable); err != nil {
 			return err
 		}
-		if _, err := change(ctx, m.checkpoints, durable, func(f *Checkpoint, _ bool) bool { *f = checkpoint; return true }); err != nil {
+		if err := m.checkpoints.Set(ctx, durable, checkpoint); err != nil {
 			return err
 		}
 		if checkpoint.RenamedTo != "" {
@@ -116,19 +111,9 @@ func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h
 	if len(h.Except) > 0 {
 		next = h.Except[0]
 	}
-	for {
-		msg, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(filter))
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			_, err := m.js.PurgeSubject(ctx, m.Names.EventsStream(), filter)
-			return err
-		}
-		if err != nil {
-			return fmt.Errorf("mesh: read replays of %s: %w", from, err)
-		}
-		next = msg.Sequence + 1
-		e, err := ParseMessage(msg.Header, msg.Data)
-		if err != nil || h.has(msg.Sequence, msg.Time) {
-			continue
+	err = eachReplay(ctx, stream, filter, next, math.MaxUint64, func(msg *jetstream.RawStreamMsg, e Event) error {
+		if h.has(msg.Sequence, msg.Time) {
+			return nil
 		}
 		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)
 		if err := m.publish(ctx, e.Message(m.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
@@ -137,5 +122,10 @@ func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h
 		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil { // at once: the command may be repeated after the dedupe window
 			return fmt.Errorf("mesh: delete replay %d of %s: %w", msg.Sequence, from, err)
 		}
+		return nil
+	})
+	if err == nil {
+		_, err = m.js.PurgeSubject(ctx, m.Names.EventsStream(), filter)
 	}
+	return err
 }

@@ -177,6 +177,8 @@ func (l ledger) encode(r *Record) ([]byte, error) {
 
 // IsConflict recognises a lost compare-and-set: 10071 from a single server, 10164 from a
 // cluster under contention.
+//
+// Deprecated: [Documents.Put] returns [ErrConflict].
 func IsConflict(err error) bool {
 	return kv.IsConflict(err)
 }

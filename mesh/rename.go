@@ -97,14 +97,8 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		return err
 	}
 	if old.Kind == KindOwner {
-		for _, c := range checkpoint.Consumers {
-			_, err := change(ctx, m.checkpoints, ownerKey(c), func(c *claim, _ bool) bool {
-				*c = claim{Subscription: to, Kind: old.Kind, At: time.Now()}
-				return true
-			})
-			if err != nil {
-				return err
-			}
+		if err := m.checkpoints.transfer(ctx, checkpoint.Consumers, to); err != nil {
+			return err
 		}
 	}
 	if ackWait > 0 {
@@ -163,19 +157,6 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 	return copied, nil
 }
 
-// moveReplays republishes the old name's possibly unacked replays to the new name.
-func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
-	stream, err := m.Events(ctx)
-	if err != nil {
-		return err
-	}
-	next := uint64(1)
-	if checkpoint.of(stream.CachedInfo()) {
-		next = checkpoint.Seq + 1
-	}
-	return m.copyReplays(ctx, stream, next, math.MaxUint64, from, to)
-}
-
 // MoveReplays republishes a subscription's replay messages in a half-open range of
 // sequences at the stream's end. Call it before trimming that range.
 func (m *Mesh) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
@@ -187,27 +168,28 @@ func (m *Mesh) MoveReplays(ctx context.Context, subscription string, from, below
 }
 
 func (m *Mesh) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
+	return eachReplay(ctx, stream, m.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e Event) error {
+		id := fmt.Sprintf("%s#%s#%d", e.ID, to, e.Generation)
+		if from == to { // the server may remember the first one's
+			id += fmt.Sprintf("#%d", msg.Sequence)
+		}
+		return m.publish(ctx, e.Message(m.Names.ReplaySubject(to, e.Consumer, e.Type), id))
+	})
+}
+
+// eachReplay calls fn with the matching events in a half-open range of sequences.
+func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, next, below uint64, fn func(*jetstream.RawStreamMsg, Event) error) error {
 	for {
-		msg, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(m.Names.ReplayFilter(from)))
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("mesh: read replays of %s: %w", from, err)
-		}
-		if msg.Sequence >= below {
-			return nil
+		msg, err := read.First(ctx, stream, filter, next)
+		if msg == nil || msg.Sequence >= below {
+			return err
 		}
 		next = msg.Sequence + 1
 		e, err := ParseMessage(msg.Header, msg.Data)
 		if err != nil {
 			continue // it was never one of ours
 		}
-		id := fmt.Sprintf("%s#%s#%d", e.ID, to, e.Generation)
-		if from == to { // the server may remember the first one's
-			id += fmt.Sprintf("#%d", msg.Sequence)
-		}
-		if err := m.publish(ctx, e.Message(m.Names.ReplaySubject(to, e.Consumer, e.Type), id)); err != nil {
+		if err := fn(msg, e); err != nil {
 			return err
 		}
 	}
@@ -226,4 +208,27 @@ func (m *Mesh) formerNames(ctx context.Context, subscription string) ([]string, 
 		}
 	}
 	return names, nil
+}
+
+// moveReplays republishes the old name's possibly unacked replays to the new name.
+func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
+	stream, err := m.Events(ctx)
+	if err != nil {
+		return err
+	}
+	next := uint64(1)
+	if checkpoint.of(stream.CachedInfo()) {
+		next = checkpoint.Seq + 1
+	}
+	return m.copyReplays(ctx, stream, next, math.MaxUint64, from, to)
+}
+
+// transfer gives the claims on consumers to an owner, whoever holds them.
+func (f checkpoints) transfer(ctx context.Context, consumers []string, to string) error {
+	for _, consumer := range consumers {
+		if err := f.Set(ctx, ownerKey(consumer), claim{Subscription: to, Kind: KindOwner, At: time.Now()}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -61,14 +61,11 @@ func (m *Mesh) Outstanding(ctx context.Context, subscription, consumer, eventTyp
 		floor = info.AckFloor.Stream
 	}
 	for _, subject := range []string{m.Names.EventSubject(consumer, eventType), m.Names.ReplaySubject(subscription, consumer, eventType)} {
-		msg, err := stream.GetMsg(ctx, floor+1, jetstream.WithGetMsgSubject(subject))
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			continue
-		}
+		msg, err := read.First(ctx, stream, subject, floor+1)
 		if err != nil {
-			return oldest, fmt.Errorf("mesh: read the oldest message of %s: %w", subject, err)
+			return oldest, err
 		}
-		if oldest.IsZero() || msg.Time.Before(oldest) {
+		if msg != nil && (oldest.IsZero() || msg.Time.Before(oldest)) {
 			oldest = msg.Time
 		}
 	}

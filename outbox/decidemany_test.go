@@ -25,9 +25,9 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 	failed := failMany(t, env, "orders", 6)
 	waiting := env.Write(meshtest.Event("nobody"), meshtest.Event("nobody"))
 
-	choose := func(operation string, f outbox.Filter) (targets []outbox.Target) {
+	choose := func(operation string, f outbox.Query) (targets []outbox.Target) {
 		t.Helper()
-		if err := op.ChooseFor(t.Context(), operation, f, func(c outbox.Choice) error { targets = append(targets, c.Target); return nil }); err != nil {
+		if err := op.ChooseAll(t.Context(), operation, f, func(c outbox.Choice) error { targets = append(targets, c.Target); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return targets
@@ -38,11 +38,11 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 		}
 		return list
 	}
-	chosen := choose(outbox.OpSkip, outbox.Filter{Consumer: "orders"})
+	chosen := choose(outbox.OpSkip, outbox.Query{Consumers: []string{"orders"}})
 	if !slices.Equal(ids(chosen), ids(failed)) {
 		t.Errorf("chosen %v, not the failed ones in their order, %v", ids(chosen), ids(failed))
 	}
-	pending := choose(outbox.OpSkip, outbox.Filter{Status: outbox.StatusPending, Consumer: "nobody"})
+	pending := choose(outbox.OpSkip, outbox.Query{Statuses: []string{outbox.StatusPending}, Consumers: []string{"nobody"}})
 	if !slices.Equal(ids(pending), []string{waiting[0].Row.ID, waiting[1].Row.ID}) {
 		t.Errorf("of the pending ones %v were chosen", ids(pending))
 	}
@@ -67,6 +67,9 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 		if state := (*outbox.StateError)(nil); !errors.As(r.Err, &state) || state.Status != outbox.StatusDispatched {
 			t.Errorf("a dispatched event was skipped: %v", r.Err)
 		}
+	}
+	if sums, err := op.Unrecorded(t.Context()); err != nil || len(sums) != 1 || sums[0].Consumer != "nobody" || sums[0].Status != outbox.StatusSkipped || sums[0].Total != 2 {
+		t.Errorf("events without an owner: %+v, %v", sums, err)
 	}
 	// The budget of the events that are marked failed is the subscription's: they were exhausted before.
 	if row, _ := env.Row(chosen[4].ID); row.RetryCount != 2 || row.NextRetryAt != nil {

@@ -61,10 +61,7 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 	if err := d.require(ctx, "outbox", "select"); err != nil {
 		return nil, err
 	}
-	rows, err := d.db().Query(ctx, d.Schema.sql(writtenTypes), u.args()...)
-	if err == nil {
-		list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[WrittenType])
-	}
+	list, err = queryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], d.Schema.sql(writtenTypes), u.args()...)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}

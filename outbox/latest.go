@@ -92,12 +92,9 @@ func (q search) latestStep(ctx context.Context, places string, kinds []any, afte
 	} else if !q.query.CreatedTo.IsZero() {
 		below = pgtype.Timestamptz{Time: q.query.CreatedTo, Valid: true}
 	}
-	rows, err := q.tx.Query(ctx, q.schema.sql(`select `+listColumns+` from (`+places+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
+	items, err = queryAll(ctx, q.tx, scanRow, q.schema.sql(`select `+listColumns+` from (`+places+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
 		order by p.created_at desc, p.seq desc`), append([]any{below, seq, q.query.CreatedFrom, step}, kinds...)...)
-	if err != nil {
-		return nil, last, false, err
-	}
-	if items, err = pgx.CollectRows(rows, scanRow); err != nil || len(items) == 0 {
+	if err != nil || len(items) == 0 {
 		return nil, last, false, err
 	}
 	last, more = place{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}, len(items) == step

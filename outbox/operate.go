@@ -131,14 +131,6 @@ func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) 
 	return r.after, r.Err
 }
 
-// source is the id of the outbox, "" where no relay has taken one for this copy of a database yet.
-func (s Schema) source(ctx context.Context, db readcommitted.DB) (id string, err error) {
-	if err := db.QueryRow(ctx, s.sql(`select case when home = {{schema}}.home() then source_id::text else '' end from {{schema}}.meta`)).Scan(&id); err != nil {
-		return "", fmt.Errorf("outbox: read table meta: %w", err)
-	}
-	return id, nil
-}
-
 // Get reads an event, its failed attempts and the failure record of the subscription that owns it; nil: it has none. Of
 // the row and the record [Version] makes the version.
 func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Record, error) {
@@ -202,15 +194,3 @@ const (
 	trackReplay = "replay" // pending: to be published to its owner alone
 	trackRetry  = "retry"  // failed by hand: to be published so when next_retry_at has come
 )
-
-// trackedAs is how rows of a status that left the fast path are tracked.
-func trackedAs(status string) []string {
-	switch status {
-	case StatusFailed:
-		return []string{StatusFailed, trackRetry, trackRepublish, trackRedeliver}
-	case StatusPending:
-		return []string{StatusPending, trackReplay}
-	default:
-		return []string{status}
-	}
-}

@@ -168,15 +168,11 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 	from := time.Unix(0, 0)
 	for {
 		began := time.Now()
-		rows, err := p.db.Query(ctx, p.cfg.Schema.sql(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeMost)
-		if err != nil {
-			return fmt.Errorf("read old inbox notes: %w", err)
-		}
 		type old struct {
 			Subscription, Consumer, EventType, Key, EventID string
 			HandledAt                                       time.Time
 		}
-		list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[old])
+		list, err := queryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.sql(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeMost)
 		if err != nil {
 			return fmt.Errorf("read old inbox notes: %w", err)
 		}

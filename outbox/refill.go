@@ -92,16 +92,12 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		run = uuid.NewString() // an event without its note must not be dropped as a duplicate of an earlier refill
 	}
-	source, err := o.source(ctx)
+	state, err := o.Schema.State(ctx, o.DB)
 	if err != nil {
 		return done, err
 	}
 	for seq := int64(0); ; {
-		rows, err := o.db().Query(ctx, o.Schema.sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
-		if err != nil {
-			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
-		}
-		batch, err := pgx.CollectRows(rows, scanRow)
+		batch, err := queryAll(ctx, o.db(), scanRow, o.Schema.sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
 		if err != nil {
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
@@ -113,7 +109,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		seq = batch[len(batch)-1].Seq
 		for i := range batch {
-			batch[i].Source, batch[i].Failures = source, 0
+			batch[i].Source, batch[i].Failures = state.Source, 0
 			if tap {
 				batch[i].Generation = 0 // its own, not the row's
 			}
@@ -158,14 +154,6 @@ func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Ti
 		return since, fmt.Errorf("outbox: look for the oldest event of %s: %w", consumer, err)
 	}
 	return since, nil
-}
-
-// source is the id of the outbox.
-func (o Operator) source(ctx context.Context) (id string, err error) {
-	if err := o.db().QueryRow(ctx, o.Schema.sql(`select source_id::text from {{schema}}.meta`)).Scan(&id); err != nil {
-		return "", fmt.Errorf("outbox: read source id: %w", err)
-	}
-	return id, nil
 }
 
 // pastSuccess raises the generation of events beyond that of their owner's failure record, which would answer in the handler's place, and of their

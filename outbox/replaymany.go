@@ -128,7 +128,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 		fail(todo, err)
 		return nil
 	}
-	source, err := o.Schema.source(ctx, o.db())
+	state, err := o.Schema.State(ctx, o.DB)
 	if err != nil {
 		fail(todo, err)
 		return nil
@@ -147,7 +147,9 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 			}
 			continue
 		}
-		r.row.Source = source
+		if !state.Copied { // a copy has no source id of its own yet
+			r.row.Source = state.Source
+		}
 		rec := *cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
 		rec.MaxRetries = r.retries
 		r.next = nextRecord(r.op, rec, r.row.Generation, a, now)

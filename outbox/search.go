@@ -181,8 +181,10 @@ func trackedBy(status string) []string {
 		return []string{StatusPending, trackReplay, trackRepublish, trackRedeliver}
 	case StatusDispatching:
 		return []string{StatusDispatching, trackRepublish, trackRedeliver}
-	case StatusFailed, StatusSkipped:
-		return trackedAs(status)
+	case StatusFailed:
+		return []string{StatusFailed, trackRetry, trackRepublish, trackRedeliver}
+	case StatusSkipped:
+		return []string{StatusSkipped}
 	}
 	return nil
 }
@@ -220,11 +222,7 @@ func (q search) few(ctx context.Context, p part) ([]Row, error) {
 	c.add("o.seq < $%d", q.after.seq)
 	q.rest(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where o.` + p.equal[0].column + ` = $1 offset 0) o where ` + c.where() + ` order by o.seq desc limit $2`
-	rows, err := q.tx.Query(ctx, q.schema.sql(query), c.args...)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, scanRow)
+	return queryAll(ctx, q.tx, scanRow, q.schema.sql(query), c.args...)
 }
 
 // step looks at a number of rows below a place, for up to limit matches. It returns the seq below which there are
@@ -240,11 +238,7 @@ func (q search) step(ctx context.Context, p part, before int64, limit, most int)
 	last := len(c.args)
 	q.rest(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where ` + inner + ` order by ` + order + ` limit $3) o where ` + c.where()
-	rows, err := q.tx.Query(ctx, q.schema.sql(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...)
-	if err != nil {
-		return nil, 0, err
-	}
-	if found, err = pgx.CollectRows(rows, scanRow); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < most {
+	if found, err = queryAll(ctx, q.tx, scanRow, q.schema.sql(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < most {
 		return found, 0, err
 	}
 	var n int

@@ -16,7 +16,7 @@ import (
 // Choose calls take with every failed or skipped event that matches, oldest first, as they stand at one moment. The filter's
 // status is failed or skipped; "" means failed. An error of take ends it.
 func (o Operator) Choose(ctx context.Context, f Filter, take func(Target) error) error {
-	return o.ChooseFor(ctx, OpReplay, f, func(c Choice) error { return take(c.Target) })
+	return o.ChooseAll(ctx, OpReplay, f.query(), func(c Choice) error { return take(c.Target) })
 }
 
 // A Choice is a target with the attributes by which targets are selected.
@@ -26,12 +26,7 @@ type Choice struct {
 	Consumer string // of the event
 }
 
-// ChooseFor is Choose for an operation. For all but [OpReplay] the filter's status is pending, dispatching or failed, and "" means failed.
-func (o Operator) ChooseFor(ctx context.Context, op string, f Filter, take func(Choice) error) error {
-	return o.ChooseAll(ctx, op, f.query(), take)
-}
-
-// ChooseAll is ChooseFor with all that [Find] can filter by; the order is always that of the events.
+// ChooseAll is Choose for any operation, with all filters of [Find]. For all but [OpReplay] a status is pending, dispatching or failed.
 func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(Choice) error) error {
 	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	if err := o.Schema.check(); err != nil {

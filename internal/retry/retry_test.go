@@ -51,3 +51,11 @@ func TestLoopsKeepTheirScheduleAndEndWithTheContext(t *testing.T) {
 		})
 	}
 }
+
+func TestDelayDoublesWithoutOverflow(t *testing.T) {
+	for n, want := range map[int]time.Duration{0: time.Second, 1: time.Second, 3: 4 * time.Second, 7: time.Minute, 40: time.Minute, 1000: time.Minute} {
+		if got := Delay(n, time.Second, time.Minute); got != want {
+			t.Errorf("retry %d: got %s, want %s", n, got, want)
+		}
+	}
+}

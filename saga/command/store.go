@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 )
@@ -149,7 +150,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 		return 0, fmt.Errorf("command: write command %s: %w", c.ID, errors.Join(err, lookErr))
 	case last != nil && last.Header.Get(hdrWrite) == write:
 		return last.Sequence, nil
-	case mesh.IsConflict(err):
+	case kv.IsConflict(err):
 		return 0, ErrConflict
 	}
 	return 0, fmt.Errorf("command: write command %s: %w", c.ID, err)

@@ -183,7 +183,7 @@ func (w *sweep) hint(ctx context.Context) error {
 				break
 			}
 			w.mu.Lock()
-			c.again, c.pause = now.Add(c.pause), min(2*c.pause, againMost)
+			c.again, c.pause = now.Add(c.pause), retry.Next(c.pause, 0, againMost)
 			w.mu.Unlock()
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
 )
 
 // Shares of the bucket's size.
@@ -113,7 +113,7 @@ func (s store) trim(ctx context.Context, stream jetstream.Stream, id string) err
 	defer cancel()
 	_, err = s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.subject(id), Data: data, Header: nats.Header{}},
 		jetstream.WithExpectLastSequencePerSubject(revision), jetstream.WithMsgTTL(left))
-	if err != nil && !mesh.IsConflict(err) { // another process trims, too
+	if err != nil && !kv.IsConflict(err) { // another process trims, too
 		return fmt.Errorf("command: trim command %s: %w", id, err)
 	}
 	return nil
