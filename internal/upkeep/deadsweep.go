@@ -129,7 +129,7 @@ func (l lineages) of(ctx context.Context, subscription string) (lineage, error) 
 			return lineage{}, err
 		}
 		if f.Subscription != "" {
-			found.owner = f.Kind == mesh.KindOwner
+			found.owner = durable == l.names.OwnerDurable(subscription)
 		}
 		for _, r := range f.Renames {
 			found.former = append(found.former, r.From)
