@@ -3,6 +3,7 @@ package outbox
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,25 +17,43 @@ import (
 	"jetmesh/mesh"
 )
 
-// insert writes the events that fit the server's max_payload, all or none, and wakes the
-// relay if it sleeps. The transaction gets its id before a row draws its number: the relay
-// relies on that order when it forgets the number of a transaction that never came.
-//
-// {{input}} is how the events come from a driver, with parameters from $3 on.
-var insert = insertWith(`
-written as (
+// insertOne writes an event if it fits the server's max_payload; $1 is its size. It is [insert] without lists, whose plan takes
+// Postgres longer to set up than the row takes to write. {{payload}} is how the payload comes from a driver.
+const insertOne = `
+with written as (
 	insert into {{schema}}.outbox (` + writtenColumns + `)
-	select ` + writtenColumns + ` from me, input where ` + allFit + ` order by ord
+	select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
+	` + ifAllFit + `
 	on conflict do nothing
 	returning id, seq, created_at
-)`)
+)`
+
+// ifAllFit yields one row if the largest event, of size $1, fits. The transaction gets its id here, before a row draws its
+// number: the relay relies on that order when it forgets the number of a transaction that never came.
+const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + survive + `) is distinct from ''`
+
+// withInput begins the statements for lists. {{input}} is how the events come from a driver, with parameters from $2 on.
+const withInput = `
+with fits as materialized (select ` + ifAllFit + ` limit 1),
+input (` + writtenColumns + `, ord) as (
+	{{input}}
+),`
+
+// insert writes events, all or none.
+const insert = withInput + `
+written as (
+	insert into {{schema}}.outbox (` + writtenColumns + `)
+	select ` + writtenColumns + ` from fits, input order by ord
+	on conflict do nothing
+	returning id, seq, created_at
+)`
 
 // insertScheduled is insert for a call in which an event has a NotBefore. Other calls do not touch the table of scheduled events,
 // and need no right to it. {{times}} is a JSON list with a time, or "", for each event.
-var insertScheduled = insertWith(`
+const insertScheduled = withInput + `
 timed as materialized (
 	select i.*, nullif(t.at, '')::timestamptz as not_before
-	from me, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord) where ` + allFit + `
+	from fits, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord)
 ),
 at_once as (
 	insert into {{schema}}.outbox (` + writtenColumns + `)
@@ -52,29 +71,23 @@ later as (
 	on conflict do nothing
 	returning id, created_at
 ),
-written as (select id, seq, created_at from at_once union all select id, 0, created_at from later)`)
+written as (select id, seq, created_at from at_once union all select id, 0, created_at from later)`
 
-const (
-	writtenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
-	allFit         = `(select max(size) from input) <= (select max_payload from meta)`
-)
+const writtenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
-func insertWith(written string) string {
+// selectWritten ends each insert. It yields a row for each new event, or one row without an event. With notify it wakes the relay if
+// that sleeps; Postgres sends equal notifications of a transaction once.
+func (s Schema) selectWritten(notify bool) string {
+	wake := `false`
+	if notify {
+		wake = `case when relay_asleep and w.seq is not null and current_setting('jetmesh.notify', true) is distinct from 'off'
+			then pg_notify('` + s.channel() + `', '') is not null else false end`
+	}
 	return `
-with me as materialized (select pg_current_xact_id(), ` + survive + `),
-meta as materialized (select max_payload, relay_asleep from {{schema}}.meta),
-input (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, size, occurred_at, ord) as materialized (
-	{{input}}
-),` + written + `,
-woken as (
-	select pg_notify($1, '') from meta where relay_asleep and $2::boolean and exists (select from written)
-		and current_setting('jetmesh.notify', true) is distinct from 'off'
-)
-select i.ord, w.seq, ` + portableTimes("w.created_at") + `, (select max_payload from meta), (select count(*) from woken)
-from input i left join written w on w.id = i.id
-order by i.ord`
+select w.id, w.seq, ` + portableTimes("w.created_at") + `, max_payload, ` + wake + `
+from {{schema}}.meta left join written w on true`
 }
 
 // survive keeps an event from being handled before its transaction is on disk.
@@ -89,8 +102,10 @@ var existing = `select ` + portableColumns + ` from {{schema}}.outbox o where o.
 type driver interface {
 	// query gives each row's Scan to fn.
 	query(ctx context.Context, statement string, args []any, fn func(scan scanner) error) error
-	// input is a select of the events' columns and their place, with parameters from $3 on.
+	// input is a select of the events' columns and their place, with parameters from $2 on.
 	input(in *input) (query string, args []any, err error)
+	// payload is an expression for the payload of a single event, and its parameter $8.
+	payload(data []byte) (expression string, arg any)
 }
 
 // A scanner copies a row's columns as Scan does.
@@ -114,12 +129,15 @@ func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(
 }
 
 // input sends no null in an array: with array_nulls = off the text protocols would make the key "NULL" of it.
+// The subquery hides the number of events from the planner, which would plan each short list anew.
 func (d pgxTx) input(in *input) (string, []any, error) {
-	return `select * from unnest($3::uuid[], $4::text[], $5::text[], $6::text[], $7::text[], array_replace($8::text[], '', null), $9::bytea[], $10::text[], $11::jsonb[], $12::text[],
-		array_replace($13::int[], -1, null), $14::int[], array_replace($15::timestamptz[], '0001-01-01 00:00+00', null)) with ordinality`,
+	return `select * from unnest((select $2::uuid[]), $3::text[], $4::text[], $5::text[], $6::text[], array_replace($7::text[], '', null), $8::bytea[], $9::text[], $10::jsonb[], $11::text[],
+		array_replace($12::int[], -1, null), array_replace($13::timestamptz[], '0001-01-01 00:00+00', null)) with ordinality`,
 		[]any{uuids(in.ids), in.consumers, in.types, in.aggTypes, in.aggIDs, withoutNulls(in.keys, ""), in.payloads, in.contentTypes, in.headers, in.traceIDs,
-			withoutNulls(in.maxRetries, -1), in.sizes, withoutNulls(in.occurred, time.Time{})}, nil
+			withoutNulls(in.maxRetries, -1), withoutNulls(in.occurred, time.Time{})}, nil
 }
+
+func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
 
 func withoutNulls[T any](list []*T, instead T) []T {
 	values := make([]T, len(list))
@@ -156,13 +174,20 @@ func (s Schema) writeFree(ctx context.Context, d driver, in *input, notify bool)
 	return written, nil
 }
 
-func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (written []Written, maxPayload int, err error) {
+// insertFor chooses the statement for the events, up to its final select.
+func insertFor(d driver, in *input) (statement string, args []any, err error) {
+	scheduled := slices.ContainsFunc(in.events, isScheduled)
+	if len(in.events) == 1 && !scheduled {
+		expression, payload := d.payload(in.payloads[0])
+		return strings.Replace(insertOne, "{{payload}}", expression, 1), []any{in.largest, in.ids[0], in.consumers[0], in.types[0], in.aggTypes[0], in.aggIDs[0],
+			in.keys[0], payload, in.contentTypes[0], in.headers[0], in.traceIDs[0], in.maxRetries[0], timeText(in.occurred[0])}, nil
+	}
 	input, args, err := d.input(in)
 	if err != nil {
-		return nil, 0, err
+		return "", nil, err
 	}
-	statement := insert
-	if slices.ContainsFunc(in.events, isScheduled) {
+	statement, args = insert, append([]any{in.largest}, args...)
+	if scheduled {
 		times := make([]string, len(in.events))
 		for i, e := range in.events {
 			if isScheduled(e) {
@@ -170,34 +195,44 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 			}
 		}
 		args = append(args, jsonText(times))
-		statement = strings.ReplaceAll(insertScheduled, "{{times}}", fmt.Sprint("$", 2+len(args)))
+		statement = strings.Replace(insertScheduled, "{{times}}", fmt.Sprint("$", len(args)), 1)
 	}
-	statement = strings.ReplaceAll(s.sql(statement), "{{input}}", input)
-	err = d.query(ctx, statement, append([]any{s.channel(), notify}, args...), func(scan scanner) error {
-		var ord, woken int64
-		var seq *int64
-		var created *time.Time
-		var limit *int
-		if err := portable(scan)(&ord, &seq, &created, &limit, &woken); err != nil {
+	return strings.Replace(statement, "{{input}}", input, 1), args, nil
+}
+
+func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (written []Written, maxPayload int, err error) {
+	statement, args, err := insertFor(d, in)
+	if err != nil {
+		return nil, 0, err
+	}
+	written = slices.Repeat([]Written{{Existed: true}}, len(in.events))
+	hasMeta := false
+	err = d.query(ctx, s.sql(statement+s.selectWritten(notify)), args, func(scan scanner) error {
+		var id sql.NullString
+		var seq sql.NullInt64
+		var created time.Time
+		var woken bool
+		hasMeta = true
+		if err := portable(scan)(&id, &seq, &created, &maxPayload, &woken); err != nil || !id.Valid {
 			return err
 		}
-		if limit == nil {
-			return fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
+		i, ok := in.places[id.String]
+		if !ok {
+			return fmt.Errorf("a trigger or rule on %s.outbox changed an event's id to %s: remove it", string(s), id.String)
 		}
-		maxPayload = *limit
-		w := Written{Existed: seq == nil}
-		if !w.Existed {
-			w.Row = Row{Event: in.events[ord-1], Seq: *seq, Status: StatusPending, CreatedAt: *created, UpdatedAt: *created}
-			if isScheduled(w.Row.Event) {
-				w.Row.Status = StatusScheduled
-			}
-			if w.Row.Time.IsZero() {
-				w.Row.Time = *created
-			}
+		row := Row{Event: in.events[i], Seq: seq.Int64, Status: StatusPending, CreatedAt: created, UpdatedAt: created}
+		if isScheduled(row.Event) {
+			row.Status = StatusScheduled
 		}
-		written = append(written, w)
+		if row.Time.IsZero() {
+			row.Time = created
+		}
+		written[i] = Written{Row: row}
 		return nil
 	})
+	if err == nil && !hasMeta {
+		err = fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
+	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}

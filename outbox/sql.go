@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"database/sql"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -65,6 +66,10 @@ func (d sqlTx) query(ctx context.Context, statement string, args []any, fn func(
 	return rows.Err()
 }
 
+func (sqlTx) payload(data []byte) (string, any) {
+	return `decode($8::text, 'base64')`, base64.StdEncoding.EncodeToString(data)
+}
+
 // jsonRow is an event in the one parameter. Its payload, any bytes, goes as base64.
 type jsonRow struct {
 	ID             string          `json:"id"`
@@ -78,7 +83,6 @@ type jsonRow struct {
 	Headers        json.RawMessage `json:"headers"`
 	TraceID        string          `json:"trace_id"`
 	MaxRetries     *int            `json:"max_retries"`
-	Size           int             `json:"size"`
 	OccurredAt     *string         `json:"occurred_at"`
 }
 
@@ -87,17 +91,17 @@ func (d sqlTx) input(in *input) (string, []any, error) {
 	for i := range rows {
 		rows[i] = jsonRow{
 			in.ids[i], in.consumers[i], in.types[i], in.aggTypes[i], in.aggIDs[i], in.keys[i], in.payloads[i], in.contentTypes[i],
-			json.RawMessage(in.headers[i]), in.traceIDs[i], in.maxRetries[i], in.sizes[i], timeText(in.occurred[i]),
+			json.RawMessage(in.headers[i]), in.traceIDs[i], in.maxRetries[i], timeText(in.occurred[i]),
 		}
 	}
 	data, err := json.Marshal(rows)
 	if err != nil {
 		return "", nil, fmt.Errorf("outbox: encode events: %w", err)
 	}
-	return `select id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, decode(payload, 'base64'), content_type, headers, trace_id, max_retries, size, occurred_at, ord
-	from rows from (json_to_recordset($3::json) as (id uuid, consumer text, event_type text, aggregate_type text, aggregate_id text, idempotency_key text, payload text,
-		content_type text, headers jsonb, trace_id text, max_retries int, size int, occurred_at timestamptz)) with ordinality
-		as r (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, size, occurred_at, ord)`, []any{string(data)}, nil
+	return `select id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, decode(payload, 'base64'), content_type, headers, trace_id, max_retries, occurred_at, ord
+	from rows from (json_to_recordset($2::json) as (id uuid, consumer text, event_type text, aggregate_type text, aggregate_id text, idempotency_key text, payload text,
+		content_type text, headers jsonb, trace_id text, max_retries int, occurred_at timestamptz)) with ordinality
+		as r (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at, ord)`, []any{string(data)}, nil
 }
 
 // timeText is a time as Postgres reads it; it has no year 0, which is 1 BC.

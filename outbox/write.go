@@ -97,16 +97,16 @@ type input struct {
 	payloads                                [][]byte
 	contentTypes, headers, traceIDs         []string
 	maxRetries                              []*int
-	sizes                                   []int
 	occurred                                []*time.Time
-	spans                                   []trace.Span // of the events; none without tracing
+	largest                                 int            // the max_payload that the largest event needs
+	places                                  map[string]int // in events, by id
+	spans                                   []trace.Span   // of the events; none without tracing
 }
 
 // prepare completes and checks the events.
 func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
-	in := &input{events: make([]mesh.Event, len(events))}
+	in := &input{events: make([]mesh.Event, len(events)), places: make(map[string]int, len(events))}
 	var errs []error
-	seen := make(map[string]bool, len(events))
 	for i, e := range events {
 		if e.ID == "" {
 			id, err := uuid.NewV7()
@@ -121,10 +121,10 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		if err == nil {
 			err = e.CheckSize(maxMessage)
 		}
-		if seen[e.ID] {
+		if _, seen := in.places[e.ID]; seen {
 			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
 		}
-		seen[e.ID] = true
+		in.places[e.ID] = i
 		if err != nil {
 			if len(events) > 1 {
 				err = fmt.Errorf("event %d of %d: %w", i+1, len(events), err)
@@ -158,7 +158,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		in.headers = append(in.headers, headers)
 		in.traceIDs = append(in.traceIDs, e.TraceID)
 		in.maxRetries = append(in.maxRetries, maxRetriesColumn(&e))
-		in.sizes = append(in.sizes, e.NeededMaxPayload())
+		in.largest = max(in.largest, e.NeededMaxPayload())
 		var occurred *time.Time
 		if !e.Time.IsZero() {
 			occurred = &e.Time
