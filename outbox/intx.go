@@ -19,7 +19,7 @@ type beginner interface {
 	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
 }
 
-// wakeTimeout bounds the wake-up of the relay after a commit.
+// wakeTimeout bounds the wake-up of the relay after a commit. wakeAfterCommit has the same limit.
 const wakeTimeout = time.Second
 
 // InTx runs fn in a transaction: it commits if fn returns nil and rolls back otherwise.
@@ -31,6 +31,9 @@ const wakeTimeout = time.Second
 // wake-up is not reported: the events are committed, and the relay looks by itself
 // within its poll interval.
 //
+// On a *pgxpool.Pool, InTx adds one round trip to those of fn: BEGIN travels with fn's first statement, and the wake-up with
+// COMMIT. So now() is the time of that statement, and that statement reports a broken connection. See docs/transactions.md.
+//
 // If the database is read-only and db is a pool, the pool's connections are replaced, so that a later call finds the new primary.
 func InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error) error {
 	return DefaultSchema.InTx(ctx, db, fn)
@@ -41,23 +44,49 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 	if err := s.check(); err != nil {
 		return err
 	}
-	tx, err := db.Begin(ctx)
+	tx, err := beginOn(ctx, db)
 	if err != nil {
 		return fmt.Errorf("outbox: begin transaction: %w", err)
 	}
 	var wrote bool
-	if err := commit.Func(ctx, tx, func() error { return fn(&ownedTx{Tx: tx, wrote: &wrote}) }); err != nil {
+	own, wakesWithCommit := tx.(*commit.Tx)
+	err = commit.Func(ctx, tx, func() error {
+		err := fn(&ownedTx{Tx: tx, wrote: &wrote})
+		if wrote && wakesWithCommit {
+			own.AfterCommit(s.wakeAfterCommit())
+		}
+		return err
+	})
+	if err != nil {
 		if pool, ok := db.(*pgxpool.Pool); ok {
 			readcommitted.LeaveReadOnly(pool, err)
 		}
 		return err
 	}
-	if wrote {
+	if wrote && !wakesWithCommit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)
 		defer cancel()
 		db.Exec(ctx, s.sql(`select pg_notify($1, '') from {{schema}}.meta where relay_asleep`), s.channel())
 	}
 	return nil
+}
+
+// beginOn saves round trips on the types of pgx. Any other type may do more in its Begin, such as setting a role.
+func beginOn(ctx context.Context, db beginner) (pgx.Tx, error) {
+	switch db := db.(type) {
+	case *pgxpool.Pool:
+		return commit.OnPool(ctx, db)
+	case *pgxpool.Conn:
+		return commit.OnConn(ctx, db.Conn())
+	case *pgx.Conn:
+		return commit.OnConn(ctx, db)
+	}
+	return db.Begin(ctx)
+}
+
+// wakeAfterCommit waits only briefly for a lock, such as a migration's on meta: the answer to COMMIT waits with it.
+func (s Schema) wakeAfterCommit() string {
+	return s.sql(`set local lock_timeout = '1s'; select pg_notify('` + s.channel() + `', '') from {{schema}}.meta where relay_asleep`)
 }
 
 // ownedTx is a transaction that [InTx] opened.

@@ -34,7 +34,8 @@ import (
 // transaction's isolation is the database's default.
 //
 // db is a pool: handlers run concurrently, each holds one of its connections, and a pool smaller
-// than the subscription's Concurrency makes them wait for one another.
+// than the subscription's Concurrency makes them wait for one another. On a *pgxpool.Pool an event takes two round trips
+// beside those of fn: BEGIN with the note, and COMMIT.
 func Once[T any](db beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	return OnceIn(DefaultSchema, db, consumer, eventType, fn)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func isCommit(request []byte) bool {
-	return bytes.Equal(bytes.ToLower(bytes.TrimRight(request, "\x00")), []byte("commit"))
+	return bytes.HasPrefix(request, []byte("commit"))
 }
 
 // The answer of COMMIT is lost: the executor asks what was decided, and its caller is told so.
@@ -174,8 +174,8 @@ func TestCallerThatGoesAwayLeavesNoSagaInDoubt(t *testing.T) {
 	for n := range 60 {
 		ctx, cancel := context.WithCancel(t.Context())
 		after := time.Duration(random.Int64N(int64(8 * time.Millisecond)))
-		p.losing(func(_ int, request []byte) bool {
-			if isCommit(request) || n%2 == 0 && bytes.HasPrefix(request, []byte("begin")) {
+		p.losing(func(number int, request []byte) bool {
+			if isCommit(request) || n%2 == 0 && n > 0 && number == 1 { // the first saga reads the size limit before BEGIN
 				time.AfterFunc(after, cancel)
 			}
 			return false

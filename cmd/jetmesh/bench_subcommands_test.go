@@ -88,7 +88,7 @@ var benchSubcommands = map[string]benchSubcommand{
 		args:    "--connections 2 --rounds 1 --seconds 1",
 		figures: []string{"durable_ratio", "memory_ratio", "durable_per_s", "bare_commits_per_s", "memory_per_s", "bare_business_per_s"},
 		free:    []string{"each"},
-		want: map[string]any{"durable_commits": 3.0, "memory_commits": 1.0, "durable_round_trips": 8.0, "memory_round_trips": 5.0, "bare_business_round_trips": 4.0,
+		want: map[string]any{"durable_commits": 3.0, "memory_commits": 1.0, "durable_round_trips": 6.0, "memory_round_trips": 3.0, "bare_business_round_trips": 4.0,
 			"rounds": 1.0, "seconds": 1.0, "connections": 2.0, "nats_sync_interval": "2m0s"},
 		long: "--connections 3 --seconds 1 --rounds 100", begun: "phase sagas_1",
 	},

@@ -45,11 +45,11 @@ type SagaRound struct {
 //   - What is not durable before its call is forgotten by a process that dies in it, and the effect stays for good. It is a commit for
 //     each call, since the answer to one may decide whether there is another.
 //   - The decision is a statement of the business transaction. In a commit of its own, before or after, a crash between the two would
-//     leave a saga that is decided one way and saved the other. It has a round trip of its own because those around it are the
-//     caller's: the transaction may be another's to begin, and a saga that was taken over must not come to Save.
+//     leave a saga that is decided one way and saved the other. It shares a round trip with BEGIN, but not with Save:
+//     a saga that was taken over must not come to Save.
 //   - How a call ended costs nothing: it travels with what is written next.
 //
-// Without a log there is one round trip beside the business transaction, which wakes the outbox's relay; nothing waits for a disk there.
+// Without a log a saga takes one round trip less than the bare business transaction, because BEGIN travels with Save.
 // The bare loop of the same commits inserts one row where the log writes, and looks at nothing. No relay runs.
 func RunSaga(ctx context.Context, cfg Config) (Saga, error) {
 	b := newBench(cfg)

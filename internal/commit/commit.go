@@ -1,4 +1,4 @@
-// Package commit ends the transactions that the mesh opens for a caller.
+// Package commit begins and ends the transactions that the mesh opens for a caller.
 //
 // A caller that goes away while COMMIT is under way cannot know whether it committed. So COMMIT does not end with the caller's
 // context, but has its own timeout.
