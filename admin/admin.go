@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -248,7 +249,7 @@ func (a *Admin) reconcile(ctx context.Context) error {
 		if err := a.cfg.Mesh.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("look after pauses")
 		}
-		if err := a.cfg.Mesh.ForgetProcesses(ctx); err != nil && ctx.Err() == nil {
+		if err := upkeep.ForgetProcesses(ctx, a.cfg.Mesh); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("cannot purge the records of killed processes")
 		}
 	}

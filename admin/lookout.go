@@ -9,6 +9,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/roster"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -46,7 +48,7 @@ type sight struct {
 	failures []outbox.FailureGroup    // of this outbox
 
 	subscriptions []mesh.SubscriptionState
-	processes     []mesh.Process
+	processes     []roster.Process
 	endpoints     []client.WebhookEndpoint
 	outboxes      []client.Outbox
 }
@@ -179,7 +181,7 @@ func (l *lookout) askNATS(ctx context.Context, seen *sight) (err error) {
 	if seen.subscriptions, err = l.s.Mesh.Subscriptions(ctx); err != nil {
 		return err
 	}
-	if seen.processes, err = l.s.Mesh.Processes(ctx); err != nil {
+	if seen.processes, err = upkeep.Processes(ctx, l.s.Mesh); err != nil {
 		return err
 	}
 	list, err := l.s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -223,7 +224,7 @@ func (s *service) webhookCauses(o *client.Overview, seen *sight) {
 }
 
 // runners are the processes of each subscription.
-func runners(processes []mesh.Process) map[string][]client.Subscription {
+func runners(processes []roster.Process) map[string][]client.Subscription {
 	by := map[string][]client.Subscription{}
 	for _, p := range processes {
 		for _, sub := range p.Subscriptions {

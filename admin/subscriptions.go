@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -16,7 +17,7 @@ func (s *service) listSubscriptions(ctx context.Context, _ in[none, none]) (out,
 	if err != nil {
 		return out{}, err
 	}
-	processes, err := s.Mesh.Processes(ctx)
+	processes, err := upkeep.Processes(ctx, s.Mesh)
 	if err != nil {
 		return out{}, err
 	}
@@ -38,7 +39,7 @@ func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, e
 	if err != nil {
 		return out{}, err
 	}
-	processes, err := s.Mesh.Processes(ctx)
+	processes, err := upkeep.Processes(ctx, s.Mesh)
 	if err != nil {
 		return out{}, err
 	}

@@ -254,13 +254,13 @@ func (m *Mesh) stillRunning(ctx context.Context, subscription string, silentToo 
 	if err != nil {
 		return nil, err
 	}
-	processes, err := m.Processes(ctx)
+	processes, err := m.processes(ctx)
 	if err != nil {
 		return nil, err
 	}
 	running := map[string]bool{}
 	for _, p := range processes {
-		if p.subscribed(subscription) != nil {
+		if p.Subscription(subscription) != nil {
 			running[p.Instance] = silentToo
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/natstest"
+	"jetmesh/internal/roster"
 )
 
 func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
@@ -23,8 +24,8 @@ func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
 	var log strings.Builder
 	m.log = zerolog.New(&log)
 	runs := func(name string, since time.Duration, retries int) {
-		p := Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []Subscribed{{Name: "orders", MaxRetries: retries}}}
-		if err := m.checkpoints.put(t.Context(), processKey+name, p, 0); err != nil {
+		p := roster.Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []roster.Subscribed{{Name: "orders", MaxRetries: retries}}}
+		if err := m.checkpoints.put(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
 			t.Fatal(err)
 		}
 		m.warnOfClashes(t.Context(), p)

@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/kv"
+	"jetmesh/internal/roster"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -20,8 +22,8 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 	sub := mesh.OnRaw("orders", "order.placed", nothing)
 	sub.Title, sub.MaxRetries = "books orders", 7
 	p := e.handle(sub, mesh.OnRaw("orders", "order.cancelled", nothing), mesh.Tap("counter", mesh.OnRaw("orders", mesh.AnyType, nothing)))
-	list := func() []mesh.Process {
-		list, err := p.Processes(t.Context())
+	list := func() []roster.Process {
+		list, err := upkeep.Processes(t.Context(), p.Mesh)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,22 +40,22 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 	})
 	p.stop()
 	m := e.mesh(mesh.Config{})
-	if list, err := m.Processes(t.Context()); err != nil || len(list) != 0 {
+	if list, err := upkeep.Processes(t.Context(), m); err != nil || len(list) != 0 {
 		t.Errorf("after its end %+v, %v", list, err)
 	}
 
 	// One that was killed is not shown for long, and forgotten later.
 	for instance, ago := range map[string]time.Duration{"alive": time.Second, "killed": time.Hour} {
-		data, err := json.Marshal(mesh.Process{Instance: instance, SeenAt: time.Now().Add(-ago)})
+		data, err := json.Marshal(roster.Process{Instance: instance, SeenAt: time.Now().Add(-ago)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		e.publishRaw("$KV."+e.FloorsBucket()+".process."+mesh.KeyToken(instance), nil, data)
 	}
-	if list, err := m.Processes(t.Context()); err != nil || len(list) != 1 || list[0].Instance != "alive" {
+	if list, err := upkeep.Processes(t.Context(), m); err != nil || len(list) != 1 || list[0].Instance != "alive" {
 		t.Errorf("%+v, %v", list, err)
 	}
-	if err := m.ForgetProcesses(t.Context()); err != nil {
+	if err := upkeep.ForgetProcesses(t.Context(), m); err != nil {
 		t.Fatal(err)
 	}
 	msg, err := e.js.Stream(t.Context(), "KV_"+e.FloorsBucket())

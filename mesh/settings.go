@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"jetmesh/internal/roster"
 )
 
 // Settings are those of a [Subscription] that its durable keeps. A zero field leaves the setting as it is.
@@ -70,11 +72,11 @@ func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wa
 }
 
 func (m *Mesh) checkNobodyNeedsOrder(ctx context.Context, subscription string) error {
-	processes, err := m.Processes(ctx)
+	processes, err := m.processes(ctx)
 	for _, p := range processes {
-		if s := p.subscribed(subscription); s != nil && s.Ordered {
+		if s := p.Subscription(subscription); s != nil && s.Ordered {
 			return refuseChange("the code of process %s sets Ordered for subscription %s: deploy it without Ordered first (a killed process counts for %s)",
-				p.Instance, subscription, processLost)
+				p.Instance, subscription, roster.Lost)
 		}
 	}
 	return err

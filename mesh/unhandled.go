@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"jetmesh/internal/roster"
 )
 
 const (
@@ -19,7 +21,7 @@ const (
 type handlers struct {
 	mu     sync.Mutex
 	at     time.Time
-	others []Process
+	others []roster.Process
 	alone  map[string]unhandledType // types that nobody handles, by subscription and type
 }
 
@@ -70,18 +72,18 @@ func (h *handlers) read(ctx context.Context, m *Mesh) error {
 	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
 	defer cancel()
 	h.at = time.Now()
-	processes, err := m.Processes(ctx)
+	processes, err := m.processes(ctx)
 	if err != nil {
 		return err
 	}
-	h.others = slices.DeleteFunc(processes, func(p Process) bool { return p.Instance == m.cfg.Instance || p.Stopping })
+	h.others = slices.DeleteFunc(processes, func(p roster.Process) bool { return p.Instance == m.cfg.Instance || p.Stopping })
 	return nil
 }
 
 // announced reports whether another process has said, after the given time, that it handles an event.
 func (h *handlers) announced(subscription string, e *Event, after time.Time) bool {
-	return slices.ContainsFunc(h.others, func(p Process) bool {
-		s := p.subscribed(subscription)
-		return s != nil && s.handles(e) && p.SeenAt.After(after)
+	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
+		s := p.Subscription(subscription)
+		return s != nil && handles(s, e) && p.SeenAt.After(after)
 	})
 }

@@ -296,7 +296,7 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 
 // attended are the subscriptions that a process runs, or that wait for their webhook endpoint.
 func (s *survey) attended(ctx context.Context) (map[string]bool, error) {
-	processes, err := s.m.Processes(ctx)
+	processes, err := upkeep.Processes(ctx, s.m)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -202,7 +203,7 @@ func (c *changingMesh) deploy(process string, code serviceCode) (stop func()) {
 	env.Mesh.Instance = process
 	_, stop = env.Handle(c.subscriptions(process, code)...)
 	meshtest.Await(c.t, "process "+process, func() bool {
-		list, _ := c.admin.Processes(c.t.Context())
+		list, _ := upkeep.Processes(c.t.Context(), c.admin)
 		for _, p := range list {
 			if p.Instance == process {
 				return true

@@ -5,17 +5,18 @@ import (
 	"fmt"
 	"strings"
 
-	"jetmesh/mesh"
+	"jetmesh/internal/roster"
+	"jetmesh/internal/upkeep"
 )
 
 // checkClashes looks for subscriptions that processes run in different ways.
 var checkClashes = check{"subscription.programs", func(ctx context.Context, e *examination) ([]Finding, error) {
-	processes, err := e.m.Processes(ctx)
+	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
 		return nil, err
 	}
 	var findings []Finding
-	for _, c := range mesh.Clashes(processes, e.m.Now()) {
+	for _, c := range roster.Clashes(processes, e.m.Now()) {
 		if c.Programs != nil {
 			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
 				level(Warning, "give each service a consumer of its own, and write an event for each").fact("programs", c.Programs)

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -463,8 +464,8 @@ func TestProcessesThatDoNotBelongTogether(t *testing.T) {
 	process := func(instance, program string, since time.Duration, retries int) {
 		t.Helper()
 		now := time.Now()
-		data, err := json.Marshal(mesh.Process{Instance: instance, Program: program, StartedAt: now.Add(-since), SeenAt: now,
-			Subscriptions: []mesh.Subscribed{{Name: "orders", MaxRetries: retries}}})
+		data, err := json.Marshal(roster.Process{Instance: instance, Program: program, StartedAt: now.Add(-since), SeenAt: now,
+			Subscriptions: []roster.Subscribed{{Name: "orders", MaxRetries: retries}}})
 		if err != nil {
 			t.Fatal(err)
 		}

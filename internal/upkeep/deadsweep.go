@@ -94,7 +94,7 @@ type lineages struct {
 }
 
 func newLineages(m *mesh.Mesh) lineages {
-	return lineages{kv.Open(m.JetStream(), m.Names.FloorsBucket()), m.Names, map[string]lineage{}}
+	return lineages{floors(m), m.Names, map[string]lineage{}}
 }
 
 // subscriptionName keeps a damaged header of a dead letter out of subjects.

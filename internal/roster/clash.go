@@ -1,15 +1,14 @@
-package mesh
+package roster
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"time"
 )
 
-// deploying is how long processes of one subscription may differ: old and new ones run side by side.
-const deploying = 30 * time.Minute
+// Deploying is how long processes of one subscription may differ: old and new ones run side by side.
+const Deploying = 30 * time.Minute
 
 // A Clash is a subscription that processes run in different ways, and have for longer than a deploy takes.
 type Clash struct {
@@ -26,7 +25,7 @@ func Clashes(processes []Process, now time.Time) []Clash {
 	}
 	by := map[string]seen{}
 	for _, p := range processes {
-		if now.Sub(p.StartedAt) < deploying {
+		if now.Sub(p.StartedAt) < Deploying {
 			continue
 		}
 		for _, s := range p.Subscriptions {
@@ -54,26 +53,4 @@ func Clashes(processes []Process, now time.Time) []Clash {
 	}
 	slices.SortFunc(list, func(a, b Clash) int { return cmp.Compare(a.Subscription, b.Subscription) })
 	return list
-}
-
-// warnOfClashes tells this process's log about those of its own subscriptions.
-func (m *Mesh) warnOfClashes(ctx context.Context, own Process) {
-	processes, err := m.Processes(ctx)
-	if err != nil {
-		m.log.Debug().Err(err).Msg("cannot list the other processes of these subscriptions")
-		return
-	}
-	for _, c := range Clashes(processes, m.Now()) {
-		if own.subscribed(c.Subscription) == nil {
-			continue
-		}
-		if c.Programs != nil {
-			m.log.Warn().Str("subscription", c.Subscription).Strs("programs", c.Programs).
-				Msg("different services run one subscription and take each other's events: give each a consumer of its own")
-		}
-		if c.MaxRetries != nil {
-			m.log.Warn().Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
-				Msg("processes of one subscription differ in MaxRetries: deploy them all with the same setting")
-		}
-	}
 }
