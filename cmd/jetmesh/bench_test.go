@@ -71,7 +71,7 @@ func (c *benchChild) checkClean(t *testing.T) {
 
 func TestBenchReportsEveryFigure(t *testing.T) {
 	inProcesses(t)
-	got := runBench(t, "--events", "1000", "--rate", "20", "--seconds", "1", "--silence", "1s")
+	got := runBench(t, "--events", "2000", "--rate", "20", "--seconds", "1", "--silence", "1s")
 	checkCosts(t, got, "relay", "end_to_end")
 	figures := []string{"raw_publish_per_s", "raw_consume_per_s", "insert_per_s", "relay_per_s", "end_to_end_per_s", "relay_ratio", "end_to_end_ratio",
 		"latency_p50_ms", "latency_p99_ms", "max_rss_mb", "cpus", "handler_concurrency", "insert_connections"}
@@ -91,7 +91,7 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 		}
 		delete(got, key)
 	}
-	want := map[string]any{"dedupe_window": "2m0s", "events": 1000.0, "payload": 300.0, "rate": 20.0, "seconds": 1.0, "silence_seconds": 1.0,
+	want := map[string]any{"dedupe_window": "2m0s", "events": 2000.0, "payload": 300.0, "rate": 20.0, "seconds": 1.0, "silence_seconds": 1.0,
 		"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "gogc": 400.0, "nats_sync_interval": "2m0s"}
 	if !maps.Equal(got, want) {
 		t.Errorf("beside the figures: %v, want %v", got, want)

@@ -20,10 +20,12 @@ type Cost struct {
 // Only Linux reports these times; elsewhere it records nothing.
 func (p *phase) startMetered(ctx context.Context, startRelay func(context.Context) error) (record func(events int), err error) {
 	before, errBefore := p.cpuTimes()
+	ownBefore := ownProcessorTime() // between the scans of /proc, which take time themselves
 	if err := startRelay(ctx); err != nil {
 		return nil, err
 	}
 	return func(events int) {
+		own := ownProcessorTime() - ownBefore
 		after, errAfter := p.cpuTimes()
 		relay, errRelay := processorTime(p.relayProcess.cmd.Process.Pid)
 		if err := cmp.Or(errBefore, errAfter, errRelay); err != nil {
@@ -33,14 +35,14 @@ func (p *phase) startMetered(ctx context.Context, startRelay func(context.Contex
 		each := func(d time.Duration) float64 { return round(float64(d.Microseconds())/float64(events), 1) }
 		c := Cost{
 			Phase: p.name, Postgres: each(after.postgres - before.postgres), NATS: each(after.nats - before.nats),
-			Relay: each(relay), Handlers: each(after.own - before.own),
+			Relay: each(relay), Handlers: each(own),
 		}
 		c.Total = round(c.Postgres+c.NATS+c.Relay+c.Handlers, 1)
 		p.result.Costs = append(p.result.Costs, c)
 	}, nil
 }
 
-type cpuTimes struct{ postgres, nats, own time.Duration }
+type cpuTimes struct{ postgres, nats time.Duration }
 
 func (b *bench) cpuTimes() (t cpuTimes, err error) {
 	if b.postgresPid != 0 {
@@ -48,7 +50,6 @@ func (b *bench) cpuTimes() (t cpuTimes, err error) {
 			return t, err
 		}
 	}
-	t.own = ownProcessorTime()
 	t.nats, err = processorTime(b.nats.Pid())
 	return t, err
 }
