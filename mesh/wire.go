@@ -93,13 +93,33 @@ func (e *Event) each(fn func(key, value string)) {
 // Header is e's header on the wire, without the message id.
 func (e *Event) Header() nats.Header {
 	const most = 14 // of one without a past, with its message id: a map of more takes twice the memory
-	h := make(nats.Header, most+len(e.Headers))
-	values := make([]string, 0, most+len(e.Headers))
-	e.each(func(key, value string) {
-		values = append(values, value)
-		h[key] = values[len(values)-1 : len(values) : len(values)]
-	})
-	return h
+	b := HeaderBuffer{make(nats.Header, most+len(e.Headers)), make([]string, 0, most+len(e.Headers))}
+	e.each(b.set)
+	return b.header
+}
+
+// A HeaderBuffer builds the headers of many messages in the same memory. The zero value is ready for use by one goroutine.
+type HeaderBuffer struct {
+	header nats.Header
+	values []string
+}
+
+// Fill returns the header that [Event.Message] would make. It is valid until the next call.
+func (b *HeaderBuffer) Fill(e *Event, msgID string) nats.Header {
+	if b.header == nil {
+		b.header = nats.Header{}
+	}
+	clear(b.header)
+	b.values = b.values[:0]
+	e.each(b.set)
+	b.set(nats.MsgIdHdr, msgID)
+	return b.header
+}
+
+func (b *HeaderBuffer) set(key, value string) {
+	n := len(b.values)
+	b.values = append(b.values, value)
+	b.header[key] = b.values[n : n+1 : n+1]
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source
@@ -165,11 +185,11 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		*dst = n
 	}
 	for key, values := range header {
-		if len(values) == 0 {
+		if len(values) == 0 || strings.HasPrefix(key, "Nats-") {
 			continue
 		}
 		value := values[0]
-		switch lower := strings.ToLower(key); lower {
+		switch lower := lowerKey(key); lower {
 		case hdrSpecVersion:
 			version = value
 		case hdrID:
@@ -237,6 +257,15 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		return e, fmt.Errorf("mesh: message is not an event: %w", err)
 	}
 	return e, nil
+}
+
+// lowerKey is [strings.ToLower], but quicker for the keys that every message has.
+func lowerKey(key string) string {
+	switch key {
+	case hdrSpecVersion, hdrID, hdrSource, hdrType, hdrSubject, hdrTime, hdrContentType, hdrConsumer, hdrAggregateType, hdrIdempotencyKey, hdrTraceID:
+		return key
+	}
+	return strings.ToLower(key)
 }
 
 // percentEncode writes a header value as the CloudEvents bindings demand: everything

@@ -320,3 +320,15 @@ func nameOf(s string) error {
 	}
 	return nil
 }
+
+func TestHeaderBufferKeepsNothingOfTheEventBefore(t *testing.T) {
+	var buffer mesh.HeaderBuffer
+	for _, e := range []mesh.Event{
+		{ID: "a", Consumer: "orders", Type: "order.created", IdempotencyKey: "k:1", Generation: 2, Headers: map[string]string{"x-shop": "7"}},
+		{ID: "b", Consumer: "mail", Type: "sent"},
+	} {
+		if got, want := buffer.Fill(&e, e.MsgID()), e.Message("s", e.MsgID()).Header; !cmp.Equal(got, want) {
+			t.Errorf("header %v, want %v", got, want)
+		}
+	}
+}

@@ -31,6 +31,9 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 	if _, err := nc.Subscribe("deaf", func(*nats.Msg) {}); err != nil {
 		t.Fatal(err)
 	}
+	if err := nc.FlushTimeout(time.Minute); err != nil { // the publishes use another connection
+		t.Fatal(err)
+	}
 	own, err := nats.Connect(server.URL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1))
 	if err != nil {
 		t.Fatal(err)

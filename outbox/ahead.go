@@ -41,12 +41,13 @@ func (r *reader) readAhead(ctx context.Context) error {
 		}
 		consumers, places, ordered = append(consumers, consumer), append(places, place), append(ordered, inOrder)
 	}
-	n := min(len(consumers), r.cfg.BatchSize) // with more of them, others the next time: open lists them in any order
+	most := r.readMost()
+	n := min(len(consumers), most) // with more of them, others the next time: open lists them in any order
 	if n == 0 {
 		return nil
 	}
 	began := time.Now()
-	items, _, err := r.query(ctx, aheadRows, consumers[:n], places[:n], ordered[:n], r.cfg.BatchSize/n)
+	items, _, err := r.query(ctx, aheadRows, consumers[:n], places[:n], ordered[:n], most/n)
 	if err != nil {
 		return err
 	}

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh"
 )
 
 // A backlog is published by single messages or by atomic batches, whichever this server takes faster. With
@@ -24,7 +26,11 @@ const (
 	// More single messages than this in flight are published no faster: they wait in the server, and with them what it
 	// delivers from the same stream.
 	singleMost = 1024
-	trialTime  = 30 * time.Millisecond
+	// A server that takes so many single messages a second does not sync each (measured: at most 7,700 if it does), and batches
+	// would only cost it time. They are not tried until it has been slower for fastFor.
+	singleFast = 12_000
+	fastFor    = 10 * time.Second
+	trialTime  = 80 * time.Millisecond
 	trialEvery = time.Minute
 	refusedFor = 2 * time.Second // after the first refused batch none is tried for so long; after each further one for twice as long
 )
@@ -38,6 +44,7 @@ type pace struct {
 	ways    [2]way        // single messages, batches
 	doubts  int           // measurements, one after the other, by which the other way is the better one
 	pause   time.Duration // from the last refused batch to the next trial
+	fastAt  time.Time     // when single messages last reached singleFast
 	never   bool          // the stream takes no batches
 }
 
@@ -47,16 +54,17 @@ type way struct {
 }
 
 // window is how many messages may be in flight: few while single messages are only tried, since they are all on the way
-// when the trial ends.
-func (p *pace) window(most int) int {
+// when the trial ends. The messages on the network come on top: for 100,000 a second, in a trial for a third of that.
+func (p *pace) window(most int, roundTrip time.Duration) int {
 	if p.batches {
 		return most
 	}
-	most = min(most, singleMost)
+	travelling := int(roundTrip / (10 * time.Microsecond))
+	most = min(most, singleMost+travelling)
 	if p.fixed || p.never || p.ways[0].rate > 0 && !p.better() {
 		return most
 	}
-	return min(most, max(trialLeast, p.n))
+	return min(most, max(trialLeast, p.n-trialLeast)+travelling/3)
 }
 
 // better reports whether batches are: the server's work is twice as much.
@@ -97,6 +105,9 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	}
 	present, other := &p.ways[p.index(batches)], p.ways[p.index(!batches)]
 	rate := float64(p.n) / took.Seconds()
+	if !batches && rate >= singleFast {
+		p.fastAt, p.ways[1] = now, way{}
+	}
 	if present.rate > 0 && now.Sub(present.at) < trialEvery {
 		rate = (rate + present.rate) / 2
 	}
@@ -110,6 +121,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 		p.pause = 0
 	}
 	switch {
+	case now.Sub(p.fastAt) < fastFor:
 	case now.Sub(other.at) > rest:
 		p.change(!batches)
 	case p.better() == batches:
@@ -126,8 +138,7 @@ func (p *pace) refused(err error, now time.Time) {
 	if p.fixed {
 		return
 	}
-	var api *jetstream.APIError
-	p.never = p.never || errors.As(err, &api) && api.ErrorCode == codeAtomicDisabled
+	p.never = p.never || atomicDisabled(err)
 	if p.batches { // those that were on the way with it tell nothing new
 		p.pause = min(max(2*p.pause, refusedFor), trialEvery)
 		p.change(false)
@@ -174,38 +185,61 @@ func (p *publisher) flush() error {
 		return err
 	}
 	atomic := len(open) >= batchLeast && p.s.pace.batches
-	last := open[len(open)-1].msg
-	if atomic {
-		p.batches[last] = slices.Clone(open)
-		p.batched += len(open)
-	} else {
-		for _, o := range open {
-			p.byMsg[o.msg] = o.it
-		}
-	}
+	p.expect(open, atomic)
 	p.mu.Unlock()
-	if !atomic {
-		for _, o := range open {
-			if err := p.start(o.it, o.msg); err != nil {
-				return err
+	defer clear(open) // frees the payloads
+	return p.startAll(open, atomic)
+}
+
+// expect notes messages that are about to be published.
+func (p *publisher) expect(list []outgoing, atomic bool) {
+	if atomic {
+		p.batches[list[len(list)-1].msg] = slices.Clone(list)
+		p.batched += len(list)
+		return
+	}
+	for _, o := range list {
+		p.byMsg[o.msg] = o.it
+	}
+}
+
+var headerBuffers = sync.Pool{New: func() any { return new(mesh.HeaderBuffer) }}
+
+// startAll hands messages to the connection. They have their headers only during that call, so that one map serves them all.
+func (p *publisher) startAll(list []outgoing, atomic bool) error {
+	buffer := headerBuffers.Get().(*mesh.HeaderBuffer)
+	defer headerBuffers.Put(buffer)
+	var batchID []string
+	if atomic {
+		batchID = []string{uuid.NewString()}
+	}
+	for i, o := range list {
+		header := buffer.Fill(&o.it.event, o.it.msgID)
+		publish, answered := p.acks.publish, o.msg
+		if atomic {
+			header["Nats-Batch-Id"], header["Nats-Batch-Sequence"] = batchID, []string{strconv.Itoa(i + 1)}
+			if answered = list[len(list)-1].msg; o.msg == answered {
+				header["Nats-Batch-Commit"] = []string{"1"}
+			} else {
+				publish = p.s.m.Conn().PublishMsg
 			}
 		}
-		return nil
-	}
-	id := uuid.NewString()
-	for i, o := range open {
-		o.msg.Header["Nats-Batch-Id"], o.msg.Header["Nats-Batch-Sequence"] = []string{id}, []string{strconv.Itoa(i + 1)}
-		if o.msg == last {
+		p.spans.start(p.s.m, o.it, o.msg)
+		o.msg.Header = header
+		err := publish(o.msg)
+		o.msg.Header, o.msg.Data = nil, nil
+		if err == nil {
+			continue
+		}
+		p.fails(answered, err)
+		if errors.Is(err, nats.ErrConnectionClosed) {
+			return err
+		}
+		if atomic {
 			break
 		}
-		p.spans.start(p.s.m, o.it, o.msg)
-		if err := p.s.m.Conn().PublishMsg(o.msg); err != nil {
-			p.fails(last, err)
-			return nil
-		}
 	}
-	last.Header["Nats-Batch-Commit"] = []string{"1"}
-	return p.start(open[len(open)-1].it, last)
+	return nil
 }
 
 // takeBatch removes a batch from the pipeline, by its last message. The batch is stored as a whole or not at all.
@@ -226,16 +260,22 @@ func (p *publisher) storedBatch(batch []outgoing, lastSeq uint64) {
 		p.stored(o.it)
 	}
 	p.s.stats.published.Add(int64(len(batch)))
-	p.paced(func(now time.Time) { p.s.pace.acked(true, len(batch), now) })
+	if !batch[0].it.leads {
+		p.paced(func(now time.Time) { p.s.pace.acked(true, len(batch), now) })
+	}
 }
 
 // failedBatch has each message published alone: one that the stream knows already is enough for a batch to be refused,
 // and when its ack is lost it may be stored.
 func (p *publisher) failedBatch(batch []outgoing, err error) {
 	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are published one by one")
-	p.paced(func(now time.Time) { p.s.pace.refused(err, now) })
 	p.s.stats.retried.Add(int64(len(batch)))
 	p.s.stats.publishErrors.Add(int64(len(batch)))
+	if batch[0].it.leads {
+		p.requeue(batch, err)
+		return
+	}
+	p.paced(func(now time.Time) { p.s.pace.refused(err, now) })
 	for _, o := range batch {
 		o.it.tries++
 		p.again(o.it, 0)

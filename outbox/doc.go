@@ -61,7 +61,7 @@
 // Events are published in no particular order, except those of a consumer whose owner is ordered, see
 // mesh.Subscription: of each of its aggregates (type and id) the events reach the stream in the order of
 // their commits, if the writer serialises the aggregate, as by a lock on its row: then a later
-// transaction draws its numbers after the earlier one has committed. One event of such an aggregate
+// transaction draws its numbers after the earlier one has committed. One event of such an aggregate, or one atomic batch of them,
 // is on its way at a time, and none is overtaken when a publish fails.
 //
 // # Two outboxes

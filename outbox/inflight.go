@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -20,11 +21,36 @@ const (
 	markMost  = 5 * time.Second // or a fourth of the dedupe window: what is not marked a new relay publishes again
 )
 
+// Marked events no longer tell how long settling takes, so a backlog is recognised by its outcomes per second. From patientRate on,
+// marks wait for markMost. From pacedRate on, they do so even when that holds the publisher at awaitedMost: the handlers have
+// enough to do, and running further ahead would cost every row a second update.
+const (
+	patientRate = 1000
+	pacedRate   = 10_000
+)
+
+// An eventRate is a moving average of events per second.
+type eventRate struct {
+	value float64
+	at    time.Time
+}
+
+const rateSeconds = 0.5
+
+func (r *eventRate) perSecond() float64 {
+	return r.value * math.Exp(-time.Since(r.at).Seconds()/rateSeconds)
+}
+func (r *eventRate) add(n int) { *r = eventRate{r.perSecond() + float64(n)/rateSeconds, time.Now()} }
+
 // markAfter is the age at which an event that was published is to be marked.
 func (p *publisher) markAfter() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return max(min(2*p.settling, markMost, p.stream.CachedInfo().Config.Duplicates/4), markLeast)
+	wait := 2 * p.settling
+	if p.outcomes.perSecond() >= patientRate {
+		wait = markMost
+	}
+	return max(min(wait, markMost, p.dedupe/4), markLeast)
 }
 
 // calm, called twice in each markLeast, lets marks wait half as long after a second without outcomes.
@@ -34,11 +60,23 @@ func (p *publisher) calm() {
 	p.settling -= p.settling / 16
 }
 
+// settledRows notes the outcomes that were committed.
+func (p *publisher) settledRows(rows *settleColumns) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outcomes.add(len(rows.ids))
+	for i, id := range rows.ids {
+		p.settledEvent(id, rows.generations[i], rows.attempts[i], uint64(rows.streamSeqs[i]), rows.succeeded(i))
+	}
+	for len(p.inFlightRows) > 0 && p.inFlightRows[0].settled {
+		p.inFlightRows[0], p.inFlightRows = nil, p.inFlightRows[1:]
+	}
+	p.tellRoom()
+}
+
 // settledEvent notes that an event needs no mark any more. An outcome that its row knew when it was read says nothing about
 // the publish that is on its way.
 func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq uint64, succeeded bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	if it, ok := p.byID[id]; ok {
 		read := &it.event
 		if generation < read.Generation || generation == read.Generation && (attempt < read.LastAttempt || attempt == read.LastAttempt && !succeeded) {
@@ -70,7 +108,8 @@ func (p *publisher) due(before time.Time) []*item {
 			due = append(due, it)
 		}
 	}
-	p.inFlightRows = append(p.inFlightRows[:0:0], p.inFlightRows[n:]...)
+	clear(p.inFlightRows[:n])
+	p.inFlightRows = p.inFlightRows[n:]
 	p.marking += len(due)
 	p.tellRoom()
 	return due
@@ -83,10 +122,13 @@ func (p *publisher) overdue() []*item {
 		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(it *item) bool { return it.settled })
 		p.tellRoom()
 	}
-	n := len(p.inFlightRows)
+	n, paced := len(p.inFlightRows), p.outcomes.perSecond() >= pacedRate
 	p.mu.Unlock()
 	if n < inFlightRowsMost {
 		return nil
+	}
+	if paced {
+		return p.due(time.Now().Add(-p.markAfter()))
 	}
 	return p.due(time.Now().Add(-markLeast))
 }

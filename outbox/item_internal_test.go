@@ -60,10 +60,10 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 			ways++
 		}
 	}
-	if last != rows || reads != 2 || ways == 0 {
+	if last != rows || reads != 4 || ways == 0 {
 		t.Errorf("read %d rows of %d, %d times, %d changes of the way", last, rows, reads, ways)
 	}
-	relay.cfg.BatchSize = 50 // what follows is small, up to 16 MiB / 50
+	relay.cfg.BatchSize = 50 // what follows is small, up to 8 MiB / 50
 	if items, more, err := s.query(t.Context(), `{{schema}}.outbox r where r.seq > $2`, 0); err != nil || len(items) != 50 || !more || s.large {
 		t.Errorf("%d small rows, more %v, large %v: %v", len(items), more, s.large, err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -141,13 +142,9 @@ func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
 		list = l.routes.keep(list, unanswered.Durables)
 	}
 	l.subscriptions.set(list, time.Now())
-	claimed := map[string]bool{}
-	for _, consumer := range tappedOnly(list) {
-		name, err := l.m.ClaimedBy(ctx, consumer)
-		if err != nil {
-			return err
-		}
-		claimed[consumer] = name != ""
+	claimed, err := l.claimed(ctx, tappedOnly(list))
+	if err != nil {
+		return err
 	}
 	news, lagging := l.routes.set(list, info.State.LastSeq, claimed)
 	if news {
@@ -158,6 +155,25 @@ func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
 	}
 	l.consumers, l.listed = info.State.Consumers, time.Now()
 	return nil
+}
+
+// claimed reports for each consumer whether a subscription has claimed it.
+func (l *lookout) claimed(ctx context.Context, consumers []string) (map[string]bool, error) {
+	names := make([]string, len(consumers))
+	var asking errgroup.Group
+	asking.SetLimit(askedMost)
+	for i, consumer := range consumers {
+		asking.Go(func() (err error) {
+			names[i], err = l.m.ClaimedBy(ctx, consumer)
+			return err
+		})
+	}
+	err := asking.Wait()
+	claimed := map[string]bool{}
+	for i, consumer := range consumers {
+		claimed[consumer] = names[i] != ""
+	}
+	return claimed, err
 }
 
 func (l *lookout) tellLag(d mesh.Durable) {

@@ -17,7 +17,8 @@ update {{schema}}.outbox o set
 	tracked_status = case when u.done or o.tracked_status is null then null when o.status in ('pending', 'dispatching') then 'dispatching' else 'failed' end,
 	settled_at = case when u.done then now() end,
 	stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
-from unnest($1::bigint[], $2::bigint[], $3::float8[], $4::int[], $5::bool[], $6::uuid[]) as u (seq, stream_seq, age, generation, done, id)
+from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]))
+	as u (seq, stream_seq, age, generation, done, id)
 where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))`
 
 // Locked rows are left out of markRows: they stay pending, and are tracked in time.
@@ -32,7 +33,7 @@ func (s *settler) mark(ctx context.Context, items []*item) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	for len(items) > 0 {
-		chunk := items[:min(len(items), 1000)]
+		chunk := items[:min(len(items), 1000*s.toPostgres.scale())]
 		items = items[len(chunk):]
 		seqs, streamSeqs, ages := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]float64, len(chunk))
 		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 )
 
 // Events of a consumer whose owner is ordered are stored in the stream in the order of their
@@ -11,7 +12,7 @@ import (
 // row, or a check of its version, so that of two transactions the second draws its number after
 // the first has committed. Then the order of the numbers is that of the commits, and it is kept:
 //
-//   - Of an aggregate one event at a time is on its way. Until the stream is known to hold it the
+//   - Of an aggregate one event, or one atomic batch, is on its way at a time. Until the stream is known to hold it the
 //     next ones queue here, whatever becomes of its publish: an ack that is lost, a stream that is
 //     full, a duplicate that has to be verified. What can never be published is parked as failed, and
 //     the next ones go on.
@@ -31,12 +32,14 @@ func (it *item) aggregate() aggregate {
 
 // A gate lets one event of an aggregate through at a time. The publisher's mutex guards it.
 type gate struct {
-	through map[aggregate]*item   // on its way, or to be repeated
+	through map[aggregate]*item   // on its way, or to be repeated; of a batch the last one
 	queues  map[aggregate][]*item // the next ones, in order
 	queued  int
 	ready   []*item // have become the one that goes through
 	more    chan struct{}
 	closed  bool
+
+	refusedAt time.Time // when a batch of an aggregate last failed
 }
 
 func newGate() gate {
@@ -60,7 +63,8 @@ func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err erro
 		return false, nil
 	}
 	crowded := func() bool {
-		return p.ended == nil && len(p.repeats) == 0 && len(p.parked) == 0 && (p.gate.queued >= p.s.cfg.MaxInFlight || p.bytes+len(it.event.Payload) > bytesInFlight)
+		return p.ended == nil && len(p.repeats) == 0 && len(p.parked) == 0 &&
+			(p.gate.queued >= p.s.cfg.MaxInFlight || p.awaitsMarks() || p.bytes+len(it.event.Payload) > bytesInFlight)
 	}
 	if crowded() {
 		if err := p.flushLocked(); err != nil {
@@ -146,10 +150,13 @@ func (p *publisher) sendReady() {
 				p.s.wake.signal()
 				return // the session ends, and the next one finds it in the table
 			}
-			msg := it.event.Message(p.subject(it), it.msgID)
-			p.byMsg[msg] = it
+			list := []outgoing{{it, p.message(it)}}
+			for _, next := range p.takeFollowers(it) {
+				list = append(list, outgoing{next, p.message(next)})
+			}
+			p.expect(list, len(list) > 1)
 			p.mu.Unlock()
-			if err := p.start(it, msg); err != nil {
+			if err := p.startAll(list, len(list) > 1); err != nil {
 				p.s.log.Debug().Err(err).Msg("publish failed")
 			}
 		}
@@ -180,8 +187,8 @@ func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
 }
 
 // lookForWaiting sets aside the rows that appeared in the gaps before waiting rows of an ordered consumer are read.
-func (r *reader) lookForWaiting(ctx context.Context, consumer string) error {
-	for more := r.routes.inOrder(consumer); more && !r.seqGaps.empty(); {
+func (r *reader) lookForWaiting(ctx context.Context, consumers []string) error {
+	for more := slices.ContainsFunc(consumers, r.routes.inOrder); more && !r.seqGaps.empty(); {
 		var err error
 		if _, more, err = r.readGaps(ctx); err != nil {
 			return err

@@ -12,6 +12,9 @@ import (
 	"jetmesh/mesh"
 )
 
+// outcomesHeld bounds the unacked messages of a durable, of up to 500 outcomes each.
+const outcomesHeld = 256
+
 // arrived is a message of the outcomes stream, decoded.
 type arrived struct {
 	msg   jetstream.Msg
@@ -21,7 +24,7 @@ type arrived struct {
 // An outcomeReader reads the events' outcomes, through one durable for each source id of
 // the outbox: a relay's user may create none that reads several.
 type outcomeReader struct {
-	queue     chan arrived
+	queue     chan jetstream.Msg
 	closed    chan error // told when a durable can be read no more
 	stopped   chan struct{}
 	consumers []jetstream.ConsumeContext
@@ -31,7 +34,7 @@ type outcomeReader struct {
 // readOutcomes begins to read; the caller stops it.
 func (s *settler) readOutcomes(ctx context.Context) (*outcomeReader, error) {
 	sources := s.sources()
-	r := &outcomeReader{queue: make(chan arrived, 64), closed: make(chan error, len(sources)), stopped: make(chan struct{})}
+	r := &outcomeReader{queue: make(chan jetstream.Msg, outcomesHeld), closed: make(chan error, len(sources)), stopped: make(chan struct{})}
 	for _, source := range sources {
 		if err := s.readSource(ctx, source, r); err != nil {
 			r.stop()
@@ -48,19 +51,13 @@ func (s *settler) readSource(ctx context.Context, source string, r *outcomeReade
 	}
 	consumer, err := durable.Consume(
 		func(msg jetstream.Msg) {
-			batch, err := mesh.ParseOutcomes(msg.Data())
-			if err != nil {
-				s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
-				msg.TermWithReason("unreadable")
-				return
-			}
 			select {
-			case r.queue <- arrived{msg, batch}:
+			case r.queue <- msg:
 			case <-r.stopped:
 				msg.Nak()
 			}
 		},
-		jetstream.PullMaxMessages(read.Batch(durable, 128)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
+		jetstream.PullMaxMessages(read.Batch(durable, outcomesHeld)), jetstream.PullExpiry(5*time.Second), jetstream.PullHeartbeat(time.Second),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Debug().Err(err).Msg("cannot pull outcomes") }),
 	)
 	if err != nil {
@@ -82,8 +79,8 @@ func (r *outcomeReader) stop() {
 	}
 	r.watching.Wait()
 	close(r.queue)
-	for a := range r.queue {
-		a.msg.Nak()
+	for msg := range r.queue {
+		msg.Nak()
 	}
 }
 
@@ -106,7 +103,7 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 		AckPolicy:     jetstream.AckExplicitPolicy,
 		AckWait:       10 * time.Second, // what a relay that was killed held comes to the next one
 		MaxDeliver:    -1,
-		MaxAckPending: 256, // messages, of up to 500 outcomes each
+		MaxAckPending: outcomesHeld,
 		Metadata:      metadata,
 	})
 	if err != nil {

@@ -24,7 +24,7 @@ func newPaceRun(single, batch float64) *paceRun {
 // publish lets n messages be acked, and with each change to batches those that are still in flight.
 func (r *paceRun) publish(n int) {
 	for n > 0 {
-		size, rate, batches, window := 1, r.single, r.batches, r.window(4096)
+		size, rate, batches, window := 1, r.single, r.batches, r.window(4096, 0)
 		if batches {
 			size, rate = batchMost, r.batch
 		} else {
@@ -48,13 +48,14 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 		single, batch float64
 		want, changed bool // batches; and after both rates have changed places
 	}{
-		"the server syncs always":        {4000, 29_000, true, false},
-		"batches are not worth the work": {50_000, 60_000, false, false},
-		"the server synced always":       {29_000, 4000, false, true},
+		"the server syncs always":         {4000, 29_000, true, false},
+		"batches are not worth the work":  {8000, 10_000, false, false},
+		"single messages are fast enough": {30_000, 60_000, false, false},
+		"the server synced always":        {29_000, 4000, false, true},
 	} {
 		r := newPaceRun(c.single, c.batch)
 		r.publish(20_000)
-		if r.batches != c.want || r.ways[1].rate == 0 {
+		if tried := r.ways[1].rate > 0; r.batches != c.want || tried != (c.single < singleFast) {
 			t.Errorf("%s: %+v", name, r.pace)
 		}
 		r.idle() // in the next backlog the other way is tried again
@@ -83,7 +84,7 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 	if fast.publish(1500); fast.ways[0].rate > 0 {
 		t.Errorf("a trial of %s is over, %+v", fast.now.Sub(time.Unix(1_000_000, 0)), fast.pace)
 	}
-	if w := fast.window(4096); w < 1000 {
+	if w := fast.window(4096, 0); w < 1000 {
 		t.Errorf("%d messages may be in flight where 1,500 were acked in 25 ms", w)
 	}
 }
@@ -141,7 +142,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 		for range 4 { // as many as were on the way
 			r.refused(errors.New("duplicate"), r.now)
 		}
-		if r.batches || r.window(4096) != singleMost {
+		if r.batches || r.window(4096, 0) != singleMost {
 			t.Errorf("after refusal %d: %+v", i, r.pace)
 		}
 	}

@@ -3,7 +3,6 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -23,7 +22,9 @@ type publisher struct {
 	streamFull chan struct{} // told when the stream refused a message for want of room
 	acks       *acks
 	stream     jetstream.Stream
+	dedupe     time.Duration // the stream's window
 	verify     chan *item
+	writing    chan struct{} // slots of the verifications that use Postgres
 	done       sync.WaitGroup
 	ctx        context.Context // of the verifications
 	stop       context.CancelFunc
@@ -44,6 +45,7 @@ type publisher struct {
 	ended        error         // why sendReady sends nothing more: the session is to end
 	checking     int           // duplicates being verified
 	settling     time.Duration // from publish to settlement, of late
+	outcomes     eventRate
 	warnedAt     time.Time
 	spans        publishSpans
 
@@ -61,6 +63,7 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
 	}
 	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
+		dedupe: stream.CachedInfo().Config.Duplicates, writing: make(chan struct{}, 4),
 		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*item{}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
@@ -70,7 +73,9 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 		return nil, err
 	}
 	p.done.Go(p.acks.watch)
-	for range 4 {
+	// After a relay was killed, each of its unmarked events is a duplicate, and takes a round trip to verify.
+	scale := s.toNATS.scale()
+	for range 4 * scale * scale {
 		p.done.Go(p.verifyLoop)
 	}
 	p.done.Go(p.sendReady)
@@ -132,7 +137,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 	if held, err := p.holdBack(ctx, it); held || err != nil {
 		return cmp.Or(err, ctx.Err())
 	}
-	msg := it.event.Message(p.subject(it), it.msgID)
+	msg := p.message(it)
 	p.mu.Lock()
 	if p.full(it) {
 		if err := p.flushLocked(); err != nil {
@@ -161,7 +166,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 	if it.tries > 0 {
 		p.byMsg[msg] = it
 		p.mu.Unlock()
-		return p.start(it, msg)
+		return p.startAll([]outgoing{{it, msg}}, false)
 	}
 	p.open = append(p.open, outgoing{it, msg})
 	p.mu.Unlock()
@@ -171,24 +176,21 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 	return nil
 }
 
-// start hands a message to the connection.
-func (p *publisher) start(it *item, msg *nats.Msg) error {
-	p.spans.start(p.s.m, it, msg)
-	if err := p.acks.publish(msg); err != nil {
-		if errors.Is(err, nats.ErrConnectionClosed) {
-			return err
-		}
-		p.fails(msg, err)
-	}
-	return nil
+// message is an item's message without its headers, which startAll adds.
+func (p *publisher) message(it *item) *nats.Msg {
+	return &nats.Msg{Subject: p.subject(it), Data: it.event.Payload}
 }
+
+func (p *publisher) window() int { return p.s.pace.window(p.s.cfg.MaxInFlight, p.s.toNATS.roundTrip()) }
+
+func (p *publisher) awaitsMarks() bool { return len(p.inFlightRows)+p.marking >= awaitedMost }
 
 // full: a batch is not begun before there is room for all of it, since each costs the server a flush, of whatever size it is.
 func (p *publisher) full(it *item) bool {
-	if len(p.inFlightRows)+p.marking >= awaitedMost {
+	if p.awaitsMarks() {
 		return true
 	}
-	n, most := p.inFlightMessages(), p.s.pace.window(p.s.cfg.MaxInFlight)
+	n, most := p.inFlightMessages(), p.window()
 	if p.s.pace.batches && len(p.open) == 0 && most >= batchLeast {
 		most -= min(batchMost, most) - 1
 	}
@@ -200,7 +202,7 @@ func (p *publisher) inFlightMessages() int {
 }
 
 // lowWater is the level that a reader waits for after filling the pipeline: it goes on with many messages, not with each ack.
-func (p *publisher) lowWater() int { return p.s.pace.window(p.s.cfg.MaxInFlight) * 7 / 8 }
+func (p *publisher) lowWater() int { return p.window() * 7 / 8 }
 
 // tellRoom wakes the reader, if it would go on.
 func (p *publisher) tellRoom() {

@@ -2,11 +2,12 @@ package outbox
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 )
 
 // A frontier says how far the table has been read. The reader advances it, and the sweep follows.
@@ -27,8 +28,11 @@ type reader struct {
 	publisher  *publisher
 	maxPayload int
 
-	cursor int64 // every seq up to here was read, or is a gap
-	large  bool  // the latest rows had large payloads, so the next read counts bytes
+	cursor   int64 // every seq up to here was read, or is a gap
+	large    bool  // the latest rows had large payloads, so the next read counts bytes
+	highest  int64 // seq handed to the publisher
+	scanned  int64 // up to here a skip has looked, and stopped earlier
+	prefetch *prefetch
 
 	waiting map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
 	passed  map[string]int64 // by consumer: the first row that was passed
@@ -42,6 +46,7 @@ type reader struct {
 // read finds rows and publishes them until ctx ends. Each round takes a share of everything
 // there is to do, so that no backlog starves a late row or another consumer's.
 func (r *reader) read(ctx context.Context) error {
+	defer r.endPrefetch()
 	looks := pacer{most: r.cfg.PollInterval}
 	for ctx.Err() == nil {
 		if err := r.publisher.repeat(ctx); err != nil {
@@ -132,29 +137,6 @@ func (p *pacer) done(took time.Duration, found bool) {
 	p.pause = max(p.pause, 10*took)
 }
 
-// readNext reads on from the cursor, while the numbers are those that the session knows: see stranded.go.
-func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err error) {
-	// Of consumers whose rows are passed by now the numbers will do.
-	const now = publishable + ` and r.consumer <> all($4::text[])`
-	items, more, err := r.queryOf(ctx, now, `{{schema}}.outbox r where r.seq > $2 and pg_relation_filenode('{{schema}}.outbox_seq_seq') = $3`, r.cursor, r.numbers, r.passing())
-	if err != nil {
-		return 0, false, err
-	}
-	clear(r.served)
-	for _, it := range items {
-		r.served[it.event.Consumer] = true
-		if it.seq > r.cursor+1 {
-			r.seqGaps.add(r.cursor+1, it.seq-1)
-		}
-		r.cursor = it.seq
-	}
-	if err := r.publishInPlace(ctx, items); err != nil {
-		return 0, false, err
-	}
-	r.progress.Store(r.cursor)
-	return len(items), more, nil
-}
-
 // readGaps looks whether rows have come where none was.
 func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error) {
 	items, more, err := r.lookIntoGaps(ctx)
@@ -168,21 +150,24 @@ func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error)
 func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, err error) {
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()
-	// An older snapshot than that of the look: what it calls ended has ended for the look too.
-	// A snapshot's xmax will not do as the next id: transactions with higher ids than that may be open.
-	var oldest, next int64
-	if err := r.db.QueryRow(ctx, `select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
-		r.seqGaps.fresh()).Scan(&oldest, &next); err != nil {
-		return nil, false, fmt.Errorf("look for late rows: %w", err)
-	}
 	from, to := r.seqGaps.ranges()
 	// In order and limited, each gap is looked up in the index. Postgres, which finds next to no row pending, would rather read the
 	// whole table once.
-	items, more, err = r.query(ctx, `unnest($2::bigint[], $3::bigint[]) as gap (a, b)
+	q := r.newQuery(`unnest($2::bigint[], $3::bigint[]) as gap (a, b)
 		cross join lateral (select * from {{schema}}.outbox r where r.seq between gap.a and gap.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
+	// An older snapshot than that of the look: what it calls ended has ended for the look too.
+	// A snapshot's xmax will not do as the next id: transactions with higher ids than that may be open.
+	var oldest, next int64
+	q.first = func(batch *pgx.Batch) {
+		batch.Queue(`select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
+			r.seqGaps.fresh()).QueryRow(func(row pgx.Row) error { return row.Scan(&oldest, &next) })
+	}
+	got, err := r.readRows(ctx, q)
 	if err != nil {
 		return nil, false, err
 	}
+	r.noteSizes(got)
+	items, more = got.items, got.more
 	upTo := int64(math.MaxInt64)
 	if more {
 		upTo = items[len(items)-1].seq
@@ -218,6 +203,7 @@ func (r *reader) publish(ctx context.Context, items []*item) error {
 		case behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload)):
 			r.pass(it)
 		default:
+			r.highest = max(r.highest, it.seq)
 			if err := r.publisher.publish(ctx, it); err != nil {
 				return err
 			}
@@ -238,6 +224,7 @@ func (r *reader) send(ctx context.Context, items []*item) error {
 			}
 			continue
 		}
+		r.highest = max(r.highest, it.seq)
 		if err := r.publisher.publish(ctx, it); err != nil {
 			return err
 		}

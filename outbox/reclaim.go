@@ -36,7 +36,7 @@ var reclaimEvery = time.Minute
 const (
 	reclaimMost  = 2_000 // rows that one look verifies against the stream
 	reclaimChunk = 256   // rows at the stream's end that must be intact before the rest is believed to be
-	reclaimGets  = 16    // messages asked for at once
+	reclaimGets  = 16    // messages asked for at once; three times as many from a distant server
 )
 
 // errStreamChanged ends a session: its knowledge of the stream is void.
@@ -259,7 +259,7 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettled, judge func(*un
 		return nil, fmt.Errorf("open stream %s: %w", r.m.Names.EventsStream(), err)
 	}
 	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(reclaimGets)
+	asking.SetLimit(reclaimGets * min(r.toNATS.scale(), 3))
 	for i := range list {
 		asking.Go(func() error {
 			u := &list[i]

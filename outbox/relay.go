@@ -22,14 +22,14 @@ import (
 type RelayConfig struct {
 	Schema       Schema        // default "mesh"
 	PollInterval time.Duration // fallback when no wake-up arrives; default 1s, 10ms to 10min
-	BatchSize    int           // rows read at once; default 1,000, 1 to 10,000
+	BatchSize    int           // rows read at once; 1 to 10,000; default 1,000, growing to 8,000 with the round trip to Postgres
 	// Grace is how long the server may leave a publish without an answer before it is repeated; default 10s, 1s to 1min.
 	Grace time.Duration
 	// MaxAttempts is how often the server may refuse an event itself, such as one that is too large for the stream, before it
 	// fails; default 1, since it would refuse it again, up to 100. Other events wait for the
 	// repetitions. An unreachable server or a full stream costs no attempt.
 	MaxAttempts int
-	MaxInFlight int // messages published and not yet acked; default 4096, 1 to 65,536. Outside of atomic batches never more than 1,024
+	MaxInFlight int // messages published and not yet acked; default 4096, 1 to 65,536. Outside of atomic batches at most 1,024, plus 100 per millisecond of round trip
 	// MaxLag is how many messages the owner of a consumer may have unanswered, those that wait for a retry
 	// included, before further events of it wait in the table; default 100,000, 1 to 10,000,000. All owners that lag
 	// share a quarter of the stream's bytes, so large events wait earlier.
@@ -54,7 +54,7 @@ type RelayConfig struct {
 
 const (
 	ackTimeout    = 10 * time.Second // what an answer of the server is waited for
-	bytesInFlight = 64 << 20
+	bytesInFlight = 16 << 20
 )
 
 // A Relay publishes an outbox's committed events, and settles its rows by the outcomes that come back.
@@ -67,6 +67,7 @@ type Relay struct {
 	log   zerolog.Logger
 	stats relayStats
 
+	growReads     bool                   // BatchSize is the default
 	working       atomic.Pointer[loops]  // nil: none
 	denial        atomic.Pointer[denial] // that ended the latest session
 	worked        bool                   // a session has begun: what is missing now was there before
@@ -110,6 +111,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	cfg.Schema = cmp.Or(cfg.Schema, DefaultSchema)
 	cfg.Logger = logging.Or(cfg.Logger, *m.Logger())
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
+	growReads := cfg.BatchSize == 0
 	cfg.BatchSize = cmp.Or(cfg.BatchSize, 1000)
 	cfg.Grace = cmp.Or(cfg.Grace, ackTimeout)
 	cfg.MaxAttempts = cmp.Or(cfg.MaxAttempts, 1)
@@ -140,7 +142,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	return &Relay{db: readcommitted.DB{Pool: db}, m: m, cfg: cfg, log: cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()}, nil
+	return &Relay{db: readcommitted.DB{Pool: db}, m: m, cfg: cfg, growReads: growReads, log: cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()}, nil
 }
 
 // Stats may be called at any time.

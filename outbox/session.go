@@ -21,8 +21,11 @@ type session struct {
 	lose       context.CancelFunc
 	wake       *waker
 	sourceID   string
-	former     []string // source ids that the outbox had before
-	reconnects uint64   // of the NATS connection, when the session began
+	former     []string    // source ids that the outbox had before
+	reconnects uint64      // of the NATS connection, when the session began
+	stopping   func() bool // the relay was told to stop
+
+	toPostgres, toNATS distance
 }
 
 // loops are the parts of an open session.
@@ -53,7 +56,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		return err
 	}
 	defer w.close()
-	s := &session{Relay: r, lease: l, wake: w}
+	s := &session{Relay: r, lease: l, wake: w, stopping: func() bool { return ctx.Err() != nil }}
 	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
 	defer func() { r.durables = routes.durables }()
 	// The parts end together. Outstanding publish acks are awaited by the reader; marking and settling go on until it is done.
@@ -78,6 +81,8 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
 	part(&renewing, s.held, "lease", l.keep)
+	renewing.Go(func() { s.toPostgres.measure(s.held, r.db.Pool.Ping) })
+	renewing.Go(func() { s.toNATS.measure(s.held, r.m.Conn().FlushWithContext) })
 	loops, err := s.open(reading, routes)
 	if err != nil {
 		if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {

@@ -15,7 +15,7 @@ import (
 // later generation, of an event that its owner was given again by [Operator.Refill].
 // A failure of a message that is lost, told late, does not keep its row from being published again; and what was published
 // again and marked stays where it is. A postponed event waits here alone, and is published to its owner when it is due. What a success sets leaves tracked_status and the error columns as they are unless the event had
-// failed: see the table's indexes.
+// failed: see the table's indexes. In a from clause, unnest would first copy each array into a table, for a tenth of the statement's time.
 const settleRows = `
 update {{schema}}.outbox o set
 	status = u.status, tracked_status = case
@@ -31,7 +31,8 @@ update {{schema}}.outbox o set
 from (
 	select id, coalesce(generation, 0) as generation, attempt, case when code is null then 'dispatched' else 'failed' end as status,
 		coalesce(retry_count, 0) as retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed
-	from unnest($1::uuid[], $2::int[], $3::int[], $4::int[], $5::float8[], $6::text[], $7::text[], $8::int[], $9::timestamptz[], $10::float8[], $11::bigint[], $12::timestamptz[], $14::bool[])
+	from (select unnest($1::uuid[]), unnest($2::int[]), unnest($3::int[]), unnest($4::int[]), unnest($5::float8[]), unnest($6::text[]), unnest($7::text[]),
+		unnest($8::int[]), unnest($9::timestamptz[]), unnest($10::float8[]), unnest($11::bigint[]), unnest($12::timestamptz[]), unnest($14::bool[]))
 		as c (id, generation, attempt, retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed)
 ) u
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
@@ -59,6 +60,9 @@ const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.i
 // settle applies messages of outcomes. When Postgres refuses them for their content, each is tried alone; when a row is locked, all but
 // that one are settled, and the messages are redelivered: one outcome must not keep the others from being settled.
 func (s *settler) settle(ctx context.Context, got []arrived) error {
+	if len(got) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	err := s.applyOutcomes(ctx, got, settleRows)
@@ -185,8 +189,6 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	}
 	s.stats.settled.Add(settledRows)
 	s.stats.ignored.Add(int64(total) - settledRows)
-	for i, id := range rows.ids {
-		s.publisher.settledEvent(id, rows.generations[i], rows.attempts[i], uint64(rows.streamSeqs[i]), rows.succeeded(i))
-	}
+	s.publisher.settledRows(&rows)
 	return nil
 }

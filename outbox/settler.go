@@ -3,9 +3,13 @@ package outbox
 import (
 	"context"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh"
 )
 
-// settleMost bounds the outcomes that one statement applies.
+// settleMost bounds the outcomes that one statement applies in a near database.
 const settleMost = 4000
 
 // settleTimeout bounds how long one of settleLoop's statements waits for Postgres.
@@ -58,7 +62,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 		}
 		select {
 		case first := <-outcomes.queue:
-			if err := s.settle(work, gather(outcomes.queue, first)); err != nil {
+			if err := s.settle(work, s.gather(outcomes.queue, first)); err != nil {
 				return err
 			}
 			continue
@@ -69,7 +73,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 		case err := <-outcomes.closed:
 			return err
 		case first := <-outcomes.queue:
-			if err := s.settle(work, gather(outcomes.queue, first)); err != nil {
+			if err := s.settle(work, s.gather(outcomes.queue, first)); err != nil {
 				return err
 			}
 		case lost := <-s.reclaimer.lost:
@@ -92,20 +96,24 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	}
 	// Everything, so that the next relay need not publish it again.
 	err = s.mark(work, s.publisher.due(time.Now().Add(time.Hour)))
+	if err == nil && s.stopping() {
+		sweep.finish(work)
+	}
 	s.lose() // nothing is written any more: another relay need not wait until NATS has answered this one
 	return err
 }
 
-// gather takes the outcomes that have arrived, without waiting for more.
-func gather(queue chan arrived, first arrived) []arrived {
-	got, n := []arrived{first}, len(first.batch.Outcomes)
-	for n < settleMost {
-		select {
-		case a := <-queue:
-			got, n = append(got, a), n+len(a.batch.Outcomes)
-		default:
+// gather decodes the outcomes that have arrived, without waiting for more.
+func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []arrived) {
+	for room := settleMost * max(s.toPostgres.scale()/2, 1); ; msg = <-queue {
+		if batch, err := mesh.ParseOutcomes(msg.Data()); err != nil {
+			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
+			msg.TermWithReason("unreadable")
+		} else {
+			got, room = append(got, arrived{msg, batch}), room-len(batch.Outcomes)
+		}
+		if room <= 0 || len(queue) == 0 {
 			return got
 		}
 	}
-	return got
 }

@@ -47,12 +47,33 @@ func (w *sweep) step(ctx context.Context) error {
 	if now := time.Now(); now.Sub(w.at) >= trackInterval && w.low.Load() >= w.upTo {
 		w.upTo, w.reached, w.at = w.reached, w.settler.reached(), now
 	}
+	return w.advance(ctx)
+}
+
+// finishTime bounds the last sweep, for which the next relay waits.
+const finishTime = 500 * time.Millisecond
+
+// finish stores the position of a relay that stops, so that the next one need not read the same rows again.
+func (w *sweep) finish(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 2*finishTime)
+	defer cancel()
+	w.upTo = w.settler.reached()
+	for began := time.Now(); w.low.Load() < w.upTo && time.Since(began) < finishTime; {
+		if err := w.advance(ctx); err != nil {
+			w.log.Debug().Err(err).Msg("cannot store the relay's position; the next relay starts earlier")
+			return
+		}
+	}
+}
+
+// advance tracks the next rows below upTo, and stores the position.
+func (w *sweep) advance(ctx context.Context) error {
 	w.sweeping.Lock()
 	defer w.sweeping.Unlock()
 	low := w.low.Load()
 	if low < w.upTo {
-		batch := w.quickly()
-		batch.Queue(w.cfg.Schema.sql(trackRows), low, min(low+trackReads, w.upTo), trackMost).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
+		batch, scale := w.quickly(), int64(w.toPostgres.scale())
+		batch.Queue(w.cfg.Schema.sql(trackRows), low, min(low+trackReads*scale, w.upTo), trackMost*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
 		if err := w.lease.commit(ctx, batch); lockTimeout(err) {
 			w.log.Warn().Err(err).Msg("outbox rows are locked; a relay takeover would take longer")
 			w.upTo = low

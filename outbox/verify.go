@@ -50,6 +50,8 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
+	p.writing <- struct{}{} // so that the renewal of the lease finds a connection
+	defer func() { <-p.writing }()
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
 	switch {
 	case parseErr == nil && other.ID == it.event.ID && other.Generation < it.event.Generation:

@@ -3,11 +3,9 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
-
-	"github.com/jackc/pgx/v5"
-
-	"jetmesh/internal/readcommitted"
 )
 
 // A row whose consumer no durable takes now, or whose owner lags, is passed: it stays as it is, and the reader remembers
@@ -54,14 +52,49 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 		r.waiting[consumer] = 0
 		delete(r.ahead, consumer)
 	}
-	for consumer := range r.waiting {
-		left, err := r.readWaiting(ctx, consumer)
-		if err != nil {
-			return false, err
-		}
-		more = more || left
+	if len(r.waiting) == 0 {
+		return false, nil
 	}
-	return more, nil
+	r.endPrefetch() // it lacks the payloads of these consumers
+	consumers := slices.Collect(maps.Keys(r.waiting))
+	if err := r.lookForWaiting(ctx, consumers); err != nil {
+		return false, err
+	}
+	// Nothing is read twice: waiting rows below low are tracked, and from the first passed one to the cursor all rows wait.
+	low := r.low.Load()
+	var tracked, recent []string
+	for _, consumer := range consumers {
+		switch {
+		case !r.routes.takes(consumer):
+			r.leave(consumer)
+		case r.waiting[consumer] < low-1:
+			tracked = append(tracked, consumer)
+		default:
+			recent = append(recent, consumer)
+		}
+	}
+	done, more, err := r.readWaiting(ctx, trackedWaiting, tracked, low-1)
+	if err != nil {
+		return false, err
+	}
+	var passed []string
+	for _, consumer := range append(recent, done...) {
+		first, any := r.passed[consumer]
+		if r.routes.inOrder(consumer) {
+			first = low
+		} else if !any {
+			delete(r.waiting, consumer)
+			continue
+		}
+		r.waiting[consumer] = max(r.waiting[consumer], low-1, first-1)
+		passed = append(passed, consumer)
+	}
+	done, left, err := r.readWaiting(ctx, passedWaiting, passed, r.cursor)
+	for _, consumer := range done {
+		delete(r.waiting, consumer)
+		delete(r.passed, consumer)
+	}
+	return more || left, err
 }
 
 // leave ends the reading of a consumer's waiting rows, of which some may be left.
@@ -74,167 +107,81 @@ func (r *reader) leave(consumer string) {
 	}
 }
 
-// readWaiting publishes the next rows of a consumer that had waited for its durable, or for that to catch up. Those above
-// the cursor come with the others around them.
-func (r *reader) readWaiting(ctx context.Context, consumer string) (more bool, err error) {
-	if err := r.lookForWaiting(ctx, consumer); err != nil {
-		return false, err
-	}
-	if !r.routes.takes(consumer) {
-		r.leave(consumer)
-		return false, nil
-	}
-	items, err := r.nextWaiting(ctx, consumer)
-	if err != nil {
-		return false, err
-	}
-	if len(items) == 0 {
-		delete(r.waiting, consumer)
-		delete(r.passed, consumer)
-		return false, nil
-	}
-	early := false
-	for i, it := range items {
-		// A row that was published as an earlier generation can go when that is marked. Nobody would find it behind the place that is read.
-		if early = r.publisher.knowsEarlier(it); early || !r.routes.admit(consumer, len(it.event.Payload)) {
-			items = items[:i]
-			break
-		}
-		r.waiting[consumer] = it.seq
-	}
-	return !early, r.send(ctx, items)
-}
-
-// The next tracked rows of a consumer below a number, of each state by itself: a comparison of rows is one range of the index
-// outbox_tracked_consumer, which no other index gives in this order.
+// trackedWaiting reads the next $6 tracked rows of each consumer, up to seq $5. An ordered consumer also waits for its rows that are to be
+// published again, retries before their time among them: the messages behind them were lost too. The conditions avoid a plain
+// equality, so that only the index outbox_tracked_consumer gives the order.
 const trackedWaiting = `(
-	select r.* from unnest($3::text[]) as s (state), lateral (
-		select * from {{schema}}.outbox r
-		where (r.tracked_status, r.consumer, r.seq) > (s.state, $2, $4) and (r.tracked_status, r.consumer, r.seq) < (s.state, $2, $5) and r.tracked_status <= s.state
-		order by r.tracked_status, r.consumer, r.seq limit $1
+	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
+		select r.* from unnest(case when c.ordered then array['pending', 'republish', 'redeliver'] else array['pending'] end) as s (state), lateral (
+			select * from {{schema}}.outbox r
+			where r.tracked_status = any(array[s.state]) and r.tracked_status is not null
+				and (r.consumer, r.seq) > (c.name, c.place) and r.consumer <= c.name and r.seq <= $5
+			order by r.tracked_status, r.consumer, r.seq limit $6
+		) r order by r.seq limit $6
 	) r
 ) r`
 
-// The next ones from a number on, tracked or not, by the index outbox_consumer.
+// passedWaiting is the same for rows that may not be tracked, by the index outbox_consumer.
 const passedWaiting = `(
-	select * from {{schema}}.outbox r
-	where (r.consumer, r.seq) > ($2, $4) and (r.consumer, r.seq) <= ($2, $5)
-		and (r.tracked_status = any($3) or r.tracked_status is null and r.status = 'pending')
-	order by r.consumer, r.seq limit $1
+	select r.* from unnest($2::text[], $3::bigint[], $4::bool[]) as c (name, place, ordered), lateral (
+		select * from {{schema}}.outbox r
+		where (r.consumer, r.seq) > (c.name, c.place) and (r.consumer, r.seq) <= (c.name, $5)
+			and (coalesce(r.tracked_status, r.status) = 'pending' or c.ordered and r.tracked_status in ('republish', 'redeliver'))
+		order by r.consumer, r.seq limit $6
+	) r
 ) r`
 
-// nextWaiting reads the next rows of a consumer that wait. Nothing is read twice: those below frontier.low are tracked, and between
-// the first one that was passed and the cursor all of them wait.
-func (r *reader) nextWaiting(ctx context.Context, consumer string) (items []*item, err error) {
-	// Of an ordered consumer that is also what is to be published again, retries before their time among it: what waits
-	// behind them was lost with them.
-	waits, ordered := []string{StatusPending}, r.routes.inOrder(consumer)
-	if ordered {
-		waits = append(waits, trackRepublish, trackRedeliver)
-	}
-	from, low := r.waiting[consumer], r.low.Load()
-	if from < low-1 {
-		if items, _, err = r.query(ctx, trackedWaiting, consumer, waits, from, low); err != nil || len(items) > 0 {
-			return items, err
+// readWaiting publishes the next waiting rows of consumers, which share one read. It returns the consumers that have none left up
+// to the given seq, and whether others can go on at once.
+func (r *reader) readWaiting(ctx context.Context, from string, consumers []string, upTo int64) (done []string, more bool, err error) {
+	for len(consumers) > 0 {
+		most := r.readMost()
+		n := min(len(consumers), most)
+		asked, share := consumers[:n], most/n
+		consumers = consumers[n:]
+		places, ordered := make([]int64, n), make([]bool, n)
+		for i, consumer := range asked {
+			places[i], ordered[i] = r.waiting[consumer], r.routes.inOrder(consumer)
 		}
-		from = low - 1
-	}
-	first, any := r.passed[consumer]
-	if !ordered {
-		if !any {
-			return nil, nil
-		}
-		from = max(from, first-1)
-	}
-	items, _, err = r.query(ctx, passedWaiting, consumer, waits, from, r.cursor)
-	return items, err
-}
-
-// readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for
-// republishing. Those rows keep their mark until the publish is acked, so they are read again after a crash.
-func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
-	owned, tapped := r.routes.open()
-	var due []*item
-	for _, c := range []struct {
-		*scan
-		state string
-		pause time.Duration
-	}{
-		{&r.replays, trackReplay, decidedPause}, {&r.retries, trackRetry, decidedPause},
-		{&r.republish, trackRepublish, r.cfg.PollInterval}, {&r.redeliver, trackRedeliver, r.cfg.PollInterval},
-	} {
-		items, more, err := r.scan(ctx, c.scan, c.pause, c.state, owned, tapped)
-		if err != nil {
-			return false, err
-		}
-		any = any || more
-		for _, it := range items {
-			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // see readWaiting
-			if !again && !r.waitsForRetry(it) && r.routes.takes(it.event.Consumer) && !r.unowned(it) && !r.publisher.knows(it.event.ID) {
-				due = append(due, it)
-			}
-		}
-	}
-	return any || len(due) > 0, r.send(ctx, due)
-}
-
-const decidedPause = 50 * time.Millisecond
-
-// A scan goes through the rows of one tracked state. They stay what they are until they are marked, and there may be very many that cannot go
-// yet. So it looks at a portion each time, remembers how far it is, and begins anew after a pause; while it finds nothing it takes a tenth of the time at most.
-type scan struct {
-	from    int64         // seq up to which it has read; 0: it begins
-	took    time.Duration // since it began
-	found   bool          // something, since it began
-	next    time.Time     // when it may begin
-	skipped bool          // it was asked for before that
-}
-
-const scanPortion = 5000
-
-// lookForDue finds among the next rows of a state those that can go now. A replay needs an owner.
-const lookForDue = `
-with looked as materialized (
-	select r.seq, coalesce(r.next_retry_at <= now(), true) and (r.consumer = any($4) or r.consumer = any($5) and not (r.generation > 0 and r.published_at is not null)) as due
-	from {{schema}}.outbox r where (r.tracked_status, r.seq) > ($1, $2) and r.tracked_status <= $1 order by r.tracked_status, r.seq limit $3
-)
-select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (where due), '{}') from looked`
-
-func (r *reader) scan(ctx context.Context, c *scan, pause time.Duration, state string, owned, tapped []string) (items []*item, more bool, err error) {
-	began := time.Now()
-	if c.skipped = c.from == 0 && began.Before(c.next); c.skipped {
-		return nil, false, nil
-	}
-	var last int64
-	var due []int64
-	batch := readcommitted.NewBatch()
-	batch.Queue(alongIndexes)
-	batch.Queue(r.cfg.Schema.sql(lookForDue), state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&last, &more, &due) })
-	if err := r.db.Send(ctx, batch); err != nil {
-		return nil, false, fmt.Errorf("look for rows to be published again: %w", err)
-	}
-	if len(due) > 0 {
-		var cut bool
-		items, cut, err = r.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
+		items, cut, err := r.query(ctx, from, asked, places, ordered, upTo, share)
 		if err != nil {
 			return nil, false, err
 		}
-		if cut {
-			last, more = items[len(items)-1].seq, true
+		found := map[string][]*item{}
+		for _, it := range items {
+			found[it.event.Consumer] = append(found[it.event.Consumer], it)
+		}
+		var due []*item
+		for _, consumer := range asked {
+			rows := found[consumer]
+			admitted, early := r.admitWaiting(rows)
+			due = append(due, rows[:admitted]...)
+			switch {
+			case cut && len(rows) == 0: // large payloads of other consumers have filled the read
+				consumers = append(consumers, consumer)
+			case !cut && admitted == len(rows) && admitted < share:
+				done = append(done, consumer)
+			case !early:
+				more = true
+			}
+		}
+		if err := r.send(ctx, due); err != nil {
+			return nil, false, err
 		}
 	}
-	c.took += time.Since(began)
-	c.found = c.found || len(items) > 0
-	if more {
-		c.from = last
-		return items, true, nil
+	return done, more, nil
+}
+
+// admitWaiting counts how many of one consumer's rows may go now. early reports that the next one was published as an earlier
+// generation, and must wait for that mark: behind the place that is read, nobody would find it.
+func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
+	for i, it := range rows {
+		if early = r.publisher.knowsEarlier(it); early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
+			return i, early
+		}
+		r.waiting[it.event.Consumer] = it.seq
 	}
-	rest := c.took
-	if !c.found {
-		rest *= 9
-	}
-	*c = scan{next: time.Now().Add(max(pause, rest))}
-	return items, false, nil
+	return len(rows), false
 }
 
 // unowned reports whether a row is to go to its owner alone, and there is none. It is tracked, and found later.

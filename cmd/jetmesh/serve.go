@@ -118,7 +118,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	registerTopology(flags, &topology)
 	flags.DurationVar(&cfg.PollInterval, outboxFlags+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
 	flags.DurationVar(&cfg.Grace, outboxFlags+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
-	flags.IntVar(&cfg.BatchSize, outboxFlags+"batch-size", 0, "rows that the relay reads at once (default 1000)")
+	flags.IntVar(&cfg.BatchSize, outboxFlags+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
 	flags.IntVar(&cfg.MaxAttempts, outboxFlags+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
 	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per owner; above this limit its events wait in the table (default 100000)")
 	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
