@@ -1,0 +1,100 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// finish hands the delivery to the outcome writer, which answers the message after the
+// outcome is stored. When ctx ends before the writer has room, the event is delivered again.
+func (d *delivery) finish(ctx context.Context, s settled) {
+	answer := s.answer
+	s.answer = func() error {
+		if !d.stream.Equal(d.r.streamOf()) {
+			d.r.forget(d) // an answer would be taken for one about another message, which has its number in the new stream
+			return nil
+		}
+		err := answer()
+		if err == nil || errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
+			d.r.forget(d)
+			return nil
+		}
+		return err
+	}
+	if !d.r.m.tell(ctx, s) {
+		d.r.forget(d)
+	}
+}
+
+// handBack returns a message to the server that was not started.
+func (d *delivery) handBack() {
+	if err := d.msg.Nak(); err != nil {
+		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
+	}
+	d.r.forget(d)
+}
+
+// retry stores the failed outcome and asks for the message again when the record says.
+func (d *delivery) retry(ctx context.Context) {
+	at := d.record.NextRetryAt
+	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func() error {
+		return d.msg.NakWithDelay(max(at.Sub(d.r.m.Now()), 0))
+	}})
+}
+
+// postpone has the event delivered later, without an attempt.
+func (d *delivery) postpone(ctx context.Context, f *Failure, took time.Duration) {
+	o := d.outcome()
+	o.Code, o.Message, o.Duration = f.Code, clip(f.Text, maxErrorText), took
+	o.RetryCount, o.RetryIn = d.base().RetryCount, f.Delay
+	d.waitInRow(ctx, o)
+}
+
+// waitInRow lets the event's row wait, and count, in place of the message, which would keep the stream from being trimmed. Where there is no
+// row, or the event's place in its order is to be kept, the message waits.
+func (d *delivery) waitInRow(ctx context.Context, o Outcome) {
+	source := d.source()
+	if source == "" || d.held != nil {
+		d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(o.RetryIn) }})
+		return
+	}
+	o.Postponed = true
+	d.finish(ctx, settled{source: source, outcome: o, answer: d.msg.Ack})
+}
+
+// dead buries the exhausted event, stores its outcome and ends the message.
+func (d *delivery) dead(ctx context.Context) {
+	d.bury(ctx, &d.event, d.record, settled{source: d.source(), outcome: d.outcomeOf(d.record)})
+}
+
+// reject buries a message that is no event of the mesh; there is no row to settle.
+func (d *delivery) reject(ctx context.Context, why error) {
+	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
+		Msg("message is not a jetmesh event, dead-lettered")
+	// Nobody kept room in it for a dead letter's headers.
+	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.m.nc.MaxPayload())-wireReserve)]
+	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
+	e.Consumer, e.Type = d.r.m.Names.parseEventSubject(d.msg.Subject())
+	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.m.Now()}
+	d.bury(ctx, &e, rec, settled{})
+}
+
+// bury stores a dead letter and then ends the message. While the dead letter cannot be stored
+// the message comes back, without its handler, and holds up no others.
+func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
+	if err := d.r.m.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
+		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
+		delay := d.r.sub.Backoff.delay(int(d.meta.NumDelivered))
+		d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(delay) }})
+		return
+	}
+	fault("buried")
+	d.r.meters.dead.Inc()
+	d.logDeadLetter(rec)
+	s.answer = func() error { return d.msg.TermWithReason(rec.ErrorCode) }
+	d.finish(ctx, s)
+}
