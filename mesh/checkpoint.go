@@ -133,12 +133,14 @@ func (m *Mesh) checkpoint(runners []*runner) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
 	defer cancel()
-	for _, r := range runners {
+	_ = eachTogether(len(runners), func(i int) error {
+		r := runners[i]
 		if r.streamOf().IsZero() {
-			continue // it never began
+			return nil // it never began
 		}
 		if _, err := r.inspect(ctx); err != nil {
 			r.log.Debug().Err(err).Msg("cannot store the final checkpoint")
 		}
-	}
+		return nil
+	})
 }

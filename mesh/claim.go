@@ -49,8 +49,15 @@ func (f checkpoints) claim(ctx context.Context, kind, subscription string, consu
 			keys = append(keys, ownerKey(c))
 		}
 	}
+	holders := make([]claim, len(keys))
+	if err := eachTogether(len(keys), func(i int) error { _, _, err := f.get(ctx, keys[i], &holders[i]); return err }); err != nil {
+		return err
+	}
 	var news []string
-	for _, key := range keys {
+	for i, key := range keys { // in order, so that of two rivals one gets them all
+		if holders[i].Subscription == subscription && holders[i].Kind == kind {
+			continue
+		}
 		taken, holder, err := f.take(ctx, key, want)
 		if taken {
 			news = append(news, key)

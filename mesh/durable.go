@@ -13,48 +13,56 @@ import (
 	"jetmesh/internal/natsconn"
 )
 
-// bindMost is how many subscriptions of a process are bound at once. Each takes a dozen requests, and after a restart of the server
-// hundreds of processes may come with theirs.
-const bindMost = 4
+// A process that starts binds bindMost subscriptions at once. Later it binds only rebindMost: each takes a dozen requests, and
+// after a restart of the server hundreds of processes may come with theirs.
+const (
+	bindMost   = 32
+	rebindMost = 4
+)
 
 // bind looks up the subscription's durable or makes it, and reads the open decisions about its events.
 func (r *runner) bind(ctx context.Context) error {
-	select {
-	case r.m.binding <- struct{}{}:
-		defer func() { <-r.m.binding }()
-	case <-ctx.Done():
-		return ctx.Err()
+	share := int64(1)
+	if r.binds++; r.binds > 1 {
+		share = bindMost / rebindMost
 	}
-	stream, err := r.m.Events(ctx)
-	if err != nil {
+	if err := r.m.binding.Acquire(ctx, share); err != nil {
 		return err
 	}
-	if a, err := r.m.assignment(ctx, r.sub.Name); err != nil {
+	defer r.m.binding.Release(share)
+	var stream jetstream.Stream
+	var assigned assignment
+	if err := together(
+		func() (err error) { stream, err = r.m.Events(ctx); return err },
+		func() (err error) { assigned, err = r.m.assignment(ctx, r.sub.Name); return err },
+	); err != nil {
 		return err
-	} else if a.ID != r.sub.assigned.ID {
+	}
+	if assigned.ID != r.sub.assigned.ID {
 		return r.outdate()
 	}
 	c, err := r.settle(ctx, stream)
 	if err != nil {
 		return err
 	}
-	if err := r.m.decided.begin(ctx); err != nil {
+	if err := together(
+		func() error {
+			if err := r.m.decided.begin(ctx); err != nil || r.streamOf().IsZero() {
+				return err
+			}
+			return r.m.decided.load(ctx, r.sub.Name)
+		},
+		func() error { return r.failedIDs.load(ctx, r.m.ledger, r.sub.Name, r.signs()) },
+		func() (err error) {
+			if r.sub.tap { // notes the events that were trimmed while it did not run
+				_, err = r.inspect(ctx)
+			}
+			return err
+		},
+		func() error { r.noteRetries(ctx); return nil },
+	); err != nil {
 		return err
 	}
-	if !r.streamOf().IsZero() {
-		if err := r.m.decided.load(ctx, r.sub.Name); err != nil {
-			return err
-		}
-	}
-	if err := r.failedIDs.load(ctx, r.m.ledger, r.sub.Name, r.signs()); err != nil {
-		return err
-	}
-	if r.sub.tap { // what was removed while nobody took from it
-		if _, err := r.inspect(ctx); err != nil {
-			return err
-		}
-	}
-	r.noteRetries(ctx)
 	r.consumer = c
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
+	"golang.org/x/sync/semaphore"
 
 	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
@@ -66,7 +67,7 @@ type Mesh struct {
 	clock       clock
 	checkpoints checkpoints
 	outcomes    chan settled
-	binding     chan struct{} // has room for bindMost
+	binding     *semaphore.Weighted // of bindMost
 	tracing     tracing
 	meters      meters
 	handlers    handlers
@@ -124,7 +125,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		checkpoints: checkpoints{kv.Open(js, names.FloorsBucket())},
 		ledger:      ledger{Bucket: kv.Open(js, names.FailuresBucket()), fill: new(fill)},
 		outcomes:    make(chan settled, outcomeBatch),
-		binding:     make(chan struct{}, bindMost),
+		binding:     semaphore.NewWeighted(bindMost),
 		meters:      newMeters(),
 	}
 	m.flood.Log = m.log

@@ -23,6 +23,7 @@ type runner struct {
 	log       zerolog.Logger
 	began     time.Time
 	consumer  jetstream.Consumer
+	binds     int // attempts to bind the durable
 	failedIDs failedIDs
 	order     *order   // nil unless the subscription is ordered
 	limiter   *limiter // nil unless it has a Limit

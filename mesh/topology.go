@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -179,8 +180,15 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
 func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
-	return m.eachStream(ctx, t, func(ctx context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
-		s, err := m.js.Stream(ctx, want.Name)
+	all := t.firstStreams(m.Names)
+	streams, errs := make([]jetstream.Stream, len(all)), make([]error, len(all))
+	lookUpAll := sync.OnceFunc(func() { // after the server was checked
+		_ = eachTogether(len(all), func(i int) error { streams[i], errs[i] = m.js.Stream(ctx, all[i].Name); return nil })
+	})
+	return m.eachStream(ctx, t, func(_ context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
+		lookUpAll()
+		i := slices.IndexFunc(all, func(c jetstream.StreamConfig) bool { return c.Name == want.Name })
+		s, err := streams[i], errs[i]
 		if errors.Is(err, jetstream.ErrStreamNotFound) {
 			return nil, &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}}
 		}
