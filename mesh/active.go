@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/nats-io/nats.go"
 )
 
 // Message handling in the active process of an ordered subscription.
@@ -22,9 +24,9 @@ func (o *order) liveLocked() bool {
 }
 
 // take holds a message that was delivered.
-func (o *order) take(handlers context.Context, msg *pulled) {
+func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	signs := o.r.signs()
-	meta, err := msg.Metadata()
+	meta, err := parseMetadata(msg.Reply)
 	if err != nil {
 		o.r.log.Error().Err(err).Msg("message without JetStream metadata")
 		return
@@ -32,9 +34,9 @@ func (o *order) take(handlers context.Context, msg *pulled) {
 	h := &held{
 		stream: o.r.streamOf(),
 		o:      o, seq: meta.Sequence.Stream, cseq: meta.Sequence.Consumer, signs: signs,
-		subject: msg.Subject(), header: msg.Headers(), data: msg.Data(), loaded: true,
+		subject: msg.Subject, header: msg.Header, data: msg.Data, size: memoryOf(msg), loaded: true,
 	}
-	h.at.Store(&arrival{reply: msg.Reply(), meta: meta})
+	h.at.Store(&arrival{reply: msg.Reply, meta: meta})
 	if e, err := ParseMessage(h.header, h.data); err == nil {
 		h.id, h.key = e.ID, laneKey{e.AggregateType, e.AggregateID}
 	} else {
@@ -42,9 +44,10 @@ func (o *order) take(handlers context.Context, msg *pulled) {
 	}
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
+	o.r.prefetch.arrived(h.size, time.Now())
 	switch {
 	case o.r.stopped:
-		if err := msg.Nak(); err != nil {
+		if err := h.Nak(); err != nil {
 			o.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 		}
 		return
@@ -68,10 +71,7 @@ func (o *order) take(handlers context.Context, msg *pulled) {
 		known.at.Store(h.at.Load()) // it is still here, and is answered under its latest delivery
 		return
 	}
-	if o.lanes.loaded >= 4*o.r.sub.Concurrency {
-		h.putDown()
-	}
-	o.promoteLocked(o.lanes.add(h))
+	o.promoteLocked(o.admitLocked(h))
 	o.r.startLocked(handlers)
 }
 
@@ -103,7 +103,7 @@ func (o *order) readyLocked(d *delivery) context.Context {
 	}
 	d.msg, d.held, d.startedAt, d.signs, d.stream = h, h, time.Now(), h.signs, h.stream
 	h.by = d
-	o.r.active[d] = struct{}{}
+	o.r.watchLocked(d)
 	o.running[h.key]++
 	return o.term
 }
@@ -126,7 +126,6 @@ func (o *order) endedLocked(d *delivery, passed bool) {
 		o.lanes.pass(d.held)
 	}
 	o.promoteLocked(o.lanes.byKey[d.held.key])
-	o.tellPace()
 }
 
 // putOff keeps a message for another attempt; false: it is not held any more.
@@ -230,7 +229,7 @@ func (o *order) beat() {
 // followersLocked counts who waits behind the heads that failed.
 func (o *order) followersLocked() map[string]int {
 	waiting := map[string]int{}
-	for d := range o.r.active { // their next attempt runs
+	for _, d := range o.r.active { // their next attempt runs
 		if h := d.held; h != nil && h.by == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
 			waiting[h.id] = len(o.lanes.byKey[h.key].queue)
 		}
@@ -244,14 +243,4 @@ func (o *order) followersLocked() map[string]int {
 		}
 	}
 	return waiting
-}
-
-// ended notes that a handler's goroutine ends; passed: it succeeded.
-func (r *runner) ended(d *delivery, passed bool) {
-	if d.held == nil {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.order.endedLocked(d, passed)
 }

@@ -12,22 +12,31 @@ import (
 // finish hands the delivery to the outcome writer, which answers the message after the
 // outcome is stored. When ctx ends before the writer has room, the event is delivered again.
 func (d *delivery) finish(ctx context.Context, s settled) {
-	answer := s.answer
-	s.answer = func() error {
-		if !d.stream.Equal(d.r.streamOf()) {
-			d.r.forget(d) // an answer would be taken for one about another message, which has its number in the new stream
-			return nil
-		}
-		err := answer()
-		if err == nil || errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
-			d.r.forget(d)
-			return nil
-		}
-		return err
-	}
-	if !d.r.m.tell(ctx, s) {
+	if s.of = d; !d.r.m.tell(ctx, s) {
 		d.r.forget(d)
 	}
+}
+
+// A pendingAnswer is the ack, nak or termination of a delivery's message.
+type pendingAnswer struct {
+	d      *delivery
+	answer func(message) error
+}
+
+// send answers the message and forgets the delivery.
+func (a pendingAnswer) send() error {
+	// In a recreated stream, the answer would apply to another message with the same number.
+	if a.d.stream.Equal(a.d.r.streamOf()) {
+		if err := a.answer(a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
+			return err
+		}
+	}
+	a.d.r.forget(a.d)
+	return nil
+}
+
+func nakAfter(delay time.Duration) func(message) error {
+	return func(msg message) error { return msg.NakWithDelay(delay) }
 }
 
 // handBack returns a message to the server that was not started.
@@ -41,8 +50,8 @@ func (d *delivery) handBack() {
 // retry stores the failed outcome and asks for the message again when the record says.
 func (d *delivery) retry(ctx context.Context) {
 	at := d.record.NextRetryAt
-	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func() error {
-		return d.msg.NakWithDelay(max(at.Sub(d.r.m.Now()), 0))
+	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
+		return msg.NakWithDelay(max(at.Sub(d.r.m.Now()), 0))
 	}})
 }
 
@@ -59,11 +68,11 @@ func (d *delivery) postpone(ctx context.Context, f *Failure, took time.Duration)
 func (d *delivery) waitInRow(ctx context.Context, o Outcome) {
 	source := d.source()
 	if source == "" || d.held != nil {
-		d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(o.RetryIn) }})
+		d.finish(ctx, settled{answer: nakAfter(o.RetryIn)})
 		return
 	}
 	o.Postponed = true
-	d.finish(ctx, settled{source: source, outcome: o, answer: d.msg.Ack})
+	d.finish(ctx, settled{source: source, outcome: o, answer: message.Ack})
 }
 
 // dead buries the exhausted event, stores its outcome and ends the message.
@@ -89,12 +98,12 @@ func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
 	if err := d.r.m.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.delay(int(d.meta.NumDelivered))
-		d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(delay) }})
+		d.finish(ctx, settled{answer: nakAfter(delay)})
 		return
 	}
 	fault("buried")
 	d.r.meters.dead.Inc()
 	d.logDeadLetter(rec)
-	s.answer = func() error { return d.msg.TermWithReason(rec.ErrorCode) }
+	s.answer = func(msg message) error { return msg.TermWithReason(rec.ErrorCode) }
 	d.finish(ctx, s)
 }

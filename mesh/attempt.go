@@ -14,13 +14,13 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		o := d.outcome()
 		o.Duration, o.Message = took, clip(d.note, maxErrorText)
 		d.count(attemptSucceeded)
-		d.finish(handlers, settled{source: d.source(), outcome: o, answer: d.msg.Ack})
+		d.finish(handlers, settled{source: d.source(), outcome: o, answer: message.Ack})
 		return
 	case handlers.Err() != nil:
 		// Cut off at shutdown: no attempt, no start, and the next one may begin at once.
 		d.takeBack(handlers)
 		d.count(attemptUncounted)
-		d.finish(handlers, settled{answer: d.msg.Nak})
+		d.finish(handlers, settled{answer: message.Nak})
 		return
 	case f != nil && f.Postponed:
 		d.takeBack(handlers)
@@ -31,7 +31,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		// Another run may have succeeded meanwhile, without a trace: no attempt either.
 		delay := d.r.sub.Backoff.delay(1)
 		d.count(attemptUncounted)
-		d.finish(handlers, settled{answer: func() error { return d.msg.NakWithDelay(delay) }})
+		d.finish(handlers, settled{answer: nakAfter(delay)})
 		return
 	}
 	for {
@@ -64,7 +64,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		}
 		if f != nil && d.record.overtook(mine, d.r.m.cfg.Instance) {
 			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
-			d.r.m.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried), answer: func() error { return nil }})
+			d.r.m.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == RecordFailed {
 			d.attempt = d.record.attempt() + 1 // it failed there, but it succeeded here
@@ -84,7 +84,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 	d.count(attemptOutcome(f, d.record))
 	switch {
 	case f == nil:
-		d.finish(handlers, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: d.msg.Ack})
+		d.finish(handlers, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: message.Ack})
 	case d.record.Exhausted:
 		d.dead(handlers)
 	default:

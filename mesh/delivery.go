@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/trace"
 )
 
@@ -15,7 +14,9 @@ import (
 type delivery struct {
 	r         *runner
 	msg       message
-	meta      *jetstream.MsgMetadata
+	meta      metadata
+	pulled    pulled // msg, of an unordered subscription
+	place     int    // 1 + its index in the runner's active; 0: none
 	event     Event
 	record    *Record // nil while the event never failed here
 	revision  uint64  // of the record
@@ -30,27 +31,28 @@ type delivery struct {
 	note      string       // of the handler, see [Delivery.Note]
 	span      trace.Span   // of the handler's run; nil without tracing
 
-	mu    sync.Mutex
-	over  bool // somebody settles it: the handler's return, or the watch
-	moved bool // the handler was given up and has no slot any more
-	shown bool // the row says who works on it
+	mu       sync.Mutex
+	over     bool // somebody settles it: the handler's return, or the watch
+	standing standing
+	shown    bool // the row says who works on it
 }
 
-// run handles the message and settles it. handlers ends when the runner cuts handlers off.
-func (d *delivery) run(handlers context.Context, w worker) {
+// run handles the message and settles it. handlers ends when the runner cuts handlers off. It returns the worker's next task.
+func (d *delivery) run(handlers context.Context, w worker) (next task) {
 	called := d.prepare(handlers)
 	var left worker
-	defer func() { d.end(handlers, called, left) }() // deferred, since a handler may end its goroutine
+	defer func() { next = d.end(handlers, called, left) }() // deferred, since a handler may end its goroutine
 	if called {
 		d.call(handlers)
 	}
 	left = w
+	return next
 }
 
 // end settles the handler's result, unless the delivery is already settled, and frees its slot.
-func (d *delivery) end(handlers context.Context, called bool, left worker) {
+func (d *delivery) end(handlers context.Context, called bool, left worker) task {
 	d.mu.Lock()
-	late, moved := d.over, d.moved
+	late, standing := d.over, d.standing
 	d.over = true
 	d.mu.Unlock()
 	switch {
@@ -58,13 +60,16 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) {
 		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		fault("handled")
+		if d.record != nil || d.failure != nil && !d.failure.Postponed {
+			standing = d.r.leaveSlot(handlers)
+		}
 		d.settle(handlers, d.failure)
 	}
-	d.r.ended(d, called && !late && d.failure == nil)
-	d.r.release(handlers, moved, left)
+	next := d.r.release(task{d, handlers}, standing, called && !late && d.failure == nil, left)
 	if !late {
 		d.r.running.Done()
 	}
+	return next
 }
 
 // abandon settles a delivery whose handler does not return. The handler's goroutine cannot be
@@ -77,7 +82,9 @@ func (d *delivery) abandon(handlers context.Context) {
 		return
 	}
 	d.over = true
-	d.moved = d.r.giveUp(handlers)
+	if d.r.giveUp(handlers) {
+		d.standing = givenUp
+	}
 	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
 	go func() {
@@ -104,7 +111,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		return false
 	}
 	if d.skips() || d.queued() {
-		d.finish(ctx, settled{answer: d.msg.Ack})
+		d.finish(ctx, settled{answer: message.Ack})
 		return false
 	}
 	d.adapt()

@@ -44,7 +44,7 @@
 //   - An event that failed blocks its followers until it succeeds, is exhausted, or an operator skips it.
 //     An exhausted one is a dead letter like any other: its followers go on. [Mesh.Blocked] lists
 //     the blocked aggregates. Followers wait in the active process, up to 100,000 messages of the
-//     subscription, without their content; beyond that the others wait too.
+//     subscription, most without their content; beyond that the others wait too.
 //   - A handler that was given up at its timeout keeps its aggregate until it returns.
 //   - The order is that of first successes. An event may run again later, as ever: after a crash, or
 //     when it was published twice. A replay runs when the operator requests it, after the events published

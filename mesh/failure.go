@@ -67,13 +67,15 @@ func errorCode(err error) string {
 func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
 	limited := withDeadline(ctx, timeout)
 	defer limited.end()
-	*failed = &Failure{Code: CodePanic, Text: "handler ended its goroutine (runtime.Goexit)", Delay: -1} // unless it gets further
+	returned := false
 	defer func() {
 		if p := recover(); p != nil {
 			stack := string(debug.Stack())
 			f := Failed(CodePanic, "panic: %v\n%s", p, stack)
 			f.goType, f.stack = fmt.Sprintf("%T", p), stack
 			*failed = f
+		} else if !returned {
+			*failed = Failed(CodePanic, "handler ended its goroutine (runtime.Goexit)")
 		}
 	}()
 	err := handler(limited)
@@ -81,7 +83,7 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
 		f.Code, f.Text, f.Postponed = CodeTimeout, fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text), false
 	}
-	*failed = f
+	*failed, returned = f, true
 }
 
 // Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.

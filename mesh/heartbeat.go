@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -35,7 +36,8 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 				d.show(now)
 			}
 			// A message that waited as long as AckWait is better off with a process that has a slot free.
-			r.handBack(func(d *delivery) bool { return now.Sub(d.startedAt) > r.sub.AckWait })
+			r.handBack(0, r.sub.AckWait)
+			r.handBack(r.sub.nearWindow(), surplusWait)
 		}
 	}
 }
@@ -56,7 +58,7 @@ func (d *delivery) show(now time.Time) {
 	}
 	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &WorkingOn{d.event.Generation, d.attempt}, StartedAt: d.startedAt}
 	select {
-	case d.r.m.outcomes <- settled{source: d.source(), outcome: o, answer: func() error { return nil }}:
+	case d.r.m.outcomes <- settled{source: d.source(), outcome: o}:
 		d.shown = true
 	default: // the next look tries again
 	}
@@ -66,15 +68,23 @@ func (d *delivery) show(now time.Time) {
 // redelivered them elsewhere: with the connection, or when this process stood still.
 func (r *runner) signs() uint64 {
 	r.mu.Lock()
-	signs := r.lapses
-	if time.Since(r.lastBeat) > r.sub.AckWait {
-		signs++
-	}
+	lapses := r.lapsesLocked()
 	r.mu.Unlock()
-	if !r.m.nc.IsConnected() {
-		signs++ // what the reconnect will count
+	return lapses + r.disconnects()
+}
+
+func (r *runner) lapsesLocked() uint64 {
+	if time.Since(r.lastBeat) > r.sub.AckWait {
+		return r.lapses + 1
 	}
-	return signs + r.m.nc.Stats().Reconnects
+	return r.lapses
+}
+
+func (r *runner) disconnects() (n uint64) {
+	if !r.m.nc.IsConnected() {
+		n++ // what the reconnect will count
+	}
+	return n + r.m.nc.Stats().Reconnects
 }
 
 // streamOf is when the stream was created that messages come from now.
@@ -87,18 +97,12 @@ func (r *runner) streamOf() time.Time {
 func (r *runner) noteBeat() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.lastBeat) > r.sub.AckWait {
-		r.lapses++
-	}
+	r.lapses = r.lapsesLocked()
 	r.lastBeat = time.Now()
 }
 
 func (r *runner) snapshot() []*delivery {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list := make([]*delivery, 0, len(r.active))
-	for d := range r.active {
-		list = append(list, d)
-	}
-	return list
+	return slices.Clone(r.active)
 }

@@ -23,6 +23,7 @@ type held struct {
 	stream time.Time // when the stream was created
 	cseq   uint64    // of its first delivery to this process
 	id     string    // of the event
+	size   int       // bytes of memory, with its content
 
 	at atomic.Pointer[arrival]
 
@@ -42,14 +43,14 @@ type held struct {
 // An arrival is how a message was delivered last.
 type arrival struct {
 	reply string
-	meta  *jetstream.MsgMetadata
+	meta  metadata
 }
 
 // Metadata counts the attempts of this process as deliveries.
-func (h *held) Metadata() (*jetstream.MsgMetadata, error) {
-	meta := *h.at.Load().meta
+func (h *held) Metadata() (metadata, error) {
+	meta := h.at.Load().meta
 	meta.NumDelivered += uint64(h.tries)
-	return &meta, nil
+	return meta, nil
 }
 
 func (h *held) Data() []byte         { return h.data }
@@ -100,34 +101,17 @@ func (d *delivery) load(ctx context.Context) bool {
 	if h.loaded {
 		return true
 	}
-	gone := false
-	ok := d.r.m.persist(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() error {
-		reading, cancel := context.WithTimeout(ctx, publishTimeout)
-		defer cancel()
-		stream, err := h.o.events(reading)
-		if err != nil {
-			return err
-		}
-		msg, err := stream.GetMsg(reading, h.seq)
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			gone = true
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("mesh: fetch message %d: %w", h.seq, err)
-		}
-		if e, err := ParseMessage(msg.Header, msg.Data); h.id != "" && (err != nil || e.ID != h.id) {
-			gone = true // another stream has taken the place of the one it was delivered from
-			return nil
-		}
-		h.header, h.data = msg.Header, msg.Data
-		return nil
+	defer h.o.readAhead(ctx, h)()
+	var msg *jetstream.RawStreamMsg
+	ok := d.r.m.persist(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
+		msg, err = h.read(ctx)
+		return err
 	})
 	switch {
 	case !ok:
 		d.r.forget(d)
 		return false
-	case gone:
+	case msg == nil:
 		// Purged, or lost with its stream: its row is published again, and the events waiting behind it
 		// may be lost too. The server redelivers its remaining messages in the next term.
 		h.o.void(fmt.Errorf("message %d is gone", h.seq))
@@ -135,8 +119,36 @@ func (d *delivery) load(ctx context.Context) bool {
 		return false
 	}
 	d.r.mu.Lock()
-	h.loaded = true
-	h.o.lanes.loaded++
+	h.pickUpLocked(msg)
 	d.r.mu.Unlock()
 	return true
+}
+
+// read fetches the message from the stream. It returns nil if the message is gone.
+func (h *held) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	stream, err := h.o.events(ctx)
+	if err != nil {
+		return nil, err
+	}
+	msg, err := stream.GetMsg(ctx, h.seq)
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mesh: fetch message %d: %w", h.seq, err)
+	}
+	if e, err := ParseMessage(msg.Header, msg.Data); h.id != "" && (err != nil || e.ID != h.id) {
+		return nil, nil // another stream has taken the place of the one it was delivered from
+	}
+	return msg, nil
+}
+
+// pickUpLocked restores the content of a message that was put down.
+func (h *held) pickUpLocked(msg *jetstream.RawStreamMsg) {
+	h.header, h.data, h.loaded = msg.Header, msg.Data, true
+	if h.o.lanes.bySeq[h.seq] == h { // the term may have ended meanwhile
+		h.o.lanes.loaded += h.size
+	}
 }

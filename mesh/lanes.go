@@ -19,13 +19,14 @@ type lane struct {
 }
 
 // lanes are the messages that the active process of an ordered subscription holds. The content
-// of the first few is kept, of the others only where they are: a blocked aggregate may have many
+// is kept within a bound, see [order.admitLocked]: a blocked aggregate may have many
 // followers. The runner's mutex guards them.
 type lanes struct {
 	byKey   map[laneKey]*lane
 	bySeq   map[uint64]*held // not answered
 	waiting dueHeap          // heads whose next attempt is not due
-	loaded  int              // messages whose content is here
+	loaded  int              // bytes of the messages whose content is here
+	longest *lane            // of those that have grown since the last pull request
 }
 
 func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint64]*held{}} }
@@ -34,7 +35,7 @@ func newLanes() lanes { return lanes{byKey: map[laneKey]*lane{}, bySeq: map[uint
 func (l *lanes) add(h *held) *lane {
 	l.bySeq[h.seq] = h
 	if h.loaded {
-		l.loaded++
+		l.loaded += h.size
 	}
 	return l.enqueue(h)
 }
@@ -59,9 +60,7 @@ func (l *lanes) next(ln *lane, now time.Time) *held {
 	if ln.current != nil || len(ln.queue) == 0 || ln.queue[0].due.After(now) {
 		return nil
 	}
-	h := ln.queue[0]
-	ln.queue[0] = nil
-	ln.queue = ln.queue[1:]
+	h := shift(&ln.queue)
 	l.stopWaiting(h)
 	ln.current = h
 	return h
@@ -79,7 +78,7 @@ func (l *lanes) pass(h *held) *lane {
 // putDown drops the content of a message.
 func (l *lanes) putDown(h *held) {
 	if h.loaded {
-		l.loaded--
+		l.loaded -= h.size
 		h.putDown()
 	}
 }

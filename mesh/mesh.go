@@ -57,21 +57,22 @@ type Config struct {
 type Mesh struct {
 	Names Names
 
-	nc          *nats.Conn
-	js          *natsconn.JS
-	cfg         Config
-	log         zerolog.Logger
-	flood       logging.Flood
-	ledger      ledger
-	decided     *decided
-	clock       clock
-	checkpoints checkpoints
-	outcomes    chan settled
-	binding     *semaphore.Weighted // of bindMost
-	tracing     tracing
-	meters      meters
-	handlers    handlers
-	notices     map[string]chan struct{} // by subscription: told when its assignment may have changed
+	nc           *nats.Conn
+	js           *natsconn.JS
+	cfg          Config
+	log          zerolog.Logger
+	flood        logging.Flood
+	ledger       ledger
+	decided      *decided
+	clock        clock
+	checkpoints  checkpoints
+	outcomes     chan settled
+	binding      *semaphore.Weighted // of bindMost
+	readingAhead *semaphore.Weighted // of readAheadMost
+	tracing      tracing
+	meters       meters
+	handlers     handlers
+	notices      map[string]chan struct{} // by subscription: told when its assignment may have changed
 
 	restoring sync.Mutex
 	restored  bool // the claims of all durables are there
@@ -121,12 +122,13 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	m := &Mesh{
 		Names: names, nc: nc, js: js, cfg: cfg,
-		log:         cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
-		checkpoints: checkpoints{kv.Open(js, names.FloorsBucket())},
-		ledger:      ledger{Bucket: kv.Open(js, names.FailuresBucket()), fill: new(fill)},
-		outcomes:    make(chan settled, outcomeBatch),
-		binding:     semaphore.NewWeighted(bindMost),
-		meters:      newMeters(),
+		log:          cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
+		checkpoints:  checkpoints{kv.Open(js, names.FloorsBucket())},
+		ledger:       ledger{Bucket: kv.Open(js, names.FailuresBucket()), fill: new(fill)},
+		outcomes:     make(chan settled, outcomeBatch),
+		binding:      semaphore.NewWeighted(bindMost),
+		readingAhead: semaphore.NewWeighted(readAheadMost),
+		meters:       newMeters(),
 	}
 	m.flood.Log = m.log
 	m.decided = newDecided(m.ledger)

@@ -2,6 +2,8 @@ package mesh
 
 import (
 	"fmt"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,7 +13,7 @@ import (
 
 // A message is the part of [jetstream.Msg] that a delivery uses: a [pulled] or, in an ordered subscription, a [held].
 type message interface {
-	Metadata() (*jetstream.MsgMetadata, error)
+	Metadata() (metadata, error)
 	Subject() string
 	Headers() nats.Header
 	Data() []byte
@@ -31,21 +33,47 @@ type pulled struct {
 	answered bool
 }
 
-func (p *pulled) Metadata() (*jetstream.MsgMetadata, error) {
-	m, err := p.msg.Metadata()
-	if err != nil {
-		return nil, err
-	}
-	return &jetstream.MsgMetadata{
-		Sequence:     jetstream.SequencePair{Consumer: m.Sequence.Consumer, Stream: m.Sequence.Stream},
-		NumDelivered: m.NumDelivered, NumPending: m.NumPending, Timestamp: m.Timestamp, Stream: m.Stream, Consumer: m.Consumer,
-	}, nil
+// messageOverhead is about the memory that a message's parsed headers and its delivery take.
+const messageOverhead = 1500
+
+// memoryOf estimates the bytes that a message takes until it is answered.
+func memoryOf(msg *nats.Msg) int { return msg.Size() + messageOverhead }
+
+// metadata is what the server tells about a delivery in its reply subject.
+type metadata struct {
+	Sequence     jetstream.SequencePair
+	NumDelivered uint64
+	Timestamp    time.Time // when the stream stored the message
 }
+
+// parseMetadata reads $JS.ACK.[domain.account.]stream.durable.deliveries.sequence.delivery.time.pending. Unlike the client's
+// parser, it allocates nothing.
+func parseMetadata(reply string) (metadata, error) {
+	rest, ok := strings.CutPrefix(reply, "$JS.ACK.")
+	names := 2
+	if strings.Count(rest, ".") > 6 {
+		names = 4
+	}
+	for range names {
+		_, rest, _ = strings.Cut(rest, ".")
+	}
+	var numbers [4]uint64
+	for i := range numbers {
+		token, after, more := strings.Cut(rest, ".")
+		n, err := strconv.ParseUint(token, 10, 64)
+		if !ok || !more || err != nil {
+			return metadata{}, fmt.Errorf("mesh: reply subject %.100q: %w", reply, jetstream.ErrNotJSMessage)
+		}
+		numbers[i], rest = n, after
+	}
+	return metadata{jetstream.SequencePair{Stream: numbers[1], Consumer: numbers[2]}, numbers[0], time.Unix(0, int64(numbers[3]))}, nil
+}
+
+func (p *pulled) Metadata() (metadata, error) { return parseMetadata(p.msg.Reply) }
 
 func (p *pulled) Subject() string      { return p.msg.Subject }
 func (p *pulled) Headers() nats.Header { return p.msg.Header }
 func (p *pulled) Data() []byte         { return p.msg.Data }
-func (p *pulled) Reply() string        { return p.msg.Reply }
 
 var ackBody, nakBody, progressBody = []byte("+ACK"), []byte("-NAK"), []byte("+WPI")
 

@@ -49,6 +49,7 @@ type order struct {
 	takeover *takeover
 	last     uint64    // number of the last delivery
 	again    time.Time // when something was delivered again last
+	slowLane time.Time // when a long lane was last found slow
 	wake     chan struct{}
 	running  map[laneKey]int // handlers, with those that were given up and those of earlier terms
 }

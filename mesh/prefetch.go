@@ -2,42 +2,89 @@ package mesh
 
 import (
 	"context"
+	"math"
+	"slices"
 	"time"
 )
 
-// prefetch is how many messages a process takes beyond what it handles at once: as many again as Concurrency, so that slow
-// handlers keep nothing from other processes; of fast ones what they get through in prefetchTime, since the answer to each request
-// waits on the server behind what is being published meanwhile.
+// prefetch decides how many messages a runner takes beyond those that it handles. Slow handlers get as many again as Concurrency,
+// so they keep nothing from other processes. Fast handlers get what they have just handled in prefetchTime, or in prefetchTrips
+// round trips if those take longer. The runner's mutex guards it.
 type prefetch struct {
-	handled int // since the last request
-	asked   time.Time
-	more    int // than Concurrency
+	asked           time.Time // the last request
+	received, bytes int       // since then
+	resized         time.Time
+	handled         int // since then
+
+	waits  [4]time.Duration // from each of the last requests to its first message; the shortest counts as the round trip
+	recent float64          // messages handled lately: each fades with its age
+	more   int              // messages to take beyond twice Concurrency
 }
 
 const (
-	prefetchTime = 100 * time.Millisecond
-	prefetchMost = 7 // times Concurrency, more
+	prefetchTime  = 100 * time.Millisecond
+	prefetchTrips = 4
+	longestTrip   = 250 * time.Millisecond // a longer wait was one for events
+
+	// The bound of more is prefetchNear times Concurrency. For a distant server it is one message for each prefetchStep of the
+	// round trip, within prefetchBytes of memory.
+	prefetchNear  = 7
+	prefetchStep  = time.Microsecond
+	prefetchBytes = 16 << 20
+
+	// surplusWait is how long the messages that were taken only because of the distance may wait for a slot.
+	surplusWait = 5 * time.Second
 )
 
-// ask notes a request for messages.
-func (a *prefetch) ask(concurrency int, now time.Time) {
-	if took := now.Sub(a.asked); !a.asked.IsZero() && took > 0 {
-		pace := float64(a.handled) * float64(prefetchTime) / float64(took)
-		a.more = int(min(max(pace-float64(concurrency), 0), float64(prefetchMost*concurrency)))
+// nearWindow is the most messages that a runner takes from a server next to it.
+func (s *Subscription) nearWindow() int { return (2 + prefetchNear) * s.Concurrency }
+
+// arrived notes a message that takes size bytes of memory.
+func (a *prefetch) arrived(size int, now time.Time) {
+	if a.received == 0 {
+		copy(a.waits[1:], a.waits[:])
+		a.waits[0] = min(now.Sub(a.asked), longestTrip)
 	}
-	a.handled, a.asked = 0, now
+	a.received++
+	a.bytes += size
 }
 
-// awaitPrefetch waits until a round trip to the server is worth its while and returns the number of
-// messages to ask for.
+// ask notes a request for messages.
+func (a *prefetch) ask(now time.Time) { a.asked, a.received, a.bytes = now, 0, 0 }
+
+// resize follows the handlers' pace and the server's distance.
+func (a *prefetch) resize(sub *Subscription, now time.Time) {
+	trip := slices.Min(a.waits[:])
+	// A count and no rate: slow handlers that end in the same instant would look fast.
+	age := float64(max(now.Sub(a.resized), 1)) / float64(max(prefetchTime, prefetchTrips*trip))
+	faded := -math.Expm1(-age)
+	a.recent = a.recent*(1-faded) + float64(a.handled)*faded/age
+
+	most, memory := prefetchNear*sub.Concurrency, prefetchBytes
+	if sub.Ordered {
+		memory = longLane
+	}
+	if a.received > 0 {
+		most = max(most, min(int(trip/prefetchStep), memory/(a.bytes/a.received)))
+	}
+	a.more = min(max(int(a.recent)-sub.Concurrency, 0), most)
+	a.resized, a.handled = now, 0
+}
+
+// awaitPrefetch waits until there is enough room for a request, and returns the number of messages to ask for.
 func (r *runner) awaitPrefetch(ctx context.Context) int {
+	if r.order != nil {
+		r.order.awaitFastLane(ctx)
+	}
 	for {
 		r.mu.Lock()
-		room := r.prefetchLocked()
-		enough := room >= r.leastPrefetchLocked()
-		if enough && r.order == nil {
-			r.prefetch.ask(r.sub.Concurrency, time.Now())
-			room = max(r.prefetchLocked(), r.leastPrefetchLocked()) // by the pace of now: they may have become slow
+		now := time.Now()
+		if r.hasRoomLocked() {
+			r.prefetch.resize(r.sub, now) // the handlers may have become slow
+		}
+		room, enough := r.roomLocked(), r.hasRoomLocked()
+		if enough {
+			r.prefetch.ask(now)
 		}
 		r.mu.Unlock()
 		if enough {
@@ -51,14 +98,16 @@ func (r *runner) awaitPrefetch(ctx context.Context) int {
 	}
 }
 
-func (r *runner) prefetchLocked() int {
+func (r *runner) windowLocked() int { return 2*r.sub.Concurrency + r.prefetch.more }
+
+func (r *runner) roomLocked() int {
 	if r.order != nil && r.order.takeover != nil {
-		return 2 * r.sub.Concurrency // no handler starts, and makes room, before the missing messages are here
+		return r.windowLocked() // no handler starts, and makes room, before the missing messages are here
 	}
-	return 2*r.sub.Concurrency + r.prefetch.more - r.busy - len(r.waiting)
+	return r.windowLocked() - r.busy - r.storing - len(r.waiting)
 }
 
-func (r *runner) leastPrefetchLocked() int { return (2*r.sub.Concurrency + r.prefetch.more + 3) / 4 }
+func (r *runner) hasRoomLocked() bool { return 4*r.roomLocked() >= r.windowLocked() }
 
 func (r *runner) tellFreed() {
 	select {

@@ -5,37 +5,47 @@ import (
 	"time"
 )
 
-// A process takes beforehand what its handlers get through in a moment, and nothing that others could begin now.
-func TestFastHandlersAreGivenMoreAtOnce(t *testing.T) {
-	now := time.Unix(1_000_000, 0)
-	r := &runner{sub: &Subscription{Concurrency: 100}, freed: make(chan struct{}, 1)}
-	for _, c := range []struct {
-		handled    int
-		took       time.Duration
-		room, ask  int
-		handlesNow int
+func TestPrefetchFollowsPaceAndDistance(t *testing.T) {
+	const near, far = 50 * time.Microsecond, 30 * time.Millisecond
+	sub := &Subscription{Concurrency: 16}
+	for name, c := range map[string]struct {
+		trip, each  time.Duration // each: the handlers' time for a message
+		size        int
+		least, most int
 	}{
-		{0, 0, 200, 50, 0},                    // the first request
-		{5_000, time.Second, 600, 150, 0},     // 500 in prefetchTime
-		{1_000_000, time.Second, 900, 225, 0}, // bounded
-		{5_000, time.Second, 500, 150, 100},   // what runs takes room
-		{500, time.Second, 200, 50, 0},        // no more than as many again
-		{1, time.Hour, 200, 50, 0},            // it waited for events
-		{1, 0, 200, 50, 0},                    // in no time: says nothing
+		"fast and near":  {near, 10 * time.Microsecond, 2048, 112, 112},
+		"fast and far":   {far, time.Microsecond, 2048, 8192, 8192},
+		"steady and far": {far, time.Millisecond, 2048, 60, 120},
+		"slow and far":   {far, 100 * time.Millisecond, 2048, 0, 0},
+		"large and far":  {far, time.Microsecond, 64 << 10, 256, 256},
 	} {
-		now = now.Add(c.took)
-		r.prefetch.handled, r.busy = c.handled, c.handlesNow
-		r.prefetch.ask(r.sub.Concurrency, now)
-		if room, least := r.prefetchLocked(), r.leastPrefetchLocked(); room != c.room || least != c.ask {
-			t.Errorf("%d handled in %s: room for %d, asked for from %d on", c.handled, c.took, room, least)
+		var a prefetch
+		now := time.Unix(1_000_000, 0)
+		for range 20 {
+			a.ask(now)
+			a.arrived(c.size, now.Add(c.trip))
+			a.handled = 2*sub.Concurrency + a.more
+			now = now.Add(c.trip + time.Duration(a.handled)*c.each)
+			a.resize(sub, now)
 		}
+		if a.more < c.least || a.more > c.most {
+			t.Errorf("%s: %d more messages, want %d to %d", name, a.more, c.least, c.most)
+		}
+	}
+}
+
+func TestSlowHandlersThatEndTogetherDoNotLookFast(t *testing.T) {
+	now := time.Now()
+	a := prefetch{resized: now, handled: 16}
+	if a.resize(&Subscription{Concurrency: 16}, now.Add(time.Microsecond)); a.more != 0 {
+		t.Errorf("%d more messages", a.more)
 	}
 }
 
 // Handlers that were fast and have become slow are given no more than slow ones.
 func TestSlowHandlersAreGivenNoMoreThanTheyNeed(t *testing.T) {
 	r := &runner{sub: &Subscription{Concurrency: 100}, freed: make(chan struct{}, 1)}
-	r.prefetch = prefetch{handled: 1, asked: time.Now().Add(-time.Hour), more: 700}
+	r.prefetch = prefetch{handled: 1, resized: time.Now().Add(-time.Hour), recent: 800, more: 700}
 	if room := r.awaitPrefetch(t.Context()); room != 200 {
 		t.Errorf("%d messages are asked for, want 200", room)
 	}

@@ -19,6 +19,7 @@ import (
 const (
 	pullExpiry = 5 * time.Second  // life of a pull request in a cluster, and of an ordered subscription
 	longPull   = 30 * time.Second // life of other pull requests
+	largePull  = time.Second      // life of a request that is large because of the distance
 	pullRetry  = 500 * time.Millisecond
 )
 
@@ -32,6 +33,7 @@ type puller struct {
 	subject, inbox    string
 	expiry, heartbeat time.Duration
 	requests          int
+	silence           time.Duration // two heartbeats of the current request
 
 	sub       *nats.Subscription
 	closed    chan struct{}    // closed when receive is no longer called
@@ -119,7 +121,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 	switch {
 	case msg.Reply != "": // an event may have a header named Status, too
 		p.r.taken.Add(1)
-		p.r.take(handlers, &pulled{nc: p.r.m.nc, msg: msg})
+		p.r.take(handlers, msg)
 		if p.due.Add(-1) == 0 {
 			select {
 			case p.filled <- struct{}{}:
@@ -138,7 +140,7 @@ func (p *puller) hear() { p.heard.Store(int64(time.Since(p.r.began))) }
 
 // untilSilent is the time left until two heartbeats are missing.
 func (p *puller) untilSilent() time.Duration {
-	return time.Duration(p.heard.Load()) + 2*p.heartbeat - time.Since(p.r.began)
+	return time.Duration(p.heard.Load()) + p.silence - time.Since(p.r.began)
 }
 
 // run sends requests until it fails or ctx ends.
@@ -170,7 +172,12 @@ func (p *puller) request(batch int) (reply string) {
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
 	p.due.Store(int64(batch))
 	p.hear()
-	body := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"idle_heartbeat":%d}`, batch, p.expiry.Nanoseconds(), p.heartbeat.Nanoseconds())
+	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
+	if batch > p.r.sub.nearWindow() { // later events may be slower or larger than those that it was sized for
+		expiry, heartbeat, maxBytes = largePull, largePull/2, prefetchBytes/2
+	}
+	p.silence = 2 * heartbeat
+	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
 	if err := p.r.m.nc.PublishRequest(p.subject, reply, body); err != nil {
 		p.r.log.Debug().Err(err).Msg("pull request failed") // repeated after the reconnect
 	}
@@ -213,6 +220,9 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	name := p.r.durableName()
 	switch {
 	case status == "408", strings.EqualFold(why, "leadership change"):
+		return nil
+	case strings.EqualFold(why, "batch completed"), strings.EqualFold(why, "message size exceeds maxbytes"):
+		p.due.Store(0) // it is filled
 		return nil
 	case strings.EqualFold(why, "consumer deleted"):
 		return fmt.Errorf("mesh: durable %s was deleted", name)

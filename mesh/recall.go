@@ -79,7 +79,7 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	o.r.mu.Lock()
 	live := o.liveLocked()
 	handled := map[uint64]bool{} // also under an earlier lease: their acks follow, and a recall would run them twice
-	for d := range o.r.active {
+	for _, d := range o.r.active {
 		if d.held.passed {
 			handled[d.held.seq] = true
 		}

@@ -30,11 +30,11 @@ func (d *delivery) decided(ctx context.Context) bool {
 		return false
 	case rec.Generation > d.event.Generation:
 		// Replayed, skipped or marked since: this message is obsolete.
-		d.finish(ctx, settled{answer: d.msg.Ack})
+		d.finish(ctx, settled{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
 		return false
 	case rec.Status == RecordDispatched:
-		d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: d.msg.Ack})
+		d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
 		d.dead(ctx)
 	case rec.NextRetryAt.Sub(d.r.m.Now()) > retrySlack:
@@ -61,7 +61,7 @@ func (d *delivery) retell(ctx context.Context) {
 	if last.Instance == d.r.m.cfg.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
 		return // told, or what failed since was no attempt
 	}
-	d.r.m.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: func() error { return nil }})
+	d.r.m.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 
 // crashLoop is the number of starts without an outcome after which a handler is taken to kill its
@@ -99,7 +99,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 				return true
 			}
 			delay := max(d.r.sub.Backoff.delay(int(d.meta.NumDelivered)), fillEvery)
-			d.finish(ctx, settled{answer: func() error { return d.msg.NakWithDelay(delay) }})
+			d.finish(ctx, settled{answer: nakAfter(delay)})
 			return false
 		}
 		if !d.loadRecord(ctx) || d.decided(ctx) {

@@ -40,14 +40,15 @@ type runner struct {
 	prefetch prefetch
 
 	mu        sync.Mutex
-	active    map[*delivery]struct{} // taken and not answered yet
-	waiting   []*delivery            // of those, the ones for which no slot is free
-	busy      int                    // slots that are taken, of Concurrency
-	idlers    []worker               // that wait for a delivery
-	abandoned int                    // handlers that ignored their timeout and still run, without a slot
-	stream    time.Time              // when the stream was created that the durable is bound in
-	suspect   *delivery              // the one that may kill this process
-	suspects  []waitingSuspect       // wait for their turn, without a slot
+	active    []*delivery // taken and not answered yet
+	waiting   []*delivery // of those, the ones for which no slot is free
+	busy      int         // slots that are taken, of Concurrency
+	storing   int         // deliveries that have left their slot and store their record
+	workers   workers
+	abandoned int              // handlers that ignored their timeout and still run, without a slot
+	stream    time.Time        // when the stream was created that the durable is bound in
+	suspect   *delivery        // the one that may kill this process
+	suspects  []waitingSuspect // wait for their turn, without a slot
 	stopped   bool
 	lastBeat  time.Time
 	lapses    uint64 // times that lastBeat lay further back than AckWait
@@ -56,7 +57,6 @@ type runner struct {
 func newRunner(m *Mesh, sub *Subscription) *runner {
 	r := &runner{
 		m: m, sub: sub, log: m.log.With().Str("subscription", sub.Name).Logger(),
-		active:   map[*delivery]struct{}{},
 		freed:    make(chan struct{}, 1),
 		began:    time.Now(),
 		again:    make(chan error, 1),
@@ -147,118 +147,3 @@ func (r *runner) consume(ctx, handlers, term context.Context) error {
 }
 
 func (r *runner) durableName() string { return r.m.Names.durableName(r.sub.kind(), r.sub.Name) }
-
-// take holds a message, which from now on is kept alive until it is answered.
-func (r *runner) take(handlers context.Context, msg *pulled) {
-	if r.order != nil {
-		r.order.take(handlers, msg)
-		return
-	}
-	d := &delivery{r: r, msg: msg, startedAt: time.Now(), signs: r.signs(), stream: r.streamOf()}
-	r.mu.Lock()
-	// A request that was given up for lost may still be answered, and bring more than there is room for.
-	refused := r.stopped || len(r.waiting) >= (2+prefetchMost)*r.sub.Concurrency
-	if !refused {
-		r.active[d] = struct{}{}
-		r.waiting = append(r.waiting, d)
-		r.startLocked(handlers)
-	}
-	r.mu.Unlock()
-	if refused {
-		d.handBack()
-	}
-}
-
-// startLocked starts handlers in the order of their messages, as far as there are slots.
-func (r *runner) startLocked(handlers context.Context) {
-	r.nextSuspectLocked()
-	for r.busy < r.slotsLocked() && !r.stopped && len(r.waiting) > 0 {
-		if r.order != nil && (r.order.takeover != nil || !r.order.liveLocked()) {
-			return
-		}
-		d := r.waiting[0]
-		r.waiting = r.waiting[1:]
-		handlers := handlers
-		if r.order != nil {
-			if handlers = r.order.readyLocked(d); handlers == nil {
-				continue
-			}
-		}
-		r.busy++
-		r.running.Add(1)
-		r.assignLocked(task{d, handlers})
-	}
-}
-
-// release notes that a handler has ended: its slot is free, unless that was taken from it before. Its worker, if it is
-// left, takes the next one.
-func (r *runner) release(handlers context.Context, givenUp bool, w worker) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.restLocked(w)
-	if givenUp {
-		r.abandoned--
-		return
-	}
-	r.busy--
-	r.prefetch.handled++
-	r.startLocked(handlers)
-	r.tellFreed()
-}
-
-// giveUp takes the slot from a handler that does not return, if no more than Concurrency run
-// without one; beyond that they keep it.
-func (r *runner) giveUp(handlers context.Context) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.abandoned == r.sub.Concurrency {
-		return false
-	}
-	r.abandoned++
-	r.busy--
-	r.startLocked(handlers)
-	r.tellFreed()
-	return true
-}
-
-// stop starts no more handlers and hands back the messages waiting for a slot.
-func (r *runner) stop() {
-	r.mu.Lock()
-	r.stopped = true
-	r.dismissLocked()
-	r.mu.Unlock()
-	r.handBack(func(*delivery) bool { return true })
-}
-
-// handBack returns waiting messages to the server, the first ones up to one that is not meant.
-func (r *runner) handBack(meant func(*delivery) bool) {
-	if r.order != nil {
-		return // it gives up what it holds when no handler runs any more
-	}
-	r.mu.Lock()
-	n := 0
-	for n < len(r.waiting) && meant(r.waiting[n]) {
-		n++
-	}
-	back := r.waiting[:n]
-	r.waiting = r.waiting[n:]
-	r.mu.Unlock()
-	for _, d := range back {
-		d.handBack()
-	}
-	r.tellFreed()
-}
-
-// forget ends the watch over a delivery: its message was answered, or never will be.
-func (r *runner) forget(d *delivery) {
-	r.mu.Lock()
-	delete(r.active, d)
-	if r.suspect == d {
-		r.suspect = nil
-		r.nextSuspectLocked()
-	}
-	if r.order != nil {
-		r.order.forgetLocked(d)
-	}
-	r.mu.Unlock()
-}

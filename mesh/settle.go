@@ -29,19 +29,23 @@ const (
 type settled struct {
 	source  string // where the outcome goes; "" for nowhere
 	outcome Outcome
-	answer  func() error // acks, naks or terminates; then forgets the message
+	of      *delivery           // nil: there is no message to answer
+	answer  func(message) error // acks, naks or terminates
 }
 
 // A batch is the outcomes gathered for one source.
 type batch struct {
 	outcomes []Outcome
-	answers  []func() error
+	answers  []pendingAnswer
 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
 
 func (b *batch) add(s settled) {
-	b.outcomes, b.answers = append(b.outcomes, s.outcome), append(b.answers, s.answer)
+	b.outcomes = append(b.outcomes, s.outcome)
+	if s.of != nil {
+		b.answers = append(b.answers, pendingAnswer{s.of, s.answer})
+	}
 }
 
 // reuse ends the use of a batch, whose memory serves for the next one.
@@ -118,6 +122,10 @@ func (m *Mesh) collect(room int) (gathered map[string]*batch, open bool) {
 	tick := time.NewTicker(outcomeWait)
 	defer tick.Stop()
 	for n < outcomeBatch && size < room {
+		if len(m.outcomes) > 0 { // cheaper than a select with a timer
+			add(<-m.outcomes)
+			continue
+		}
 		select {
 		case s, open := <-m.outcomes:
 			if !open {
@@ -152,9 +160,11 @@ func (m *Mesh) storeOutcomes(ctx context.Context, source string, outcomes []Outc
 
 // answer acks, naks and terminates. While the connection is down the client refuses to;
 // an answer is worth keeping until it is back, since without one the handler runs again.
-func (m *Mesh) answer(ctx context.Context, answers []func() error) {
+func (m *Mesh) answer(ctx context.Context, answers []pendingAnswer) {
 	for _, answer := range answers {
-		m.persist(ctx, "answer message", answer)
+		if answer.send() != nil {
+			m.persist(ctx, "answer message", answer.send)
+		}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel"
 )
 
@@ -13,7 +12,7 @@ func idleDelivery() *delivery {
 	sub := OnRaw("orders", AnyType, func(context.Context, Delivery[[]byte]) error { return nil })
 	m := &Mesh{meters: newMeters()}
 	return &delivery{
-		r: &runner{m: m, sub: &sub, meters: m.meters.of(&sub)}, meta: &jetstream.MsgMetadata{NumDelivered: 1},
+		r: &runner{m: m, sub: &sub, meters: m.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
 		event: Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 	}
 }

@@ -61,8 +61,8 @@ type Subscription struct {
 	Title string
 	// MaxRetries for events that bring none of their own, see [Event]; default 10.
 	MaxRetries int
-	// Concurrency is how many handlers run at once in this process, and how many messages
-	// are fetched ahead; default 16, at most 10,000. Fetched messages are kept alive too.
+	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. As many messages
+	// again are fetched ahead and kept alive, and more while the handlers are fast.
 	Concurrency int
 	// Limit bounds the handlers of all processes together; default none.
 	Limit Limit

@@ -128,7 +128,7 @@ func (r *runner) startRound() {
 func (r *runner) hasRoom() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.stopped && r.prefetchLocked() >= r.leastPrefetchLocked()
+	return !r.stopped && r.hasRoomLocked()
 }
 
 // idle watches over a durable that has messages and delivers none though there is room for them, as

@@ -26,7 +26,7 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		return true
 	case len(r.suspects) >= maxSuspects:
 		r.mu.Unlock()
-		d.finish(handlers, settled{answer: func() error { return d.msg.NakWithDelay(r.sub.AckWait) }})
+		d.finish(handlers, settled{answer: nakAfter(r.sub.AckWait)})
 		return false
 	}
 	w := waitingSuspect{d, make(chan struct{})}
@@ -49,7 +49,7 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 		r.busy++ // the delivery's end releases a slot
 	}
 	r.mu.Unlock()
-	d.finish(handlers, settled{answer: d.msg.Nak})
+	d.finish(handlers, settled{answer: message.Nak})
 	return false
 }
 
