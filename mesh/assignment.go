@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/kv"
 )
 
 // An assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their code says.
@@ -26,7 +28,7 @@ type assignment struct {
 func assignmentKey(subscription string) string { return "assignment." + subscription }
 
 func (m *Mesh) assignment(ctx context.Context, subscription string) (a assignment, err error) {
-	_, _, err = m.checkpoints.get(ctx, assignmentKey(subscription), &a)
+	_, _, err = m.checkpoints.Load(ctx, assignmentKey(subscription), &a)
 	return a, err
 }
 
@@ -36,7 +38,7 @@ const noticeID = "assignment"
 
 // assign changes a subscription's assignment and tells its processes.
 func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assignment)) (assignment, error) {
-	a, err := change(ctx, m.checkpoints, assignmentKey(subscription), func(a *assignment, _ bool) bool {
+	a, err := kv.Change(ctx, m.checkpoints.Bucket, assignmentKey(subscription), func(a *assignment, _ bool) bool {
 		edit(a)
 		a.ID = uuid.NewString()
 		return true
@@ -44,7 +46,7 @@ func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assig
 	if err != nil {
 		return a, err
 	}
-	return a, m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(subscription, noticeID), Data: []byte("{}")})
+	return a, m.js.Store(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(subscription, noticeID), Data: []byte("{}")})
 }
 
 // notice wakes a subscription of this process if the subject is that of its notices.
@@ -60,7 +62,7 @@ func (m *Mesh) notice(subject string) {
 
 // unassign lets a subscription's code decide again which consumers it has.
 func (m *Mesh) unassign(ctx context.Context, subscription string) error {
-	_, err := change(ctx, m.checkpoints, assignmentKey(subscription), func(a *assignment, found bool) bool {
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, assignmentKey(subscription), func(a *assignment, found bool) bool {
 		a.ID, a.Lost, a.Gained = uuid.NewString(), nil, nil
 		return found
 	})

@@ -110,14 +110,8 @@ func (d *delivery) takeBack(handlers context.Context) {
 // base is a copy of the record, or a new one.
 func (d *delivery) base() *Record {
 	now := d.r.m.Now()
-	rec := &Record{
-		Status:  RecordStarted,
-		EventID: d.event.ID, Subscription: d.r.sub.Name, Source: d.event.Source,
-		Consumer: d.event.Consumer, EventType: d.event.Type,
-		AggregateType: d.event.AggregateType, AggregateID: d.event.AggregateID,
-		IdempotencyKey: d.event.IdempotencyKey, TraceID: d.event.TraceID,
-		RetryCount: d.event.Failures, MaxRetries: d.r.sub.retries(&d.event), CreatedAt: now,
-	}
+	rec := newRecord(&d.event, d.r.sub.Name, now)
+	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
 		rec.MaxRetries = d.r.sub.retries(&d.event) // an operator may not have known it
@@ -134,18 +128,11 @@ func (d *delivery) base() *Record {
 // next is the record after this attempt.
 func (d *delivery) next(f *Failure, took time.Duration) *Record {
 	rec := d.base()
-	rec.Starts = 0
 	attempt := Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.m.cfg.Instance, StartedAt: d.startedAt, Duration: took}
-	rec.NextRetryAt, rec.ErrorCode, rec.ErrorMessage, rec.Exhausted = time.Time{}, "", "", false
 	if f == nil {
-		rec.Status = RecordDispatched
 		attempt.ErrorMessage = clip(d.note, maxErrorText)
-		rec.add(attempt)
-		return rec
 	}
-	rec.FailWith(f, d.r.sub.Backoff)
-	attempt.ErrorCode, attempt.ErrorMessage = rec.ErrorCode, rec.ErrorMessage
-	rec.add(attempt)
+	rec.conclude(attempt, f, d.r.sub.Backoff)
 	return rec
 }
 

@@ -55,7 +55,7 @@ func unfinished(command string) error {
 // UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
 func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error) {
 	var j journal
-	_, _, err = m.checkpoints.get(ctx, journalKey, &j)
+	_, _, err = m.checkpoints.Load(ctx, journalKey, &j)
 	return j.Command, err
 }
 
@@ -63,7 +63,7 @@ func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error)
 // then, but its messages will be delivered.
 func (m *Mesh) RefuseMoving(ctx context.Context, consumer string) error {
 	var j journal
-	if _, _, err := m.checkpoints.get(ctx, journalKey, &j); err != nil || j.Plan == nil {
+	if _, _, err := m.checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
 		return err
 	}
 	if _, moving := j.Plan.Handled[consumer]; moving {
@@ -75,7 +75,7 @@ func (m *Mesh) RefuseMoving(ctx context.Context, consumer string) error {
 // refuseChanging refuses a subscription that a command has stopped, from the command's first write to its last.
 func (m *Mesh) refuseChanging(ctx context.Context, subscription string) error {
 	var j journal
-	_, _, err := m.checkpoints.get(ctx, journalKey, &j)
+	_, _, err := m.checkpoints.Load(ctx, journalKey, &j)
 	if _, stopped := j.Pauses[subscription]; stopped {
 		return unfinished(j.Command)
 	}
@@ -93,7 +93,7 @@ func (m *Mesh) changing(ctx context.Context, command string, do func(context.Con
 	}
 	defer unlock()
 	j := &journal{Command: command, Pauses: map[string]time.Time{}}
-	if _, _, err := m.checkpoints.get(ctx, journalKey, j); err != nil {
+	if _, _, err := m.checkpoints.Load(ctx, journalKey, j); err != nil {
 		return err
 	}
 	if j.Command != command {
@@ -135,12 +135,12 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 	me := uuid.NewString()
 	var first uint64
 	for since := time.Now(); ; {
-		revision, held, err := m.checkpoints.get(ctx, lockKey, new(string))
+		revision, held, err := m.checkpoints.Load(ctx, lockKey, new(string))
 		if err != nil {
 			return nil, nil, err
 		}
 		if !held || time.Since(since) > lockTime && revision == first {
-			if err = m.checkpoints.put(ctx, lockKey, me, revision); err == nil {
+			if err = m.checkpoints.Save(ctx, lockKey, me, revision); err == nil {
 				break
 			}
 		}
@@ -157,7 +157,7 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
 		for pauseFor(ctx, time.Second) == nil {
-			holder, err := change(ctx, m.checkpoints, lockKey, func(holder *string, _ bool) bool { return *holder == me })
+			holder, err := kv.Change(ctx, m.checkpoints.Bucket, lockKey, func(holder *string, _ bool) bool { return *holder == me })
 			if err == nil && holder == me {
 				expiry.Reset(lockTime * 2 / 3)
 			}

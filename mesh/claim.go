@@ -25,7 +25,7 @@ func ownerKey(consumer string) string    { return "owner." + consumer }
 
 // take claims a key. If the key has another holder, take returns that holder.
 func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
-	holder, err = change(ctx, f, key, func(c *claim, found bool) bool {
+	holder, err = kv.Change(ctx, f.Bucket, key, func(c *claim, found bool) bool {
 		taken = !found
 		if taken {
 			*c = want
@@ -50,7 +50,7 @@ func (f checkpoints) claim(ctx context.Context, kind, subscription string, consu
 		}
 	}
 	holders := make([]claim, len(keys))
-	if err := eachTogether(len(keys), func(i int) error { _, _, err := f.get(ctx, keys[i], &holders[i]); return err }); err != nil {
+	if err := eachTogether(len(keys), func(i int) error { _, _, err := f.Load(ctx, keys[i], &holders[i]); return err }); err != nil {
 		return err
 	}
 	var news []string
@@ -106,7 +106,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 	if m.restored {
 		return nil
 	}
-	_, whole, err := m.checkpoints.get(ctx, claimsKey, new(time.Time))
+	_, whole, err := m.checkpoints.Load(ctx, claimsKey, new(time.Time))
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 				return err
 			}
 		}
-		if _, err := change(ctx, m.checkpoints, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
+		if _, err := kv.Change(ctx, m.checkpoints.Bucket, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 // Its durable may be away for the moment.
 func (m *Mesh) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 	var c claim
-	if _, _, err := m.checkpoints.get(ctx, ownerKey(consumer), &c); err != nil {
+	if _, _, err := m.checkpoints.Load(ctx, ownerKey(consumer), &c); err != nil {
 		return "", err
 	}
 	return c.Subscription, nil

@@ -25,7 +25,7 @@ func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
 	m.log = zerolog.New(&log)
 	runs := func(name string, since time.Duration, retries int) {
 		p := roster.Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []roster.Subscribed{{Name: "orders", MaxRetries: retries}}}
-		if err := m.checkpoints.put(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
+		if err := m.checkpoints.Save(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
 			t.Fatal(err)
 		}
 		m.warnOfClashes(t.Context(), p)

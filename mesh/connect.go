@@ -94,11 +94,3 @@ const (
 	jsAPI          = jetstream.DefaultAPIPrefix
 	publishTimeout = natsconn.PublishTimeout
 )
-
-func (m *Mesh) request(ctx context.Context, subject string, data []byte) (*nats.Msg, error) {
-	return m.js.Request(ctx, subject, data)
-}
-
-func (m *Mesh) publish(ctx context.Context, msg *nats.Msg) error { return m.js.Store(ctx, msg) }
-
-func streamFull(err error) bool { return natsconn.StreamFull(err) }

@@ -51,7 +51,7 @@ func (m *Mesh) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) 
 		}
 		if text := percentEncode(string(data)); len(text) <= deadAttemptsBytes {
 			set(hdrDeadAttempts, text)
-			return m.publish(ctx, msg)
+			return m.js.Store(ctx, msg)
 		}
 		short = short[1:] // "[]" is short enough
 	}

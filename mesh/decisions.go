@@ -91,7 +91,7 @@ func (m *Mesh) openDecision(ctx context.Context, w decisionsWire) error {
 	if err != nil {
 		return fmt.Errorf("mesh: encode decisions: %w", err)
 	}
-	return m.publish(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
+	return m.js.Store(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
 // decisionsWire is the stored form: one decision, or a batch of them.

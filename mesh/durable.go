@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/natsconn"
 )
 
@@ -74,7 +75,7 @@ func (r *runner) bind(ctx context.Context) error {
 func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
 	checkpoint := new(Checkpoint)
-	switch _, found, err := r.m.checkpoints.get(ctx, want.Durable, checkpoint); {
+	switch _, found, err := r.m.checkpoints.Load(ctx, want.Durable, checkpoint); {
 	case err != nil:
 		return nil, err
 	case checkpoint.RenamedTo != "":
@@ -153,7 +154,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		return nil, err
 	}
 	d, _ := durableOf(c.CachedInfo())
-	_, err = change(ctx, r.m.checkpoints, want.Durable, func(f *Checkpoint, _ bool) bool {
+	_, err = kv.Change(ctx, r.m.checkpoints.Bucket, want.Durable, func(f *Checkpoint, _ bool) bool {
 		f.set(d, stream.CachedInfo())
 		return true
 	})

@@ -27,7 +27,7 @@ func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done En
 	}
 	for _, name := range append(former, subscription) {
 		var c claim
-		if _, taken, err := m.checkpoints.get(ctx, nameKey(name), &c); err != nil {
+		if _, taken, err := m.checkpoints.Load(ctx, nameKey(name), &c); err != nil {
 			return done, err
 		} else if taken && name != subscription {
 			continue // another subscription has the name now

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
 )
 
@@ -79,7 +80,7 @@ func (g *Gap) join(o Gap) {
 // Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
 func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 	var f Checkpoint
-	_, _, err := m.checkpoints.get(ctx, m.Names.TapDurable(subscription), &f)
+	_, _, err := m.checkpoints.Load(ctx, m.Names.TapDurable(subscription), &f)
 	return f.Gaps, err
 }
 
@@ -117,7 +118,7 @@ func (m *Mesh) NoteTrim(ctx context.Context, before uint64, consumers ...string)
 func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, before uint64) error {
 	var g Gap
 	var fault error
-	_, err := change(ctx, m.checkpoints, d.Name, func(f *Checkpoint, found bool) bool {
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, d.Name, func(f *Checkpoint, found bool) bool {
 		if !found || !f.of(stream.CachedInfo()) {
 			f.set(d, stream.CachedInfo())
 		}
@@ -234,7 +235,7 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 // MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
 // that lie within it are closed for that consumer.
 func (m *Mesh) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
-	_, err := change(ctx, m.checkpoints, m.Names.TapDurable(subscription), func(f *Checkpoint, found bool) (changed bool) {
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.TapDurable(subscription), func(f *Checkpoint, found bool) (changed bool) {
 		f.Gaps = slices.Clone(f.Gaps)
 		for i := range f.Gaps {
 			g := &f.Gaps[i]

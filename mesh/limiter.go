@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"jetmesh/internal/kv"
 )
 
 // A Limit bounds the handlers of a subscription in all its processes together. Zero means no bound. An event that waits for the
@@ -178,7 +180,7 @@ func (l *limiter) demand() limitUser {
 func (l *limiter) reserve(ctx context.Context, me limitUser) (n int, first time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	_, err = change(ctx, l.r.m.checkpoints, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+	_, err = kv.Change(ctx, l.r.m.checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.m.Now()
 		if !l.justReturned() {
 			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > l.r.sub.AckWait })

@@ -33,8 +33,8 @@ type Config struct {
 	// looks at whether it still delivers; default 10s. An idle durable is checked only every sixth interval.
 	CheckpointInterval time.Duration
 	Topology           Topology // sizes; a zero size is not compared with what exists
-	// Role is the kind of NATS user that the connection has. Streams that only other roles use are not looked up, since the user may
-	// have no right to. Default: for Run the handler, for a relay on this mesh the relay, for all else the admin, who uses them all.
+	// Role is the kind of NATS user that the connection has. [Mesh.CheckRights] checks its permissions, and only the admin
+	// changes streams. Default: for Run the handler, for a relay on this mesh the relay, for all else the admin.
 	Role Role
 	// CreateStreams lets Run, and a relay on this mesh, create streams and buckets that do not exist, at their start and
 	// when they are lost with a server's disk. Otherwise a user with that permission must create them ([Mesh.ApplyTopology]).

@@ -33,7 +33,7 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 	}
 	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
 	// handle the whole stream again.
-	_, err := change(ctx, m.checkpoints, m.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Floor; return !found })
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Floor; return !found })
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h
 			return nil
 		}
 		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)
-		if err := m.publish(ctx, e.Message(m.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
+		if err := m.js.Store(ctx, e.Message(m.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
 			return err
 		}
 		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil { // at once: the command may be repeated after the dedupe window

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/kv"
 )
 
 // MaxPause bounds a pause, so that a forgotten pause ends by itself.
@@ -53,7 +55,7 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 		return s, err
 	}
 	// The checkpoint first: a durable that is made again between the two is paused by it.
-	_, err = change(ctx, m.checkpoints, durable, func(f *Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, found bool) bool {
 		changed := found && !f.PausedUntil.Equal(until)
 		f.PausedUntil = until
 		return changed
@@ -71,7 +73,7 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 	for range 10 {
 		var f, now Checkpoint
-		if _, found, err := m.checkpoints.get(ctx, durable, &f); err != nil || !found {
+		if _, found, err := m.checkpoints.Load(ctx, durable, &f); err != nil || !found {
 			return err
 		}
 		var err error
@@ -86,7 +88,7 @@ func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 		if err != nil {
 			return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
 		}
-		if _, _, err := m.checkpoints.get(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
+		if _, _, err := m.checkpoints.Load(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
 			return err
 		}
 	}

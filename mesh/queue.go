@@ -33,7 +33,7 @@ func (m *Mesh) Destination(ctx context.Context, name string) (SubscriptionState,
 
 func (m *Mesh) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
 	if strings.HasPrefix(name, QueuePrefix) && validName(name, maxConsumer) {
-		_, found, err = m.checkpoints.get(ctx, kv.QueueKey(name), &q)
+		_, found, err = m.checkpoints.Load(ctx, kv.QueueKey(name), &q)
 	}
 	return q, found, err
 }
@@ -76,7 +76,7 @@ func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (Subs
 	if queue.Queue == nil {
 		return s, err
 	}
-	*queue.Queue, err = change(ctx, m.checkpoints, kv.QueueKey(name), func(q *Queue, found bool) bool {
+	*queue.Queue, err = kv.Change(ctx, m.checkpoints.Bucket, kv.QueueKey(name), func(q *Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
 	})

@@ -8,6 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/natsconn"
 )
 
 // A QueueHandler says how the events of one [Queue] are handled.
@@ -116,26 +118,18 @@ func (m *Mesh) recordQueued(ctx context.Context, d *Queued, rec *Record, revisio
 	e := &d.Event
 	room := rec != nil || m.ledger.takesNew(ctx, m.log)
 	if rec == nil {
-		rec = &Record{
-			EventID: e.ID, Subscription: d.Queue, Source: e.Source, Consumer: e.Consumer, EventType: e.Type, AggregateType: e.AggregateType,
-			AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, CreatedAt: m.Now(),
-		}
+		rec = newRecord(e, d.Queue, m.Now())
 	}
-	rec.Generation, rec.MaxRetries, rec.UpdatedAt, rec.Starts = e.Generation, d.Handler.MaxRetries, m.Now(), 0
-	rec.Status, rec.NextRetryAt, rec.ErrorCode, rec.ErrorMessage, rec.Exhausted = RecordDispatched, time.Time{}, "", "", false
-	if f != nil {
-		rec.FailWith(f, d.Handler.Backoff)
-		a.ErrorCode, a.ErrorMessage = rec.ErrorCode, rec.ErrorMessage
-	}
-	rec.add(a)
+	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.Handler.MaxRetries, m.Now()
+	rec.conclude(a, f, d.Handler.Backoff)
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
 		_, err := m.ledger.put(ctx, rec, revision)
-		if streamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
-			rec.Attempts = []Attempt{a}
+		if natsconn.StreamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
+			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
 			return err
 		}
-		if changed, room = errors.Is(err, ErrConflict), !streamFull(err); changed || !room {
+		if changed, room = errors.Is(err, ErrConflict), !natsconn.StreamFull(err); changed || !room {
 			return nil
 		}
 		return err

@@ -102,7 +102,7 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 		if i < len(sequences)-1 {
 			err = o.r.m.nc.Publish(subject, nakBody)
 		} else {
-			_, err = o.r.m.request(ctx, subject, nakBody)
+			_, err = o.r.m.js.Request(ctx, subject, nakBody)
 		}
 		if err != nil {
 			return err

@@ -112,7 +112,21 @@ func (r *Record) overtook(attempt int, instance string) bool {
 		slices.ContainsFunc(r.Attempts, func(a Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }
 
-func (r *Record) add(a Attempt) {
+func newRecord(e *Event, subscription string, now time.Time) *Record {
+	return &Record{
+		Status: RecordStarted, EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
+		AggregateType: e.AggregateType, AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, CreatedAt: now,
+	}
+}
+
+// conclude adds an attempt that has ended, at a durable or a queue. f is nil for a success.
+func (r *Record) conclude(a Attempt, f *Failure, b Backoff) {
+	r.Status, r.Starts, r.NextRetryAt = RecordDispatched, 0, time.Time{}
+	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false
+	if f != nil {
+		r.FailWith(f, b)
+		a.ErrorCode, a.ErrorMessage = r.ErrorCode, r.ErrorMessage
+	}
 	r.Attempts = append(r.Attempts, a)
 	if n := len(r.Attempts); n > keptAttempts {
 		r.Attempts = r.Attempts[n-keptAttempts:]

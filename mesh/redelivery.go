@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"jetmesh/internal/natsconn"
 )
 
 // A redelivered event may already have a result in its failure record.
@@ -131,10 +133,10 @@ func (d *delivery) put(ctx context.Context, rec *Record) (result putResult) {
 			result, d.record, d.revision = putStored, rec, revision
 		case errors.Is(err, ErrConflict):
 			result = putChanged
-		case streamFull(err) && len(rec.Attempts) > 1:
+		case natsconn.StreamFull(err) && len(rec.Attempts) > 1:
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full stream takes what is no larger than what it replaces
 			return err
-		case streamFull(err):
+		case natsconn.StreamFull(err):
 			result = putNoRoom
 			l.refused(d.r.m.log)
 		default:

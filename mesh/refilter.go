@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/kv"
 )
 
 // RefilterOptions of [Mesh.RefilterSubscription].
@@ -80,7 +82,7 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 	if err != nil {
 		return 0, err
 	}
-	checkpoint, err = change(ctx, m.checkpoints, durable, func(f *Checkpoint, _ bool) bool {
+	checkpoint, err = kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
 		f.Subscription, f.Kind, f.Consumers = name, s.Kind, consumers
 		f.StreamCreated, f.Seq, f.At = stream.CachedInfo().Created, place, stream.CachedInfo().TimeStamp
 		return true

@@ -63,7 +63,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 			return err
 		}
 	}
-	checkpoint, err := change(ctx, m.checkpoints, oldDurable, func(f *Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
+	checkpoint, err := kv.Change(ctx, m.checkpoints.Bucket, oldDurable, func(f *Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
 	checkpoint.Renames = append(checkpoint.Renames, Rename{From: from, At: time.Now()})
-	_, err = change(ctx, m.checkpoints, m.Names.durableName(old.Kind, to), func(f *Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, m.checkpoints.Bucket, m.Names.durableName(old.Kind, to), func(f *Checkpoint, found bool) bool {
 		if !found {
 			*f = checkpoint
 		}
@@ -173,7 +173,7 @@ func (m *Mesh) copyReplays(ctx context.Context, stream jetstream.Stream, next, b
 		if from == to { // the server may remember the first one's
 			id += fmt.Sprintf("#%d", msg.Sequence)
 		}
-		return m.publish(ctx, e.Message(m.Names.ReplaySubject(to, e.Consumer, e.Type), id))
+		return m.js.Store(ctx, e.Message(m.Names.ReplaySubject(to, e.Consumer, e.Type), id))
 	})
 }
 
@@ -200,7 +200,7 @@ func (m *Mesh) formerNames(ctx context.Context, subscription string) ([]string, 
 	var names []string
 	for _, kind := range []string{KindOwner, KindTap} {
 		var f Checkpoint
-		if _, _, err := m.checkpoints.get(ctx, m.Names.durableName(kind, subscription), &f); err != nil {
+		if _, _, err := m.checkpoints.Load(ctx, m.Names.durableName(kind, subscription), &f); err != nil {
 			return nil, err
 		}
 		for _, r := range f.Renames {

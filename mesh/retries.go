@@ -13,7 +13,7 @@ import (
 // noteRetries stores the subscription's number where it is another one.
 func (r *runner) noteRetries(ctx context.Context) {
 	want := r.sub.retries(new(Event))
-	_, err := change(ctx, r.m.checkpoints, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
+	_, err := kv.Change(ctx, r.m.checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want
 		return !same
@@ -29,7 +29,7 @@ func (m *Mesh) Retries(ctx context.Context, subscription string, maxRetries int)
 		return MaxRetries(maxRetries), nil
 	}
 	n := defaultMaxRetries
-	_, _, err := m.checkpoints.get(ctx, kv.RetriesKey(subscription), &n)
+	_, _, err := m.checkpoints.Load(ctx, kv.RetriesKey(subscription), &n)
 	return n, err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/retry"
 )
 
@@ -175,7 +176,7 @@ func reportKey(subscription, instance string) string {
 
 func (m *Mesh) report(ctx context.Context, subscription string, r stopReport) error {
 	r.Instance = m.cfg.Instance
-	_, err := change(ctx, m.checkpoints, reportKey(subscription, KeyToken(r.Instance)), func(stored *stopReport, _ bool) bool { *stored = r; return true })
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, reportKey(subscription, KeyToken(r.Instance)), func(stored *stopReport, _ bool) bool { *stored = r; return true })
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/kv"
 	"jetmesh/internal/roster"
 )
 
@@ -66,7 +67,7 @@ func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wa
 		if _, err := m.js.UpdateConsumer(ctx, m.Names.EventsStream(), cfg); err != nil {
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
 		}
-		_, err = change(ctx, m.checkpoints, cfg.Durable, func(f *Checkpoint, found bool) bool { f.Ordered = ordered; return found })
+		_, err = kv.Change(ctx, m.checkpoints.Bucket, cfg.Durable, func(f *Checkpoint, found bool) bool { f.Ordered = ordered; return found })
 		return err
 	})
 }

@@ -154,7 +154,7 @@ func (m *Mesh) storeOutcomes(ctx context.Context, source string, outcomes []Outc
 		return false
 	}
 	return m.persist(ctx, "store outcomes", func() error {
-		return m.publish(ctx, &nats.Msg{Subject: m.Names.OutcomeSubject(source), Data: data})
+		return m.js.Store(ctx, &nats.Msg{Subject: m.Names.OutcomeSubject(source), Data: data})
 	})
 }
 

@@ -133,7 +133,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 	s, err := m.Subscription(ctx, name)
 	if errors.Is(err, ErrNoSubscription) {
 		var c claim // of one that never got as far as a durable
-		_, claimed, getErr := m.checkpoints.get(ctx, nameKey(name), &c)
+		_, claimed, getErr := m.checkpoints.Load(ctx, nameKey(name), &c)
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
@@ -201,7 +201,7 @@ func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) er
 
 // checkpointNow stores where a durable stands and returns that.
 func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Checkpoint, error) {
-	return change(ctx, m.checkpoints, durable, func(f *Checkpoint, _ bool) bool {
+	return kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
 		stream, err := m.js.Stream(ctx, m.Names.EventsStream())
 		if err != nil {
 			return false

@@ -47,7 +47,7 @@ func (r *runner) supervise(ctx context.Context) {
 func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	name := r.durableName()
 	var checkpoint Checkpoint
-	revision, _, err := r.m.checkpoints.get(ctx, name, &checkpoint)
+	revision, _, err := r.m.checkpoints.Load(ctx, name, &checkpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if !moved && next.Ahead == nil && checkpoint.Ahead == nil {
 		return info, nil
 	}
-	err = r.m.checkpoints.put(ctx, name, next, revision)
+	err = r.m.checkpoints.Save(ctx, name, next, revision)
 	switch {
 	case errors.Is(err, ErrConflict): // another process has just done it
 		return info, nil

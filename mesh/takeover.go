@@ -130,7 +130,7 @@ func (o *order) shorten(ctx context.Context, d *takeover, info *jetstream.Consum
 	due := d == o.takeover && time.Since(d.since) >= d.grace
 	if recount {
 		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
-		due = due && len(o.r.active) == 0 && min(time.Since(d.recalled), time.Since(o.again)) > recountAfter<<min(d.recalls-1, 5)
+		due = due && len(o.r.active) == 0 && min(time.Since(d.recalled), time.Since(o.again)) > retry.Delay(d.recalls, recountAfter, 32*recountAfter)
 	}
 	if due && recount {
 		d.foreign, d.pending, d.upTo, d.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer

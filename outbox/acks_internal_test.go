@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/natstest"
 )
 
@@ -130,7 +131,7 @@ func TestAnswersOfServersAreUnderstood(t *testing.T) {
 		got, err := a.parse(&nats.Msg{Data: []byte(data)})
 		switch {
 		case want == nil:
-			if err == nil || streamFull(err) != (data[:min(len(data), 8)] == `{"error"`) {
+			if err == nil || natsconn.StreamFull(err) != (data[:min(len(data), 8)] == `{"error"`) {
 				t.Errorf("%s: %+v, %v", data, got, err)
 			}
 		case err != nil || *got != *want:

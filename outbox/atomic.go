@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -140,7 +141,7 @@ func (p *pace) refused(err error, now time.Time) {
 	}
 	p.never = p.never || atomicDisabled(err)
 	if p.batches { // those that were on the way with it tell nothing new
-		p.pause = min(max(2*p.pause, refusedFor), trialEvery)
+		p.pause = retry.Next(p.pause, refusedFor, trialEvery)
 		p.change(false)
 	}
 	p.ways[1] = way{0, now}

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // aboveHighWater reports that the stream is filled so far that it keeps less for late taps.
@@ -60,7 +62,7 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 	}
 	for tap, replay := range replays {
 		switch err := t.s.m.MoveReplays(ctx, tap, replay, below); {
-		case streamFull(err):
+		case natsconn.StreamFull(err):
 			return until, nil
 		case err != nil:
 			return until, err

@@ -11,6 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/logging"
+	"jetmesh/internal/natsconn"
+	"jetmesh/internal/retry"
 )
 
 // A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
@@ -310,7 +312,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 			return nil
 		}
 	}
-	if streamFull(err) {
+	if natsconn.StreamFull(err) {
 		select {
 		case p.streamFull <- struct{}{}:
 		default:
@@ -321,7 +323,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
 		p.warnedAt = now
 		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be published, trying again")
 	}
-	p.again(it, min(50*time.Millisecond<<min(it.tries-1, 6), 2*time.Second))
+	p.again(it, retry.Delay(it.tries, 50*time.Millisecond, 2*time.Second))
 	return nil
 }
 

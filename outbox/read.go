@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/retry"
 )
 
 // A frontier says how far the table has been read. The reader advances it, and the sweep follows.
@@ -130,7 +132,7 @@ func (p *pacer) wait() time.Duration {
 
 func (p *pacer) done(took time.Duration, found bool) {
 	p.last = time.Now()
-	p.pause = min(2*max(p.pause, minLook), p.most)
+	p.pause = retry.Next(p.pause, 2*minLook, p.most)
 	if found {
 		p.pause = minLook
 	}

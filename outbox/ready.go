@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // After a failed write to its disk, NATS stores nothing more in that stream until it is restarted. It stays connected and answers
@@ -47,7 +49,7 @@ func (u *unstored) acked() {
 
 func (u *unstored) failed(err error, grace time.Duration) {
 	// A server that does answer uses the code of a full stream.
-	if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !(streamFull(err) && strings.Contains(err.Error(), "no space left")) {
+	if !errors.Is(err, jetstream.ErrAsyncPublishTimeout) && !(natsconn.StreamFull(err) && strings.Contains(err.Error(), "no space left")) {
 		return
 	}
 	next := failureRun{time.Now(), time.Now()}

@@ -37,12 +37,6 @@ func refusedItself(err error) bool {
 	return errors.As(err, &api) && (api.ErrorCode == 10054 || api.ErrorCode == 10097) // message, header exceeds the maximum
 }
 
-// streamFull recognises that the stream has no room: the relay waits, and no attempt is counted.
-func streamFull(err error) bool {
-	var api *jetstream.APIError
-	return errors.As(err, &api) && api.ErrorCode == 10077
-}
-
 // park fails a row that can never be published, so that it blocks no other row. Like every failure that is
 // no handler's, it goes into the record first.
 func (p *publisher) park(ctx context.Context, it *item, why error) error {
