@@ -9,7 +9,7 @@ import (
 // inFlightRowsMost is how many events may be published and neither settled nor marked before some are marked at once, and awaitedMost
 // how many before no more are published: a relay publishes faster than it marks.
 const (
-	inFlightRowsMost = 50_000
+	inFlightRowsMost = 30_000
 	awaitedMost      = inFlightRowsMost + 10_000
 )
 
