@@ -31,9 +31,9 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 		work = work || it.publish
 		r.advance(it.seq)
 	}
-	if got.more && work {
+	if got.more && work && got.bytes <= readBytes/2 { // two full reads would take too much memory
 		r.startPrefetch(ctx)
-	} else if got.more {
+	} else if got.more && !work {
 		if err := r.skip(ctx); err != nil {
 			return 0, false, err
 		}

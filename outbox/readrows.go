@@ -66,6 +66,7 @@ type rowQuery struct {
 // rowsRead is the result of a rowQuery.
 type rowsRead struct {
 	items []*item
+	bytes int  // of their payloads
 	more  bool // a bound cut the rows off
 	large bool // a full read of payloads like one of these would exceed readBytes
 }
@@ -103,14 +104,13 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 	if q.first != nil {
 		q.first(batch)
 	}
-	bytes := 0
 	batch.Queue(s.cfg.Schema.sql(q.statement()), append([]any{q.most}, q.args...)...).Query(func(rows pgx.Rows) error {
 		var row itemRow
 		_, err := pgx.ForEachRow(rows, row.targets(), func() error {
 			it, err := row.item(rows.RawValues(), s.sourceID)
 			got.items = append(got.items, it)
 			got.large = got.large || int(row.size.Int32) > readBytes/q.most
-			bytes += int(row.size.Int32)
+			got.bytes += int(row.size.Int32)
 			return err
 		})
 		return err
@@ -122,7 +122,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		q.large = true
 		return s.readRows(ctx, q)
 	}
-	got.more = len(got.items) == q.most || bytes >= readBytes
+	got.more = len(got.items) == q.most || got.bytes >= readBytes
 	return got, nil
 }
 

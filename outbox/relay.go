@@ -54,7 +54,7 @@ type RelayConfig struct {
 
 const (
 	ackTimeout    = 10 * time.Second // what an answer of the server is waited for
-	bytesInFlight = 16 << 20
+	bytesInFlight = 8 << 20
 )
 
 // A Relay publishes an outbox's committed events, and settles its rows by the outcomes that come back.
