@@ -19,7 +19,7 @@
 //
 // A row is pending until it is known to be published, and dispatching until its owner's
 // outcome arrives. Marking is lazy: only a row that is unsettled after twice the time in which events
-// are settled now, from 200 ms to 5 s, is marked, so most go from pending to dispatched with one update. A retry that
+// are settled now, from 200 ms to 5 s (under load always 5 s), is marked, so most go from pending to dispatched with one update. A retry that
 // runs leaves its row failed until it ends. An outcome applies only if its generation and
 // attempt are higher than the row's.
 //
