@@ -156,11 +156,16 @@ func (s *settings) relayEvents(ctx context.Context, pool *pgxpool.Pool, topology
 
 // ballast is untouched memory: it is not resident, but raises the garbage collector's target. A relay's heap is only a few
 // megabytes, so collections would otherwise take a fifth of its time. GOGC or GOMEMLIMIT, if set, take precedence.
-func ballast() []byte {
+func ballast() [][]byte {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil
 	}
-	return make([]byte, 64<<20)
+	// In pieces: Go clears a whole allocation, which makes it resident, if any of its pages was used before.
+	pieces := make([][]byte, 40)
+	for i := range pieces {
+		pieces[i] = make([]byte, 1<<20)
+	}
+	return pieces
 }
 
 func registerTopology(flags *pflag.FlagSet, t *mesh.Topology) {
