@@ -230,7 +230,7 @@ const where = `(() => {
   const wanted = %s, said = (e) => [e.innerText, e.getAttribute('aria-label'), e.title].map((s) => (s || '').replace(/\s+/g, ' ').trim())
   const all = [...(document.querySelector('dialog[open]') || document).querySelectorAll('a, button, summary, label, input, [role=option]')]
   const e = all.find((e) => said(e).includes(wanted) && e.checkVisibility()) || all.find((e) => said(e).some((s) => s.startsWith(wanted)) && e.checkVisibility())
-  if (!e || e.disabled) return null
+  if (!e || e.disabled || e.ariaDisabled === 'true') return null
   e.scrollIntoView({ block: 'center' })
   const r = e.getClientRects()[0], x = r.x + r.width / 2, y = r.y + r.height / 2, top = document.elementFromPoint(x, y)
   return top && (e.contains(top) || top.contains(e)) ? [x, y] : null
@@ -249,7 +249,7 @@ const listen = `(() => {
   window.met = false
   addEventListener('click', (click) => {
     const e = click.target.closest('a, button, summary, label, input, [role=option]')
-    window.met = !!e && said(e).some((s) => s.startsWith(%s))
+    window.met = !!e && e.ariaDisabled !== 'true' && said(e).some((s) => s.startsWith(%s))
   }, { capture: true, once: true })
   return true
 })()`

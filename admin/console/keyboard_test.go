@@ -31,7 +31,11 @@ func TestDialogsByKeyboard(t *testing.T) {
 		b.open(c.path)
 		b.await(c.opener, func() bool { return eval[[]float64](b, where, c.opener) != nil })
 		b.tabTo(c.opener)
-		b.keys(kb.Enter)
+		b.await(c.opener+" to be enabled", func() bool {
+			eval[bool](b, listen, c.opener)
+			b.keys(kb.Enter)
+			return eval[bool](b, `window.met || `+inside)
+		})
 		b.await(c.opener+" to open a dialog", func() bool { return eval[bool](b, inside) })
 		for range 12 {
 			b.keys(kb.Tab)
