@@ -359,9 +359,13 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	if doc, err := s.Jobs.pause(t.Context(), begun.Id, true); err != nil || (&service{Service: s}).jobOf(doc).State != statePaused {
 		t.Errorf("%+v, %v", doc, err)
 	}
-	meshtest.Await(t, "the worker to hear of it", func() bool {
-		doc, _, err := s.Jobs.load(t.Context(), begun.Id)
-		return err == nil && doc.Paused && doc.Partly == 9
+	_, paused, err := s.Jobs.load(t.Context(), begun.Id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the worker to store the job after the pause", func() bool {
+		doc, revision, err := s.Jobs.load(t.Context(), begun.Id)
+		return err == nil && revision > paused && doc.Paused && doc.Partly == 9
 	})
 	close(halt)
 	meshtest.Await(t, "the job to be free", func() bool {
