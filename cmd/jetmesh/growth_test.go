@@ -50,6 +50,8 @@ func checkGrowth(t *testing.T, within time.Duration) {
 				switch what {
 				case "process_resident_memory_bytes":
 					room = max(16<<20, before[what]/10)
+				case "process_open_fds":
+					room = 12 // pools open their connections on demand
 				case "series":
 					room = 20 // of a kind of failure that was not met before
 				}
