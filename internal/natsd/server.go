@@ -166,7 +166,13 @@ const readyWithin = 30 * time.Second
 
 func run(opts *server.Options, log *logger) (*server.Server, error) {
 	if !opts.DontListen && opts.Port > 0 { // the server's own words for it are unclear
-		l, err := net.Listen("tcp", net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port)))
+		address := net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port))
+		l, err := net.Listen("tcp", address)
+		// A child that is being started holds a copy of a stopped server's listener until its exec.
+		for tries := 0; err != nil && tries < 20; tries++ {
+			time.Sleep(50 * time.Millisecond)
+			l, err = net.Listen("tcp", address)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot listen: %w (is another NATS server running? choose another port)", err)
 		}
