@@ -227,7 +227,7 @@ func TestEventIsShownAsItsSubscriptionHasIt(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	sub := panicking("orders")
 	sub.MaxRetries = 300
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(sub)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)

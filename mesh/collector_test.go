@@ -114,7 +114,7 @@ func TestEventsMakeNoSeries(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	s := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	s.Backoff, s.AwaitHandler = mesh.Backoff{Base: time.Hour, Cap: time.Hour}, 1
+	s.Backoff, s.AwaitHandler = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}, 1
 	p := e.handle(s, mesh.OnRaw("mails", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	before := 0
 	const types = 2000

@@ -151,7 +151,7 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 			if c.code == mesh.CodeTimeout {
 				sub.Timeout = 100 * time.Millisecond
 			}
-			sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+			sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 			sub.AwaitHandler = 1
 			e := &env{t: t, Names: e.Names, js: e.js, source: e.source, connect: e.connect}
 			p := e.handle(sub)

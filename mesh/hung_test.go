@@ -49,7 +49,7 @@ func TestHandlerThatIgnoresItsTimeoutIsGivenUpAndOthersGoOn(t *testing.T) {
 	h, succeed := script()
 	fn, _, release := hung(t, succeed)
 	sub := orders(fn)
-	sub.Concurrency, sub.Timeout, sub.Backoff = 2, 100*time.Millisecond, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Concurrency, sub.Timeout, sub.Backoff = 2, 100*time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	p := e.handle(sub)
 	bad := e.publishBad(2) // both slots
 	good := e.publishMany(20, "orders")
@@ -86,7 +86,7 @@ func TestMoreHungHandlersThanAreTolerated(t *testing.T) {
 	fn, started, release := hung(t, succeed)
 	short := func(s *mesh.Subscription) { s.AckWait = ackWait }
 	sub := with(orders(fn), short)
-	sub.Concurrency, sub.Timeout, sub.Backoff = 1, time.Millisecond, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Concurrency, sub.Timeout, sub.Backoff = 1, time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	sick := e.handle(sub)
 	left := map[string]bool{}
 	for _, ev := range e.publishBad(3) {

@@ -131,7 +131,7 @@ func TestBlockedAggregateWithManyFollowers(t *testing.T) {
 		}
 		return nil
 	}))
-	sub.AckWait, sub.Backoff = 30*time.Second, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.AckWait, sub.Backoff = 30*time.Second, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	p := e.handle(sub)
 	head := e.eventOf("blocked")
 	head.Payload = []byte("1")

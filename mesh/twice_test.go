@@ -34,7 +34,7 @@ func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
 					<-end
 					return result
 				})
-				sub.Concurrency, sub.AckWait, sub.Backoff = 1, ackWait, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+				sub.Concurrency, sub.AckWait, sub.Backoff = 1, ackWait, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 				return started, end, e.handle(sub)
 			}
 			signs, err := e.js.Conn().SubscribeSync("$JS.ACK.>")
@@ -94,7 +94,7 @@ func TestFailureOfARunThatLostTheServerIsNotRecorded(t *testing.T) {
 		<-end
 		return errBoom
 	})
-	sub.Concurrency, sub.Backoff = 1, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Concurrency, sub.Backoff = 1, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	first := e.handle(sub)
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
 	ev := e.publishMany(2, "orders")[0] // one to run and one to wait: this process asks for no more

@@ -29,7 +29,7 @@ func TestHandlersShareGoroutines(t *testing.T) {
 		return nil
 	})
 	sub.Concurrency = 2
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	p := e.handle(sub)
 	const events = 20
 	for i := range events {

@@ -43,7 +43,7 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 		}
 		return nil
 	})
-	s.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(s)
 	list := events("orders", 6)
 	list[0].AggregateID, list[1].AggregateID = "fails", "dies"

@@ -239,7 +239,7 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 			if c.code == mesh.CodeTimeout {
 				sub.Timeout = 8 * time.Second // in which the replay must succeed
 			}
-			sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour} // to look at it in peace
+			sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour} // to look at it in peace
 			m, _ := env.Handle(sub)
 			order := meshtest.Event(consumer)
 			order.IdempotencyKey = consumer

@@ -29,7 +29,7 @@ func (h *switchable) on(consumer string) mesh.Subscription {
 		}
 		return nil
 	})
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	return sub
 }
 

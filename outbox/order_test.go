@@ -274,7 +274,7 @@ func (s *sink) blockedByBad() mesh.Subscription {
 		}
 		return s.handle(ctx, d)
 	})
-	sub.Ordered, sub.Backoff = true, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Ordered, sub.Backoff = true, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	return sub
 }
 

@@ -270,7 +270,7 @@ func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
 	sub := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") })
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	_, stop := env.Handle(sub)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	row := env.AwaitStatus(id, outbox.StatusFailed)

@@ -342,7 +342,7 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	never := mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	never := mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	type handler = func(context.Context, mesh.Delivery[[]byte]) error
 	cases := []struct {
 		consumer  string

@@ -65,7 +65,7 @@ func drillMain(url, down string) error {
 		}
 		return nil
 	})
-	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	m.Handle(sub)
 	return m.Run(ctx)
 }
