@@ -59,6 +59,9 @@ func (s *session) beginWith(ctx context.Context, sql string, args []any) *firstR
 
 // beginWithBatch returns the results of the queries. With neither results nor an error they have not run, and must be sent by themselves.
 func (s *session) beginWithBatch(ctx context.Context, queries ...*pgx.QueuedQuery) (pgx.BatchResults, error) {
+	if s.conn.IsClosed() { // an earlier statement was lost, so notBegun must not replace the connection
+		return nil, nil
+	}
 	b := new(pgx.Batch)
 	b.Queue("begin")
 	for _, q := range queries {

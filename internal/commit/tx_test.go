@@ -219,3 +219,22 @@ func TestTracerWithoutBatchesSeesEachStatement(t *testing.T) {
 		}
 	}
 }
+
+// An argument that cannot be encoded replaces the connection, but not one that broke under an earlier statement.
+func TestNothingCommitsAfterTheFirstStatementWasLost(t *testing.T) {
+	t.Parallel()
+	const insert = `insert into t values ($1)`
+	ctx, pool := t.Context(), withTable(t)
+	tx := must(OnPool(ctx, pool))
+	for _, sql := range []string{"begin", insert} { // as on a connection that was used before
+		must(tx.conn.Prepare(ctx, sql, sql))
+	}
+	_ = tx.conn.PgConn().Conn().Close()
+	_, _ = tx.Exec(ctx, `insert into t values (1)`)
+	_, _ = tx.Exec(ctx, insert, struct{}{})
+	_, _ = tx.Exec(ctx, insert, 2)
+	err := tx.Commit(ctx)
+	if rows := takeRows(t, pool); err == nil || len(rows) > 0 {
+		t.Errorf("rows %v, error %v", rows, err)
+	}
+}
