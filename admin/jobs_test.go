@@ -421,6 +421,11 @@ func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 	if got := awaitJob(t, s, id); got.Replayed != 2 || got.State != api.JobStateSucceeded {
 		t.Errorf("job %+v", got)
 	}
+	meshtest.Await(t, "the ended job to leave the list", func() bool {
+		var list []queued
+		_, _, err := s.Jobs.get(t.Context(), "jobs", &list)
+		return err == nil && len(list) == 0
+	})
 	// Its servers must not find new ones: their list stays empty.
 	replayEvents(t, s, api.EventReplayBatch{Ids: ids})
 	var list []queued
