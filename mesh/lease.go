@@ -118,6 +118,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 		}
 		// A lease that still names this process was taken by no other: there is nobody to wait for.
 		if err == nil && (doc == nil || doc.Released && l.succession.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
+			l.succession.taking(doc) // before the write, whose answer may be lost
 			began := time.Now()
 			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
 			if doc != nil {
@@ -125,7 +126,6 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 			}
 			if err = l.store(looking, revision); err == nil {
 				cancel()
-				l.succession.took(doc)
 				return leaseFrom(began), doc != nil && doc.Released, true
 			}
 		}

@@ -23,6 +23,9 @@ type handlers struct {
 	at     time.Time
 	others []roster.Process
 	alone  map[string]unhandledType // types that nobody handles, by subscription and type
+
+	// unclaimed is when nobody took the lease that a subscription offered. Earlier announcements are those of killed processes.
+	unclaimed map[string]time.Time
 }
 
 // unhandledType is when this process met events of a type.

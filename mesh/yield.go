@@ -15,9 +15,8 @@ type needed struct {
 type succession struct {
 	r *runner
 
-	mu     sync.Mutex
-	needs  *needed
-	inVain time.Time // when nobody took a lease that was offered: announcements before then are those of killed processes
+	mu    sync.Mutex
+	needs *needed
 }
 
 // offer ends the runner if another process has announced a handler for the event.
@@ -27,7 +26,7 @@ func (s *succession) offer(e *Event) {
 	h := &s.r.m.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if s.needs == nil && h.announced(s.r.sub.Name, e, s.inVain) {
+	if s.needs == nil && h.announced(s.r.sub.Name, e, h.unclaimed[s.r.sub.Name]) {
 		s.r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("handing the ordered subscription over to a process that handles this event type")
 		s.needs = &needed{e.Consumer, e.Type}
 		_ = s.r.outdate()
@@ -49,11 +48,15 @@ func (s *succession) mayTake(n *needed) bool {
 	return handles
 }
 
-// took notes that this process has followed the given holder.
-func (s *succession) took(before *leaseDocument) {
+// taking notes that this process is about to follow the given holder.
+func (s *succession) taking(before *leaseDocument) {
 	if before != nil && !s.mayTake(before.Needs) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.inVain = s.r.m.Now()
+		h := &s.r.m.handlers
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.unclaimed == nil {
+			h.unclaimed = map[string]time.Time{}
+		}
+		h.unclaimed[s.r.sub.Name] = s.r.m.Now()
 	}
 }
