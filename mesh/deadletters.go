@@ -204,10 +204,11 @@ func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	if err != nil {
 		return fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
 	}
-	if _, err := m.DeadLetter(ctx, seq); err != nil {
-		return err
-	}
 	if err := stream.DeleteMsg(ctx, seq); err != nil {
+		// The server's error does not tell a missing message from a fault.
+		if _, missing := m.DeadLetter(ctx, seq); errors.Is(missing, ErrNoDeadLetter) {
+			return missing
+		}
 		return fmt.Errorf("mesh: discard dead letter %d: %w", seq, err)
 	}
 	return nil
