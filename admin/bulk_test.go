@@ -129,6 +129,16 @@ func TestJobSaysHowManyFailedAgain(t *testing.T) {
 	env.AwaitCount(outbox.StatusFailed, 5)
 	job := as[client.Job](s, s.token, "POST", "/events/replay-batch", `{"filter":{"status":"failed"}}`, 202)
 	s.awaitJob(s.token, job.Id, func(j client.Job) bool { return ended(j) && j.Replayed == 5 && j.FailedAgain == 5 })
+
+	env.AwaitCount(outbox.StatusFailed, 5) // the job counts records; dead letters follow them, and rows come last
+	discarded := as[client.Job](s, s.token, "POST", "/dead-letters/discard-batch", `{"filter":{"subscription":"orders"}}`, 202)
+	if j := s.awaitJob(s.token, discarded.Id, ended); j.Replayed < 5 || j.RefusedCount != 0 {
+		t.Errorf("job %+v", j)
+	}
+	if page := as[client.DeadLetterPage](s, s.token, "GET", "/dead-letters", "", 200); len(page.Items) != 0 {
+		t.Errorf("%d dead letters are left", len(page.Items))
+	}
+
 	as[client.EventDetail](s, s.token, "POST", "/events/"+ids[0]+"/skip", `{}`, 200)
 	s.awaitJob(s.token, job.Id, func(j client.Job) bool { return j.FailedAgain == 4 })
 
@@ -136,13 +146,6 @@ func TestJobSaysHowManyFailedAgain(t *testing.T) {
 	marked := as[client.Job](s, s.token, "POST", "/events/fail-batch", `{"filter":{"consumer":"orders"},"errorCode":"manual"}`, 202)
 	if j := s.awaitJob(s.token, marked.Id, ended); j.Replayed != 4 || j.FailedAgain != 0 {
 		t.Errorf("job %+v", j)
-	}
-	discarded := as[client.Job](s, s.token, "POST", "/dead-letters/discard-batch", `{"filter":{"subscription":"orders"}}`, 202)
-	if j := s.awaitJob(s.token, discarded.Id, ended); j.Replayed < 5 || j.RefusedCount != 0 {
-		t.Errorf("job %+v", j)
-	}
-	if page := as[client.DeadLetterPage](s, s.token, "GET", "/dead-letters", "", 200); len(page.Items) != 0 {
-		t.Errorf("%d dead letters are left", len(page.Items))
 	}
 }
 

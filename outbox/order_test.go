@@ -208,8 +208,8 @@ func TestPublishErrorsKeepTheOrderOfAnAggregate(t *testing.T) {
 	w := newSerialWriter(env.Pool, 4, 0)
 	for round := 0; round < 3 || relay.Stats().Retried == 0 && round < 30; round++ {
 		done := make(chan struct{})
-		go func() { defer close(done); w.writeAll(t, 150) }()
 		before := relay.Stats().Published
+		go func() { defer close(done); w.writeAll(t, 150) }()
 		meshtest.Await(t, "rows to be published", func() bool { return relay.Stats().Published > before+20 })
 		// What is published now gets no answer.
 		if err := server.Pause(); err != nil {

@@ -243,13 +243,16 @@ func (b *tab) confirm(text string) {
 	b.press(text)
 }
 
-// listen notes whether the next click meets what was wanted. In another document, to which the click may lead, nothing is noted.
+// listen notes whether the next click meets what was wanted, and cancels a click that meets something else: it might open another
+// dialog. In another document, to which the click may lead, nothing is noted.
 const listen = `(() => {
   const said = (e) => [e.innerText, e.getAttribute('aria-label'), e.title].map((s) => (s || '').replace(/\s+/g, ' ').trim())
   window.met = false
-  addEventListener('click', (click) => {
+  removeEventListener('click', window.listener, true)
+  addEventListener('click', window.listener = (click) => {
     const e = click.target.closest('a, button, summary, label, input, [role=option]')
     window.met = !!e && e.ariaDisabled !== 'true' && said(e).some((s) => s.startsWith(%s))
+    if (!window.met) { click.preventDefault(); click.stopImmediatePropagation() }
   }, { capture: true, once: true })
   return true
 })()`
@@ -258,14 +261,20 @@ const listen = `(() => {
 func (b *tab) press(text string) {
 	b.t.Helper()
 	var at, before []float64
+	clicked := false
+	met := func() bool { return clicked && eval[bool](b, `window.met !== false`) }
 	b.await(fmt.Sprintf("%q to press", text), func() bool {
+		if met() { // a busy page gets the click late
+			return true
+		}
 		before, at = at, eval[[]float64](b, where, text)
 		if at == nil || !slices.Equal(at, before) {
 			return false
 		}
 		eval[bool](b, listen, text)
 		b.run(chromedp.MouseClickXY(at[0], at[1]))
-		return eval[bool](b, `window.met !== false`)
+		clicked = true
+		return met()
 	})
 }
 

@@ -195,7 +195,8 @@ func TestRawBatchesAreStoredWhole(t *testing.T) {
 	if _, err := b.js.UpdateStream(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if rate, err := b.rawBatches(t.Context(), 2500); err == nil {
+	// One batch: after its refusal no message is left that the stream could take once it allows batches.
+	if rate, err := b.rawBatches(t.Context(), rawBatch); err == nil {
 		t.Errorf("a stream that takes no batches took %.0f per second", rate)
 	}
 	if err := b.checkStored(t.Context(), 0); err != nil {
