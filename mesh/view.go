@@ -118,9 +118,7 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 	}
 	taps, owners = map[string]bool{}, map[string]string{}
 	v.mu.Lock()
-	for name := range v.taps { // one that was removed stays what it was
-		taps[name] = true
-	}
+	maps.Copy(taps, v.taps) // a removed subscription keeps its kind
 	maps.Copy(owners, v.owners)
 	v.mu.Unlock()
 	for _, d := range durables {
