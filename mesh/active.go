@@ -158,10 +158,7 @@ func (o *order) forgetLocked(d *delivery) {
 }
 
 func (o *order) tellPace() {
-	select {
-	case o.wake <- struct{}{}:
-	default:
-	}
+	trySend(o.wake, struct{}{})
 }
 
 // pace starts waiting events when they are due.
@@ -182,13 +179,11 @@ func (o *order) pace(ctx context.Context) {
 			o.r.startLocked(o.term)
 		}
 		o.r.mu.Unlock()
-		timer := time.NewTimer(next)
 		select {
 		case <-ctx.Done():
 		case <-o.wake:
-		case <-timer.C:
+		case <-time.After(next):
 		}
-		timer.Stop()
 	}
 }
 

@@ -53,10 +53,7 @@ func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assig
 func (m *Mesh) notice(subject string) {
 	name, _, _ := strings.Cut(strings.TrimPrefix(subject, "$KV."+m.Names.FailuresBucket()+"."), ".")
 	if subject == m.ledger.decisionSubject(name, noticeID) {
-		select {
-		case m.notices[name] <- struct{}{}:
-		default:
-		}
+		trySend(m.notices[name], struct{}{})
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // trimCounter is the name of the consumer that counts for a trim: a relay may make that one in the
@@ -38,12 +40,8 @@ func countFrom(ctx context.Context, stream jetstream.Stream, name string, filter
 			Name: name, FilterSubjects: filters, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
 			AckPolicy: jetstream.AckNonePolicy, HeadersOnly: true, MemoryStorage: true, InactiveThreshold: countKept,
 		})
-		if errors.Is(err, jetstream.ErrConsumerExists) { // somebody counts under this name, or was killed while he did
-			select {
-			case <-ctx.Done():
-			case <-time.After(50 * time.Millisecond):
-				continue
-			}
+		if errors.Is(err, jetstream.ErrConsumerExists) && retry.Sleep(ctx, 50*time.Millisecond) == nil {
+			continue // another process counts under this name, or was killed while it did
 		}
 		if err != nil {
 			return 0, fmt.Errorf("mesh: count messages: %w", err)

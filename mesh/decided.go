@@ -71,10 +71,7 @@ func (d *decided) lookSoon() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.soon = false
-		select {
-		case d.look <- struct{}{}:
-		default:
-		}
+		trySend(d.look, struct{}{})
 	})
 }
 

@@ -119,10 +119,7 @@ func (r *runner) slotsLocked() int {
 		return r.sub.Concurrency
 	}
 	if r.limiter.slots == 0 {
-		select {
-		case r.limiter.wake <- struct{}{}:
-		default:
-		}
+		trySend(r.limiter.wake, struct{}{})
 	}
 	return r.limiter.slots
 }

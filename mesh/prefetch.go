@@ -110,8 +110,5 @@ func (r *runner) roomLocked() int {
 func (r *runner) hasRoomLocked() bool { return 4*r.roomLocked() >= r.windowLocked() }
 
 func (r *runner) tellFreed() {
-	select {
-	case r.freed <- struct{}{}:
-	default:
-	}
+	trySend(r.freed, struct{}{})
 }

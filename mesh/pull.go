@@ -123,16 +123,10 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 		p.r.taken.Add(1)
 		p.r.take(handlers, msg)
 		if p.due.Add(-1) == 0 {
-			select {
-			case p.filled <- struct{}{}:
-			default:
-			}
+			trySend(p.filled, struct{}{})
 		}
 	case msg.Header.Get("Status") != "100": // not a heartbeat
-		select {
-		case p.statuses <- msg:
-		default: // the missing heartbeats end the request
-		}
+		trySend(p.statuses, msg) // if it is dropped, the missing heartbeats end the request
 	}
 }
 

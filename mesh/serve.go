@@ -50,10 +50,7 @@ func (m *Mesh) serve(ctx context.Context, slot int, r *runner) error {
 
 // outdate has the runner drain and end.
 func (r *runner) outdate() error {
-	select {
-	case r.outdated <- struct{}{}:
-	default:
-	}
+	trySend(r.outdated, struct{}{})
 	return errOutdated
 }
 

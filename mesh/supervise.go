@@ -109,10 +109,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 
 // bindAgain ends the present round of consuming.
 func (r *runner) bindAgain(why error) {
-	select {
-	case r.again <- why:
-	default:
-	}
+	trySend(r.again, why)
 }
 
 // startRound forgets what was said of the last round of consuming.

@@ -140,10 +140,7 @@ func (o *order) shorten(ctx context.Context, d *takeover, info *jetstream.Consum
 		return
 	}
 	if !recount {
-		select { // deliveries that are still on their way need no recall
-		case <-ctx.Done():
-		case <-time.After(takeoverLook):
-		}
+		retry.Sleep(ctx, takeoverLook) // deliveries that are still on their way need no recall
 	}
 	o.recall(ctx, info, recount)
 	d.recalls++

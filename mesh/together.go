@@ -26,3 +26,11 @@ func eachTogether(n int, request func(i int) error) error {
 	_ = group.Wait() // the errors are in errs
 	return cmp.Or(errs...)
 }
+
+// trySend sends without blocking. If the channel is full, the value is dropped.
+func trySend[T any](ch chan<- T, value T) {
+	select {
+	case ch <- value:
+	default:
+	}
+}
