@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -131,72 +130,77 @@ func (m *Mesh) applyStreams(ctx context.Context, t Topology, r Role) ([]StreamSt
 }
 
 func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created map[string]bool) ([]StreamState, error) {
+	if err := m.checkTopology(ctx, t); err != nil {
+		return nil, err
+	}
 	full := map[string]jetstream.StreamConfig{}
 	for _, cfg := range t.withDefaults().firstStreams(m.Names) {
 		full[cfg.Name] = cfg
 	}
 	var states []StreamState
-	note := ""
-	err := m.eachStream(ctx, t, func(ctx context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
-		note = ""
-		s, err := m.js.Stream(ctx, want.Name)
-		if errors.Is(err, jetstream.ErrStreamNotFound) {
-			s, err = m.createStream(ctx, t, want, full[want.Name])
-			created[want.Name] = err == nil
-			if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-				s, err = m.js.Stream(ctx, want.Name)
-			}
-		}
-		if denied := (*PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jsAPI+"STREAM.CREATE."+want.Name {
-			return nil, &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("mesh: create stream %s: %w", want.Name, placed(err))
-		}
-		info := s.CachedInfo()
-		// Nobody may change the log of operators' actions.
-		if r == RoleAdmin && info.Config.MaxConsumers <= 0 && want.Name != m.Names.AuditStream() && m.compareOwnStream(want, info.Config) == nil {
-			err = m.allowConsumers(ctx, want.Name)
-		}
-		if most := full[want.Name].MaxBytes; most > 0 && info.Config.MaxBytes <= 0 {
-			note = fmt.Sprintf("has no size limit, and none was set; %d bytes are enough", most)
-		}
-		return info, err
-	}, func(name string, err error) {
-		st := StreamState{Stream: name, State: StreamExists, Err: err, Note: note}
-		differs := (*TopologyError)(nil)
-		switch {
-		case errors.As(err, &differs) && !differs.Missing:
+	var errs []error
+	for _, want := range t.firstStreams(m.Names) {
+		st := StreamState{Stream: want.Name, State: StreamExists}
+		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created)
+		switch differs, ok := errors.AsType[*TopologyError](st.Err); {
+		case ok && !differs.Missing:
 			st.State = StreamDiffers
-		case err != nil:
+		case st.Err != nil:
 			st.State = StreamFailed
-		case created[name]:
+		case created[want.Name]:
 			st.State = StreamCreated
 		}
-		states = append(states, st)
-	})
-	return states, err
+		states, errs = append(states, st), append(errs, st.Err)
+	}
+	return states, joinMissing(errs)
+}
+
+// applyStream creates a missing stream from full, which includes the defaults, and compares the stream with want.
+func (m *Mesh) applyStream(ctx context.Context, t Topology, r Role, want, full jetstream.StreamConfig, created map[string]bool) (note string, err error) {
+	s, err := m.js.Stream(ctx, want.Name)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		s, err = m.createStream(ctx, t, want, full)
+		created[want.Name] = err == nil
+		if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
+			s, err = m.js.Stream(ctx, want.Name)
+		}
+	}
+	if denied := (*PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jsAPI+"STREAM.CREATE."+want.Name {
+		return "", &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
+	}
+	if err != nil {
+		return "", fmt.Errorf("mesh: create stream %s: %w", want.Name, placed(err))
+	}
+	got := s.CachedInfo().Config
+	if full.MaxBytes > 0 && got.MaxBytes <= 0 {
+		note = fmt.Sprintf("has no size limit, and none was set; %d bytes are enough", full.MaxBytes)
+	}
+	err = m.compareOwnStream(want, got)
+	if err == nil && r == RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.Names.AuditStream() { // no role may change the audit log
+		err = m.allowConsumers(ctx, want.Name)
+	}
+	return note, err
 }
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
 func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
+	if err := m.checkTopology(ctx, t); err != nil {
+		return err
+	}
 	all := t.firstStreams(m.Names)
-	streams, errs := make([]jetstream.Stream, len(all)), make([]error, len(all))
-	lookUpAll := sync.OnceFunc(func() { // after the server was checked
-		_ = eachTogether(len(all), func(i int) error { streams[i], errs[i] = m.js.Stream(ctx, all[i].Name); return nil })
+	errs := make([]error, len(all))
+	_ = eachTogether(len(all), func(i int) error {
+		switch s, err := m.js.Stream(ctx, all[i].Name); {
+		case errors.Is(err, jetstream.ErrStreamNotFound):
+			errs[i] = &TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
+		case err != nil:
+			errs[i] = fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
+		default:
+			errs[i] = m.compareOwnStream(all[i], s.CachedInfo().Config)
+		}
+		return nil
 	})
-	return m.eachStream(ctx, t, func(_ context.Context, want jetstream.StreamConfig) (*jetstream.StreamInfo, error) {
-		lookUpAll()
-		i := slices.IndexFunc(all, func(c jetstream.StreamConfig) bool { return c.Name == want.Name })
-		s, err := streams[i], errs[i]
-		if errors.Is(err, jetstream.ErrStreamNotFound) {
-			return nil, &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}}
-		}
-		if err != nil {
-			return nil, fmt.Errorf("mesh: look up stream %s: %w", want.Name, err)
-		}
-		return s.CachedInfo(), nil
-	}, func(string, error) {})
+	return joinMissing(errs)
 }
 
 // MissingStreams returns an error that names the streams of the mesh that do not exist, and says who makes them; nil if all do. It
@@ -215,24 +219,15 @@ func (m *Mesh) MissingStreams(ctx context.Context) error {
 	return joinMissing(errs)
 }
 
-// eachStream gets and compares each stream, and calls done with the result.
-func (m *Mesh) eachStream(ctx context.Context, t Topology, get func(context.Context, jetstream.StreamConfig) (*jetstream.StreamInfo, error), done func(stream string, err error)) error {
+// checkTopology checks the server and the settings, before any stream is looked up.
+func (m *Mesh) checkTopology(ctx context.Context, t Topology) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err
 	}
 	if r := t.Replicas; r != 0 && r != 1 && r != 3 {
 		return fieldErrorf("replicas", "must be 1 or 3, not %d", r)
 	}
-	var errs []error
-	for _, want := range t.firstStreams(m.Names) {
-		info, err := get(ctx, want)
-		if err == nil {
-			err = m.compareOwnStream(want, info.Config)
-		}
-		errs = append(errs, err)
-		done(want.Name, err)
-	}
-	return joinMissing(errs)
+	return nil
 }
 
 // missingStreams is one message about several streams that do not exist.
@@ -279,13 +274,7 @@ func joinMissing(errs []error) error {
 // a process that leaves them open works with whatever an operator chose.
 func compareStream(want, got jetstream.StreamConfig) error {
 	var diff differences
-	// The server stores "no limit" as -1.
-	orMinus1 := func(v int64) int64 {
-		if v == 0 {
-			return -1
-		}
-		return v
-	}
+	const noLimit = -1 // as the server stores it
 	want.Duplicates = cmp.Or(want.Duplicates, got.Duplicates)
 	want.Replicas = cmp.Or(want.Replicas, got.Replicas)
 	want.MaxBytes = cmp.Or(want.MaxBytes, got.MaxBytes)
@@ -296,10 +285,10 @@ func compareStream(want, got jetstream.StreamConfig) error {
 	diff.check("storage", got.Storage, want.Storage)
 	diff.check("discard", got.Discard, want.Discard)
 	diff.check("num_replicas", got.Replicas, want.Replicas)
-	diff.check("max_bytes", got.MaxBytes, orMinus1(want.MaxBytes))
-	diff.check("max_msgs", got.MaxMsgs, orMinus1(want.MaxMsgs))
-	diff.check("max_msg_size", got.MaxMsgSize, orMinus1(int64(want.MaxMsgSize)))
-	diff.check("max_msgs_per_subject", got.MaxMsgsPerSubject, orMinus1(want.MaxMsgsPerSubject))
+	diff.check("max_bytes", got.MaxBytes, cmp.Or(want.MaxBytes, noLimit))
+	diff.check("max_msgs", got.MaxMsgs, cmp.Or(want.MaxMsgs, noLimit))
+	diff.check("max_msg_size", got.MaxMsgSize, cmp.Or(int64(want.MaxMsgSize), noLimit))
+	diff.check("max_msgs_per_subject", got.MaxMsgsPerSubject, cmp.Or(want.MaxMsgsPerSubject, noLimit))
 	diff.check("max_age", got.MaxAge, want.MaxAge)
 	diff.check("duplicate_window", got.Duplicates, want.Duplicates)
 	diff.check("allow_atomic", got.AllowAtomicPublish, want.AllowAtomicPublish)
