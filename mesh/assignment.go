@@ -51,7 +51,7 @@ func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assig
 
 // notice wakes a subscription of this process if the subject is that of its notices.
 func (m *Mesh) notice(subject string) {
-	name, _, _ := strings.Cut(strings.TrimPrefix(subject, "$KV."+m.Names.FailuresBucket()+"."), ".")
+	name, _, _ := strings.Cut(m.ledger.Key(subject), ".")
 	if subject == m.ledger.decisionSubject(name, noticeID) {
 		trySend(m.notices[name], struct{}{})
 	}

@@ -117,7 +117,7 @@ func (m *Mesh) changing(ctx context.Context, command string, do func(context.Con
 
 // checkAdmin tries rights that only the last stages need, on a subject that holds nothing.
 func (m *Mesh) checkAdmin(ctx context.Context) error {
-	for _, stream := range []string{m.Names.EventsStream(), "KV_" + m.Names.FailuresBucket(), "KV_" + m.Names.FloorsBucket()} {
+	for _, stream := range []string{m.Names.EventsStream(), m.ledger.Stream, m.checkpoints.Stream} {
 		if err := kv.Purge(ctx, m.js, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
 			if denied := (*PermissionError)(nil); errors.As(err, &denied) {
 				return denied
@@ -201,7 +201,7 @@ func (m *Mesh) resume(ctx context.Context, j *journal) error {
 		if _, err := m.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
 			return err
 		}
-		if _, err := m.js.PurgeSubject(ctx, "KV_"+m.Names.FloorsBucket(), m.checkpoints.Subject(reportKey(name, "*"))); err != nil {
+		if _, err := m.js.PurgeSubject(ctx, m.checkpoints.Stream, m.checkpoints.Subject(reportKey(name, "*"))); err != nil {
 			return err
 		}
 	}
@@ -214,11 +214,10 @@ func (m *Mesh) awaitStopped(ctx context.Context, d *Durable, wait time.Duration,
 	const calmLooks = 5 // between two pulls nobody seems to wait
 	calm, unacked := 0, 0
 	for began := time.Now(); ; {
-		c, err := m.js.Consumer(ctx, m.Names.EventsStream(), d.Name)
+		info, err := m.durableInfo(ctx, d.Name)
 		if err != nil {
-			return nil, fmt.Errorf("mesh: look up durable %s: %w", d.Name, err)
+			return nil, err
 		}
-		info := c.CachedInfo()
 		if !info.Paused {
 			return nil, refuseChange("somebody has resumed subscription %s: run the command again", d.Subscription)
 		}

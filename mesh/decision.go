@@ -45,7 +45,7 @@ func (m *Mesh) Decide(ctx context.Context, rec *Record, revision uint64) error {
 // CloseDecision ends a decision that the row has followed and no message can contradict any more, and with it those of
 // its batch.
 func (m *Mesh) CloseDecision(ctx context.Context, d Decision) error {
-	s, err := m.js.Stream(ctx, "KV_"+m.Names.FailuresBucket())
+	s, err := m.js.Stream(ctx, m.ledger.Stream)
 	if err != nil {
 		return fmt.Errorf("mesh: open failure records: %w", err)
 	}

@@ -128,8 +128,8 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 			return c, err
 		}
 		r.log.Error().Str("durable", want.Durable).Str("reason", why).Msg("recreating the durable")
-		if err := stream.DeleteConsumer(ctx, want.Durable); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return nil, fmt.Errorf("mesh: delete durable %s: %w", want.Durable, err)
+		if err := r.m.deleteDurable(ctx, want.Durable); err != nil {
+			return nil, err
 		}
 	}
 	switch {

@@ -157,13 +157,21 @@ func (m *Mesh) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 // Durable looks up the durable of a name: for a few of them that is much cheaper than [Mesh.Durables]. found is false if the
 // subscriptions have none of that name.
 func (m *Mesh) Durable(ctx context.Context, name string) (d Durable, found bool, err error) {
-	c, err := m.js.Consumer(ctx, m.Names.EventsStream(), name)
+	info, err := m.durableInfo(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return d, false, nil
 	}
 	if err != nil {
-		return d, false, fmt.Errorf("mesh: look up durable %s: %w", name, err)
+		return d, false, err
 	}
-	d, found = durableOf(c.CachedInfo())
+	d, found = durableOf(info)
 	return d, found, nil
+}
+
+func (m *Mesh) durableInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
+	c, err := m.js.Consumer(ctx, m.Names.EventsStream(), name)
+	if err != nil {
+		return nil, fmt.Errorf("mesh: look up durable %s: %w", name, err)
+	}
+	return c.CachedInfo(), nil
 }

@@ -14,11 +14,10 @@ type Ended struct {
 
 // forgetFailures deletes a subscription's data in streams: records, decisions, its lease and dead letters.
 func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done Ended, err error) {
-	failures := "KV_" + m.Names.FailuresBucket()
-	if done.Records, err = m.js.PurgeSubject(ctx, failures, m.ledger.subject(subscription, "*")); err != nil {
+	if done.Records, err = m.js.PurgeSubject(ctx, m.ledger.Stream, m.ledger.subject(subscription, "*")); err != nil {
 		return done, err
 	}
-	if _, err = m.js.PurgeSubject(ctx, failures, m.ledger.subject(subscription, ">")); err != nil {
+	if _, err = m.js.PurgeSubject(ctx, m.ledger.Stream, m.ledger.subject(subscription, ">")); err != nil {
 		return done, err
 	}
 	former, err := m.formerNames(ctx, subscription)

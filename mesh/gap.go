@@ -118,8 +118,8 @@ func (m *Mesh) NoteTrim(ctx context.Context, before uint64, consumers ...string)
 func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, before uint64) error {
 	var g Gap
 	var fault error
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, d.Name, func(f *Checkpoint, found bool) bool {
-		if !found || !f.of(stream.CachedInfo()) {
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, d.Name, func(f *Checkpoint, _ bool) bool {
+		if !f.of(stream.CachedInfo()) {
 			f.set(d, stream.CachedInfo())
 		}
 		if g, fault = m.willMiss(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
@@ -235,20 +235,19 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 // MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
 // that lie within it are closed for that consumer.
 func (m *Mesh) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.TapDurable(subscription), func(f *Checkpoint, found bool) (changed bool) {
-		f.Gaps = slices.Clone(f.Gaps)
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.TapDurable(subscription), func(f *Checkpoint, _ bool) (changed bool) {
 		for i := range f.Gaps {
 			g := &f.Gaps[i]
 			at := slices.Index(g.Open, consumer)
 			if at < 0 || g.Since.Before(from) || g.Until.After(to) {
 				continue
 			}
-			g.Open, changed = slices.Delete(slices.Clone(g.Open), at, at+1), true
+			g.Open, changed = slices.Delete(g.Open, at, at+1), true
 			if len(g.Open) == 0 {
 				g.RefilledAt = time.Now()
 			}
 		}
-		return found && changed
+		return changed
 	})
 	return err
 }

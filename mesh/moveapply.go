@@ -53,7 +53,7 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 	if err != nil {
 		return err
 	}
-	if err := kv.Purge(ctx, m.js, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
+	if err := kv.Purge(ctx, m.js, m.ledger.Stream, copied...); err != nil {
 		return err
 	}
 	for _, consumer := range p.Consumers {
@@ -94,7 +94,7 @@ func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gain
 		if checkpoint.RenamedTo != "" {
 			return m.checkpoints.release(ctx, nameKey(name), name)
 		}
-		if _, err := m.makeDurable(ctx, checkpoint, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
+		if err := m.makeDurable(ctx, checkpoint, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
 			return err
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"math"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/read"
 )
 
 // recallChunk is the number of naks sent before the server must confirm them.
@@ -55,14 +57,13 @@ func (o *order) nextMatch(ctx context.Context, next map[string]uint64, from uint
 	for filter := range next {
 		if next[filter] < from {
 			asking, cancel := context.WithTimeout(ctx, publishTimeout)
-			msg, err := stream.GetMsg(asking, from, jetstream.WithGetMsgSubject(filter))
+			msg, err := read.First(asking, stream, filter, from)
 			cancel()
-			switch {
-			case errors.Is(err, jetstream.ErrMsgNotFound):
-				next[filter] = math.MaxUint64
-			case err != nil:
+			if err != nil {
 				return 0, err
-			default:
+			}
+			next[filter] = math.MaxUint64
+			if msg != nil {
 				next[filter] = msg.Sequence
 			}
 		}

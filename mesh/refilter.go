@@ -69,11 +69,9 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 	}
 	var old *jetstream.ConsumerInfo
 	if s.Durable != nil {
-		c, err := stream.Consumer(ctx, durable)
-		if err != nil {
-			return 0, fmt.Errorf("mesh: look up durable %s: %w", durable, err)
+		if old, err = m.durableInfo(ctx, durable); err != nil {
+			return 0, err
 		}
-		old = c.CachedInfo()
 		if checkpoint, err = m.checkpointNow(ctx, durable); err != nil {
 			return 0, err
 		}
@@ -97,7 +95,7 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 		if err := m.deleteDurable(ctx, durable); err != nil {
 			return 0, err
 		}
-		if _, err := m.makeDurable(ctx, checkpoint, old.Config.AckWait); err != nil {
+		if err := m.makeDurable(ctx, checkpoint, old.Config.AckWait); err != nil {
 			return 0, err
 		}
 	}

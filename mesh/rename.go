@@ -54,11 +54,11 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	oldDurable := m.Names.durableName(old.Kind, from)
 	var ackWait time.Duration
 	if old.Durable != nil {
-		c, err := m.js.Consumer(ctx, m.Names.EventsStream(), oldDurable)
+		info, err := m.durableInfo(ctx, oldDurable)
 		if err != nil {
-			return fmt.Errorf("mesh: look up durable %s: %w", oldDurable, err)
+			return err
 		}
-		ackWait = c.CachedInfo().Config.AckWait
+		ackWait = info.Config.AckWait
 		if _, err := m.checkpointNow(ctx, oldDurable); err != nil {
 			return err
 		}
@@ -88,9 +88,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
 	checkpoint.Renames = append(checkpoint.Renames, Rename{From: from, At: time.Now()})
 	_, err = kv.Change(ctx, m.checkpoints.Bucket, m.Names.durableName(old.Kind, to), func(f *Checkpoint, found bool) bool {
-		if !found {
-			*f = checkpoint
-		}
+		*f = checkpoint
 		return !found
 	})
 	if err != nil {
@@ -102,7 +100,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		}
 	}
 	if ackWait > 0 {
-		if _, err := m.makeDurable(ctx, checkpoint, ackWait); err != nil {
+		if err := m.makeDurable(ctx, checkpoint, ackWait); err != nil {
 			return err
 		}
 	}
@@ -111,7 +109,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	} else if revision > 0 {
 		copied = append(copied, kv.Version{Subject: m.ledger.Subject(leaseKey(from)), Revision: revision}) // nobody needs it under the new name
 	}
-	if err := kv.Purge(ctx, m.js, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
+	if err := kv.Purge(ctx, m.js, m.ledger.Stream, copied...); err != nil {
 		return err
 	}
 	return m.checkpoints.release(ctx, nameKey(from), from)

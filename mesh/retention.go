@@ -47,14 +47,13 @@ func (m *Mesh) Outstanding(ctx context.Context, subscription, consumer, eventTyp
 	}
 	floor := uint64(0) // without a durable, everything may come to one that is made anew
 	for _, name := range []string{m.Names.OwnerDurable(subscription), m.Names.TapDurable(subscription)} {
-		c, err := stream.Consumer(ctx, name)
+		info, err := m.durableInfo(ctx, name)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			continue
 		}
 		if err != nil {
-			return oldest, fmt.Errorf("mesh: ask for durable %s: %w", name, err)
+			return oldest, err
 		}
-		info := c.CachedInfo()
 		if info.NumPending == 0 && info.NumAckPending == 0 {
 			return oldest, nil
 		}

@@ -40,7 +40,7 @@ type retriesView struct {
 }
 
 func (v *retriesView) follow(ctx context.Context, m *Mesh) {
-	source := read.Source{JS: m.js, Stream: "KV_" + m.Names.FloorsBucket(), Subject: m.checkpoints.Subject(kv.RetriesKey("*"))}
+	source := read.Source{JS: m.js, Stream: m.checkpoints.Stream, Subject: m.checkpoints.Subject(kv.RetriesKey("*"))}
 	source.Follow(ctx, read.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },

@@ -3,13 +3,11 @@ package mesh
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
 	"jetmesh/internal/retry"
 )
 
@@ -141,13 +139,12 @@ func (m *Mesh) inForce(ctx context.Context, code *Subscription) (_ *Subscription
 	if sub.assigned.Command != "" {
 		return &sub, m.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
 	}
-	durable := m.Names.durableName(sub.kind(), sub.Name)
-	switch c, err := m.js.Consumer(ctx, m.Names.EventsStream(), durable); {
+	switch info, err := m.durableInfo(ctx, m.Names.durableName(sub.kind(), sub.Name)); {
 	case err == nil:
-		cfg := c.CachedInfo().Config
+		cfg := info.Config
 		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[metaOrdered] == "true"
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
-		return nil, fmt.Errorf("mesh: look up durable %s: %w", durable, err)
+		return nil, err
 	}
 	return &sub, nil
 }
@@ -173,8 +170,7 @@ func reportKey(subscription, instance string) string {
 
 func (m *Mesh) report(ctx context.Context, subscription string, r stopReport) error {
 	r.Instance = m.cfg.Instance
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, reportKey(subscription, KeyToken(r.Instance)), func(stored *stopReport, _ bool) bool { *stored = r; return true })
-	return err
+	return m.checkpoints.Set(ctx, reportKey(subscription, KeyToken(r.Instance)), r)
 }
 
 // pauseFor sleeps. If ctx ends first, it returns the cause.

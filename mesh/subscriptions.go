@@ -226,20 +226,18 @@ func (m *Mesh) deleteDurable(ctx context.Context, name string) error {
 }
 
 // makeDurable makes the durable of a subscription behind its checkpoint.
-func (m *Mesh) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Duration) (*Durable, error) {
+func (m *Mesh) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Duration) error {
 	stream, err := m.Events(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	cfg := m.Names.durable(f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
 	if err := f.resume(ctx, stream, &cfg); err != nil {
-		return nil, err
+		return err
 	}
 	f.pause(&cfg, m.Now())
-	c, err := stream.CreateConsumer(ctx, cfg)
-	if err != nil {
-		return nil, fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
+	if _, err := stream.CreateConsumer(ctx, cfg); err != nil {
+		return fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
 	}
-	d, _ := durableOf(c.CachedInfo())
-	return &d, nil
+	return nil
 }

@@ -3,7 +3,6 @@ package mesh
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -63,15 +62,11 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	durable := o.r.durable().Durable
-	c, err := o.r.m.js.Consumer(ctx, o.r.m.Names.EventsStream(), durable)
+	info, err := o.r.m.durableInfo(ctx, o.r.durableName())
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return &jetstream.ConsumerInfo{}, nil
 	}
-	if err != nil {
-		return nil, fmt.Errorf("mesh: ask for durable %s: %w", durable, err)
-	}
-	return c.CachedInfo(), nil
+	return info, err
 }
 
 // resolve ends takeovers.

@@ -69,7 +69,7 @@ func (v *View) Run(ctx context.Context) error {
 	failed := func(err error) {
 		logFault(v.m.log, err).Msg("view of failure records is stale, trying again")
 	}
-	v.m.ledger.source("$KV."+v.m.Names.FailuresBucket()+".>").Follow(ctx, read.Follower{
+	v.m.ledger.Source(">").Follow(ctx, read.Follower{
 		Every: viewFresh / 5, Failed: failed, Take: v.take,
 		Begin: func() {
 			v.mu.Lock()
