@@ -5,37 +5,27 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 
 	"jetmesh/internal/read"
 )
 
-// A deadIndex knows which dead letters an event has, which their subjects do not tell. It
-// sees each new dead letter, and notices a deleted one on lookup.
-type deadIndex struct {
-	mu   sync.Mutex
-	seqs map[string][]uint64 // by event id, the oldest first
-}
-
-func newDeadIndex() deadIndex { return deadIndex{seqs: map[string][]uint64{}} }
-
-// follow keeps the index up to date until ctx ends.
-func (i *deadIndex) follow(ctx context.Context, m *Mesh) {
-	letters := read.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
+// followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted letters from the index.
+func (v *View) followDead(ctx context.Context) {
+	letters := read.Source{JS: v.m.js, Stream: v.m.Names.DeadStream(), Subject: v.m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 	letters.Follow(ctx, read.Follower{
 		Every:  viewFresh,
-		Failed: func(err error) { logRare(m.log, err).Msg("index of dead letters is stale, trying again") },
+		Failed: func(err error) { logRare(v.m.log, err).Msg("index of dead letters is stale, trying again") },
 		Begin: func() { // another stream has other numbers
-			i.mu.Lock()
-			defer i.mu.Unlock()
-			i.seqs = map[string][]uint64{}
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.dead = map[string][]uint64{}
 		},
 		Take: func(msg *read.Message) {
 			if id := msg.Header.Get(hdrID); id != "" {
-				i.mu.Lock()
-				defer i.mu.Unlock()
+				v.mu.Lock()
+				defer v.mu.Unlock()
 				id = strings.Clone(percentDecode(id))
-				i.seqs[id] = append(i.seqs[id], msg.Seq)
+				v.dead[id] = append(v.dead[id], msg.Seq)
 			}
 		},
 	})
@@ -44,15 +34,15 @@ func (i *deadIndex) follow(ctx context.Context, m *Mesh) {
 // DeadLettersOf reads the dead letters of an event, the oldest first, the latest 20 of them. It knows those that were
 // stored until some moments ago.
 func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter, error) {
-	v.dead.mu.Lock()
-	seqs := slices.Clone(v.dead.seqs[eventID])
-	v.dead.mu.Unlock()
+	v.mu.Lock()
+	seqs := slices.Clone(v.dead[eventID])
+	v.mu.Unlock()
 	var list []DeadLetter
 	for _, seq := range seqs[max(0, len(seqs)-20):] {
 		d, err := v.m.DeadLetter(ctx, seq)
 		switch {
 		case errors.Is(err, ErrNoDeadLetter) || err == nil && d.ID != eventID:
-			v.dead.forget(eventID, seq)
+			v.forgetDead(eventID, seq)
 		case err != nil:
 			return list, err
 		default:
@@ -62,12 +52,12 @@ func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter,
 	return list, nil
 }
 
-func (i *deadIndex) forget(eventID string, seq uint64) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	left := slices.DeleteFunc(slices.Clone(i.seqs[eventID]), func(s uint64) bool { return s == seq })
-	if i.seqs[eventID] = left; len(left) == 0 {
-		delete(i.seqs, eventID)
+func (v *View) forgetDead(eventID string, seq uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	left := slices.DeleteFunc(slices.Clone(v.dead[eventID]), func(s uint64) bool { return s == seq })
+	if v.dead[eventID] = left; len(left) == 0 {
+		delete(v.dead, eventID)
 	}
 }
 

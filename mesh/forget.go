@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -43,6 +44,10 @@ func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done En
 func (v *View) Subscriptions() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	return v.subscriptionsLocked()
+}
+
+func (v *View) subscriptionsLocked() []string {
 	var names []string
 	for from := range v.origins {
 		names = append(names, from.subscription)
@@ -65,10 +70,6 @@ func (v *View) Forget(subscription string) {
 				s.drop(key)
 			}
 		}
-		for key := range s.others {
-			if strings.HasPrefix(key, subscription+".") {
-				delete(s.others, key)
-			}
-		}
+		maps.DeleteFunc(s.others, func(key string, _ bool) bool { return strings.HasPrefix(key, subscription+".") })
 	}
 }

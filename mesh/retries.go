@@ -3,8 +3,6 @@ package mesh
 import (
 	"context"
 	"encoding/json"
-	"strings"
-	"sync"
 
 	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
@@ -33,15 +31,10 @@ func (m *Mesh) Retries(ctx context.Context, subscription string, maxRetries int)
 	return n, err
 }
 
-// retriesView knows the numbers of all subscriptions.
-type retriesView struct {
-	mu sync.Mutex
-	of map[string]int
-}
-
-func (v *retriesView) follow(ctx context.Context, m *Mesh) {
-	source := read.Source{JS: m.js, Stream: m.checkpoints.Stream, Subject: m.checkpoints.Subject(kv.RetriesKey("*"))}
-	source.Follow(ctx, read.Follower{
+// followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
+func (v *View) followRetries(ctx context.Context) {
+	m := v.m
+	m.checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, read.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
 		Take: func(msg *read.Message) {
@@ -51,10 +44,7 @@ func (v *retriesView) follow(ctx context.Context, m *Mesh) {
 			}
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			if v.of == nil {
-				v.of = map[string]int{}
-			}
-			v.of[strings.TrimPrefix(msg.Subject, m.checkpoints.Subject(kv.RetriesKey("")))] = n
+			v.retries[m.checkpoints.Key(msg.Subject)] = n
 		},
 	})
 }
@@ -62,11 +52,8 @@ func (v *retriesView) follow(ctx context.Context, m *Mesh) {
 // Retries is how many failures exhaust an event at its owner, as far as the view knows. maxRetries is the event's own, 0 where it has none.
 func (v *View) Retries(consumer string, maxRetries int) int {
 	v.mu.Lock()
-	owner := v.owners[consumer]
-	v.mu.Unlock()
-	v.retries.mu.Lock()
-	defer v.retries.mu.Unlock()
-	if n, known := v.retries.of[owner]; known && maxRetries == 0 {
+	defer v.mu.Unlock()
+	if n, known := v.retries[kv.RetriesKey(v.owners[consumer])]; known && maxRetries == 0 {
 		return n
 	}
 	return MaxRetries(maxRetries)

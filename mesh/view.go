@@ -20,14 +20,14 @@ type View struct {
 	m *Mesh
 
 	mu    sync.Mutex
-	*seen                 // what is shown
-	next  *seen           // what is being read, to be shown once it is whole; nil: nothing
-	asOf  time.Time       // when the view last agreed with the bucket
-	taps  map[string]bool // the subscriptions that are taps
-	dead  deadIndex
+	*seen                     // what is shown
+	next  *seen               // what is being read, to be shown once it is whole; nil: nothing
+	asOf  time.Time           // when the view last agreed with the bucket
+	taps  map[string]bool     // the subscriptions that are taps
+	dead  map[string][]uint64 // sequences of dead letters by event id, the oldest first
 
 	owners  map[string]string // subscriptions by the consumers that they own
-	retries retriesView
+	retries map[string]int    // by kv.RetriesKey
 }
 
 // seen is what a view has read of the bucket.
@@ -35,7 +35,6 @@ type seen struct {
 	records map[string]*viewed // by subscription and event id
 	tally   Tally              // of records
 	origins map[origin]int     // how many records each has
-	names   map[string]bool    // of subscriptions that ever had a record
 	others  map[string]bool    // subjects that hold no record
 	again   map[string]int     // records of events that failed again, by the job that replayed them
 }
@@ -50,11 +49,13 @@ type viewed struct {
 type origin struct{ subscription, source string }
 
 func newSeen() *seen {
-	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, again: map[string]int{}}
+	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, others: map[string]bool{}, again: map[string]int{}}
 }
 
 // NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func NewView(m *Mesh) *View { return &View{m: m, seen: newSeen(), dead: newDeadIndex()} }
+func NewView(m *Mesh) *View {
+	return &View{m: m, seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}}
+}
 
 // viewFresh is how long a view may go without a sign of life from the server and still count as
 // fresh.
@@ -62,10 +63,10 @@ const viewFresh = 5 * time.Second
 
 // Run keeps the view up to date until ctx ends. Faults it waits out, while the view says that it is stale.
 func (v *View) Run(ctx context.Context) error {
-	var dead sync.WaitGroup
-	defer dead.Wait()
-	dead.Go(func() { v.dead.follow(ctx, v.m) })
-	dead.Go(func() { v.retries.follow(ctx, v.m) })
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	followers.Go(func() { v.followDead(ctx) })
+	followers.Go(func() { v.followRetries(ctx) })
 	failed := func(err error) {
 		logFault(v.m.log, err).Msg("view of failure records is stale, trying again")
 	}
@@ -103,11 +104,7 @@ func (v *View) Run(ctx context.Context) error {
 func (v *View) take(msg *read.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	into := v.seen
-	if v.next != nil {
-		into = v.next
-	}
-	into.take(msg)
+	cmp.Or(v.next, v.seen).take(msg)
 }
 
 // readTaps lists the subscriptions that are taps, and those that own consumers.
@@ -146,7 +143,6 @@ func (s *seen) take(msg *read.Message) {
 	s.origins[origin{rec.Subscription, rec.Source}]++
 	s.records[key] = rec
 	s.countAgain(&rec.Record, 1)
-	s.names[rec.Subscription] = true
 }
 
 // drop forgets the record under a key, if there is one.
@@ -187,12 +183,11 @@ func (v *View) Of(eventID string) ([]Record, Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var list []Record
-	for name := range v.names {
+	for _, name := range v.subscriptionsLocked() {
 		if r, ok := v.records[name+"."+eventID]; ok {
 			list = append(list, r.Record)
 		}
 	}
-	slices.SortFunc(list, func(a, b Record) int { return strings.Compare(a.Subscription, b.Subscription) })
 	return list, v.freshness()
 }
 
