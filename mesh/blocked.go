@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -49,10 +50,7 @@ func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, 
 	if err != nil {
 		return nil, err
 	}
-	list := make([]BlockedKey, 0, len(heads))
-	for _, b := range heads {
-		list = append(list, b)
-	}
+	list := slices.AppendSeq(make([]BlockedKey, 0, len(heads)), maps.Values(heads))
 	slices.SortFunc(list, func(a, b BlockedKey) int {
 		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.AggregateType, b.AggregateType), cmp.Compare(a.AggregateID, b.AggregateID))
 	})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -55,7 +54,7 @@ func (f *Checkpoint) of(stream *jetstream.StreamInfo) bool {
 
 // covers reports whether everything of these consumers was answered up to the checkpoint.
 func (f *Checkpoint) covers(consumers []string) bool {
-	return !slices.ContainsFunc(consumers, func(c string) bool { return !slices.Contains(f.Consumers, c) })
+	return len(except(consumers, f.Consumers)) == 0
 }
 
 // cut reports whether the stream has lost its end since the checkpoint, as in a power cut: then the

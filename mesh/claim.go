@@ -117,7 +117,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 		}
 		for _, d := range list {
 			err := m.checkpoints.claim(ctx, d.Kind, d.Subscription, d.Consumers)
-			if taken := (*claimedError)(nil); err != nil && !errors.As(err, &taken) {
+			if err != nil && !errors.As(err, new(*claimedError)) {
 				return err
 			}
 		}

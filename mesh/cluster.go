@@ -50,15 +50,11 @@ func Unreachable(err error) bool {
 		return !noRoom(api) && slices.Contains([]jetstream.ErrorCode{codeIncomplete, codeNoPeers, codeNotActive, codeNotAssigned, codeNotAvailable, codeNotLeader, codeNoResources,
 			codeStreamOffline, codeConsumerOffline, codeNotReady}, api.ErrorCode)
 	}
-	if unanswered := (*UnansweredError)(nil); errors.As(err, &unanswered) {
+	if errors.As(err, new(*UnansweredError)) {
 		return true
 	}
-	for _, away := range []error{read.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded} {
-		if errors.Is(err, away) {
-			return true
-		}
-	}
-	return false
+	away := []error{read.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded}
+	return slices.ContainsFunc(away, func(target error) bool { return errors.Is(err, target) })
 }
 
 // noRoom: the servers that could take a replica are up, and full. The server says so in its text alone.

@@ -276,7 +276,7 @@ func (m *Mesh) sampleDurables(ctx context.Context) ([]Durable, error) {
 		return nil, errors.New("mesh: not connected")
 	}
 	list, err := m.Durables(ctx)
-	if unanswered := (*UnansweredError)(nil); errors.As(err, &unanswered) {
+	if errors.As(err, new(*UnansweredError)) {
 		err = nil // those are missing until they have a leader
 	}
 	return list, err

@@ -217,22 +217,14 @@ func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 // parseDeadLetter reads a message that bury wrote. Missing or unreadable fields stay
 // empty: an operator must see a dead letter however it came about.
 func parseDeadLetter(header nats.Header, data []byte, seq uint64) DeadLetter {
-	event, _ := ParseMessage(header, data)
+	event, _ := ParseMessage(header, data) // leaves the mesh-* headers out of Event.Headers
 	d := DeadLetter{Event: event, Seq: seq}
-	take := func(key string) string {
-		value := header.Get(key)
-		delete(d.Headers, key)
-		return value
-	}
-	d.Subscription = take(hdrDeadSubscription)
-	d.ErrorCode = take(hdrDeadCode)
-	d.ErrorMessage = percentDecode(take(hdrDeadMessage))
-	d.RetryCount, _ = strconv.Atoi(take(hdrRetryCount))
-	d.DiedAt, _ = time.Parse(time.RFC3339Nano, take(hdrDeadAt))
-	d.StreamSeq, _ = strconv.ParseUint(take(hdrDeadSeq), 10, 64)
-	_ = json.Unmarshal([]byte(percentDecode(take(hdrDeadAttempts))), &d.Attempts) // left empty, see above
-	if len(d.Headers) == 0 {
-		d.Headers = nil
-	}
+	d.Subscription = header.Get(hdrDeadSubscription)
+	d.ErrorCode = header.Get(hdrDeadCode)
+	d.ErrorMessage = percentDecode(header.Get(hdrDeadMessage))
+	d.RetryCount, _ = strconv.Atoi(header.Get(hdrRetryCount))
+	d.DiedAt, _ = time.Parse(time.RFC3339Nano, header.Get(hdrDeadAt))
+	d.StreamSeq, _ = strconv.ParseUint(header.Get(hdrDeadSeq), 10, 64)
+	_ = json.Unmarshal([]byte(percentDecode(header.Get(hdrDeadAttempts))), &d.Attempts) // left empty, see above
 	return d
 }

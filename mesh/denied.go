@@ -38,8 +38,6 @@ func (e *PermissionError) Error() string {
 
 func (e *PermissionError) Unwrap() error { return nats.ErrPermissionViolation }
 
-func (e *PermissionError) about(subject string) bool { return (*natsconn.Denial)(e).About(subject) }
-
 // OnDenied calls fn, until stop is called, with every permission error on the mesh's
 // connection. fn reports whether it handles the error, and must return soon.
 // The errors may come from other users of the same connection.

@@ -111,7 +111,7 @@ func filtersOf(cfg jetstream.ConsumerConfig) []string {
 // the list is valid and lacks the consumers of the durables that the error names.
 func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
 	list, err := m.Durables(ctx)
-	if unanswered := (*UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
+	if err != nil && !errors.As(err, new(*UnansweredError)) {
 		return nil, err
 	}
 	owners := map[string]string{}

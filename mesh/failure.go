@@ -33,10 +33,10 @@ func classify(err error) *Failure {
 	}
 	f := &Failure{Code: errorCode(err), Text: err.Error(), Delay: -1}
 	f.goType = spans.ErrorType(err, (*PermanentError)(nil), (*RetryAfterError)(nil), (*undecodableError)(nil))
-	if undecodable := (*undecodableError)(nil); errors.As(err, &undecodable) {
+	if errors.As(err, new(*undecodableError)) {
 		f.Code, f.Permanent = CodeUndecodable, true
 	}
-	if permanent := (*PermanentError)(nil); errors.As(err, &permanent) {
+	if errors.As(err, new(*PermanentError)) {
 		f.Permanent = true
 	}
 	if after := (*RetryAfterError)(nil); errors.As(err, &after) {

@@ -56,10 +56,9 @@ func (h *held) Metadata() (metadata, error) {
 func (h *held) Data() []byte         { return h.data }
 func (h *held) Headers() nats.Header { return h.header }
 func (h *held) Subject() string      { return h.subject }
-func (h *held) Reply() string        { return h.at.Load().reply }
 
 func (h *held) answer(text string) error {
-	if err := h.o.r.m.nc.Publish(h.Reply(), []byte(text)); err != nil {
+	if err := h.o.r.m.nc.Publish(h.at.Load().reply, []byte(text)); err != nil {
 		return fmt.Errorf("mesh: answer message %d: %w", h.seq, err)
 	}
 	return nil

@@ -3,6 +3,7 @@ package mesh
 import (
 	"cmp"
 	"container/heap"
+	"maps"
 	"slices"
 	"time"
 )
@@ -103,10 +104,7 @@ func (l *lanes) tidy(ln *lane) {
 
 // inOrder are the messages held, in the order of the stream.
 func (l *lanes) inOrder() []*held {
-	list := make([]*held, 0, len(l.bySeq))
-	for _, h := range l.bySeq {
-		list = append(list, h)
-	}
+	list := slices.AppendSeq(make([]*held, 0, len(l.bySeq)), maps.Values(l.bySeq))
 	slices.SortFunc(list, func(a, b *held) int { return cmp.Compare(a.seq, b.seq) })
 	return list
 }

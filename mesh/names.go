@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -13,9 +14,7 @@ const defaultPrefix = "mesh"
 
 // NewNames checks the prefix: 1 to 32 of a-z and 0-9; "" means "mesh".
 func NewNames(prefix string) (Names, error) {
-	if prefix == "" {
-		prefix = defaultPrefix
-	}
+	prefix = cmp.Or(prefix, defaultPrefix)
 	if len(prefix) > 32 || !only(prefix, func(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }) {
 		return Names{}, fieldErrorf("prefix", "must be 1 to 32 of a-z 0-9, not %.60q", prefix)
 	}

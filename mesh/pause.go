@@ -106,14 +106,11 @@ func (m *Mesh) ReconcilePauses(ctx context.Context) error {
 		if s.Durable == nil || s.Floor == nil {
 			continue
 		}
-		var wanted, there time.Time
+		var wanted time.Time
 		if s.Floor.PausedUntil.After(m.Now()) {
 			wanted = s.Floor.PausedUntil
 		}
-		if s.Durable.Paused {
-			there = s.Durable.PausedUntil
-		}
-		if wanted.Equal(there) {
+		if wanted.Equal(s.Durable.PausedUntil) {
 			continue
 		}
 		m.log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/internal/roster"
@@ -58,22 +57,19 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 		}
 		select {
 		case <-tick.C:
-			continue
 		case <-stopping:
 			p.Stopping, stopping = true, nil
-			continue
 		case <-deployed.C:
 			m.warnOfClashes(ctx, p)
 			deployed.Reset(24 * time.Hour)
-			continue
 		case <-ctx.Done():
+			if shown && m.nc.IsConnected() {
+				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
+				_ = m.checkpoints.Delete(ending, key) // or it is forgotten later
+				cancel()
+			}
+			return
 		}
-		if shown && m.nc.IsConnected() {
-			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
-			defer cancel()
-			_ = m.checkpoints.Delete(ending, key) // or it is forgotten later
-		}
-		return
 	}
 }
 
@@ -83,7 +79,7 @@ func (s *Subscription) types() []string {
 	for r := range s.routes {
 		types = append(types, r.eventType)
 	}
-	slices.SortFunc(types, strings.Compare)
+	slices.Sort(types)
 	return slices.Compact(types)
 }
 

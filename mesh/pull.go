@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
 )
@@ -57,7 +58,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 		defer context.AfterFunc(term, func() { stop(nil) })()
 	}
 	defer r.m.OnDenied(func(e *PermissionError) bool {
-		if !e.about(p.subject) {
+		if !(*natsconn.Denial)(e).About(p.subject) {
 			return false
 		}
 		stop(fmt.Errorf("mesh: pull from %s: %w", r.durableName(), e))

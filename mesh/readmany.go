@@ -18,9 +18,6 @@ const readTimeout = 10 * time.Second
 
 // readMany is read for many events, whose requests are all under way at once and share one subscription.
 func (l ledger) readMany(ctx context.Context, subscription string, eventIDs []string, list []Recorded) (err error) {
-	if len(list) == 0 {
-		return nil
-	}
 	// The first one by the client's way, which hears at once that it is denied.
 	list[0].Record, list[0].Revision, err = l.get(ctx, subscription, eventIDs[0])
 	if errors.Is(err, ErrUnreadable) {

@@ -73,7 +73,7 @@ func (r *Record) FailWith(f *Failure, b Backoff) {
 	}
 	delay := f.Delay
 	if delay < 0 {
-		delay = b.withDefaults().delay(r.RetryCount)
+		delay = b.Delay(r.RetryCount)
 	}
 	r.NextRetryAt = r.UpdatedAt.Add(delay)
 }
@@ -128,9 +128,7 @@ func (r *Record) conclude(a Attempt, f *Failure, b Backoff) {
 		a.ErrorCode, a.ErrorMessage = r.ErrorCode, r.ErrorMessage
 	}
 	r.Attempts = append(r.Attempts, a)
-	if n := len(r.Attempts); n > keptAttempts {
-		r.Attempts = r.Attempts[n-keptAttempts:]
-	}
+	r.Attempts = r.Attempts[max(0, len(r.Attempts)-keptAttempts):]
 }
 
 // headerRoom is kept free of max_payload for the headers of records and outcomes.

@@ -25,7 +25,7 @@ type RefilterOptions struct {
 // An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
 // [Mesh.MoveConsumers] hands them over without repeating anything.
 func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
-	consumers = slices.Compact(slices.Sorted(slices.Values(consumers)))
+	consumers = union(consumers, nil)
 	if len(consumers) == 0 {
 		return 0, fieldErrorf("consumers", "are empty: to end the subscription, remove it")
 	}
@@ -129,9 +129,6 @@ func (m *Mesh) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint
 			return 0, 0, fmt.Errorf("mesh: look for the first event of consumer %s: %w", c, err)
 		}
 		place = min(place, msg.Sequence-1)
-	}
-	if place == answered {
-		return place, 0, nil
 	}
 	again, err = countBetween(ctx, stream, "", kept, place+1, answered)
 	return place, again, err

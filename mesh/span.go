@@ -15,7 +15,7 @@ import (
 // and linked to it, however often the event is delivered. Attributes are those of OpenTelemetry's conventions for
 // messaging, and never the event's content.
 func (d *delivery) startSpan(ctx context.Context) context.Context {
-	tracer := d.r.m.tracing.get()
+	tracer := d.r.m.Tracer()
 	if tracer == nil {
 		return ctx
 	}

@@ -106,10 +106,7 @@ const (
 // MaxRetries is the number of retries that an Event.MaxRetries means where no subscription
 // sets another default.
 func MaxRetries(n int) int {
-	if n == 0 {
-		n = defaultMaxRetries
-	}
-	return max(n, 0)
+	return max(cmp.Or(n, defaultMaxRetries), 0)
 }
 
 type route struct{ consumer, eventType string }
@@ -174,11 +171,11 @@ func (s *Subscription) handler(e *Event) (Handler, bool) {
 }
 
 func (s *Subscription) consumers() []string {
-	set := map[string]bool{}
+	var coded []string
 	for r := range s.routes {
-		set[r.consumer] = true
+		coded = append(coded, r.consumer)
 	}
-	return union(except(slices.Collect(maps.Keys(set)), s.assigned.Lost), s.assigned.Gained)
+	return union(except(coded, s.assigned.Lost), s.assigned.Gained)
 }
 
 // merge joins the subscriptions by name and fills in defaults; it reports everything
@@ -287,8 +284,7 @@ func (s *Subscription) complete() error {
 	check(s.Timeout > 0 && s.Timeout <= maxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	check(s.AckWait >= time.Second && s.AckWait <= maxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	check(s.AwaitHandler > 0 && s.AwaitHandler <= maxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
-	check(s.Backoff.Base > 0 && s.Backoff.Cap >= s.Backoff.Base && s.Backoff.Cap <= maxWait,
-		"backoff", "positive, with a cap between the base and 1000h", s.Backoff)
+	check(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
 	check(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	check(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)

@@ -91,8 +91,7 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 		return SubscriptionState{}, m.noSubscription(ctx, name)
 	}
 	// The name may be a former one of another subscription, or have been of another kind before.
-	slices.SortStableFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(a.gone(), b.gone()) })
-	return found[0], nil
+	return slices.MinFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(a.gone(), b.gone()) }), nil
 }
 
 // checkIdle refuses a subscription whose durable is being pulled from. A process all of

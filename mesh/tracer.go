@@ -22,18 +22,10 @@ var unset = func() trace.TracerProvider {
 	return nil
 }()
 
-// none reports that a provider makes no spans.
-func none(p trace.TracerProvider) bool {
-	if _, is := p.(noop.TracerProvider); is {
-		return true
-	}
-	return unset != nil && p == unset
-}
-
 // Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
 // provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
 func Tracer(p trace.TracerProvider) trace.Tracer {
-	if p == nil || none(p) {
+	if _, isNoop := p.(noop.TracerProvider); isNoop || p == nil || p == unset {
 		return nil
 	}
 	return p.Tracer(scopeName)

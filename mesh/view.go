@@ -110,7 +110,7 @@ func (v *View) take(msg *read.Message) {
 // readTaps lists the subscriptions that are taps, and those that own consumers.
 func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[string]string, err error) {
 	durables, err := v.m.Durables(ctx)
-	if unanswered := (*UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
+	if err != nil && !errors.As(err, new(*UnansweredError)) {
 		return nil, nil, err
 	}
 	taps, owners = map[string]bool{}, map[string]string{}
