@@ -52,16 +52,16 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		}
 		return
 	case o.term == nil || o.term.Err() != nil:
-		return // it comes again, to whoever is active then
+		return // the server redelivers it to the next active process
 	}
 	if h.cseq != o.last+1 {
 		o.r.log.Info().Uint64("delivery", h.cseq).Uint64("after", o.last).Msg("deliveries are missing, asking for them again")
-		switch d := o.takeover; {
-		case d == nil || !d.foreign:
+		switch t := o.takeover; {
+		case t == nil || !t.foreign:
 			o.takeover = &takeover{since: time.Now()}
 			o.r.tellFreed()
-		case h.cseq != d.from+1: // the count covers what was lost before it began
-			d.since, d.pending = time.Now(), math.MaxInt
+		case h.cseq != t.from+1: // the count covers what was lost before it began
+			t.since, t.pending = time.Now(), math.MaxInt
 		}
 	}
 	if o.last = h.cseq; meta.NumDelivered > 1 {
@@ -108,14 +108,14 @@ func (o *order) readyLocked(d *delivery) context.Context {
 	return o.term
 }
 
-// mayCall is the last look before a handler starts.
+// mayCall checks, just before a handler starts, that this process still holds the message and the lease.
 func (o *order) mayCall(d *delivery) bool {
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()
 	return d.held.by == d && o.lanes.bySeq[d.held.seq] == d.held && o.liveLocked()
 }
 
-// endedLocked notes that a handler's goroutine ends; what it passed has followers that go on.
+// endedLocked notes that a handler's goroutine ends. If the handler succeeded, the next event of its lane may start.
 func (o *order) endedLocked(d *delivery, passed bool) {
 	if o.running[d.held.key]--; o.running[d.held.key] <= 0 {
 		delete(o.running, d.held.key)
@@ -221,7 +221,7 @@ func (o *order) beat() {
 	}
 }
 
-// followersLocked counts who waits behind the heads that failed.
+// followersLocked counts the events that wait behind each failed head, by the head's event id.
 func (o *order) followersLocked() map[string]int {
 	waiting := map[string]int{}
 	for _, d := range o.r.active { // their next attempt runs

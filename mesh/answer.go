@@ -63,8 +63,8 @@ func (d *delivery) postpone(ctx context.Context, f *Failure, took time.Duration)
 	d.waitInRow(ctx, o)
 }
 
-// waitInRow lets the event's row wait, and count, in place of the message, which would keep the stream from being trimmed. Where there is no
-// row, or the event's place in its order is to be kept, the message waits.
+// waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming.
+// If the event has no row, or must keep its place in an order, the message waits instead.
 func (d *delivery) waitInRow(ctx context.Context, o Outcome) {
 	source := d.source()
 	if source == "" || d.held != nil {
@@ -84,7 +84,7 @@ func (d *delivery) dead(ctx context.Context) {
 func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
 		Msg("message is not a jetmesh event, dead-lettered")
-	// Nobody kept room in it for a dead letter's headers.
+	// Its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.m.nc.MaxPayload())-wireReserve)]
 	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = d.r.m.Names.parseEventSubject(d.msg.Subject())

@@ -45,7 +45,7 @@ const clockEvery = 30 * time.Second
 func (m *Mesh) keepClock(ctx context.Context) {
 	for range retry.Every(ctx, clockEvery) {
 		if _, err := m.Events(ctx); err != nil && ctx.Err() == nil {
-			m.log.Debug().Err(err).Msg("ask for the server's time")
+			m.log.Debug().Err(err).Msg("cannot read the server's time")
 		}
 	}
 }

@@ -25,7 +25,7 @@ const formWithin = 30 * time.Second
 // errNoLeader: no server in the cluster answers for JetStream.
 var errNoLeader = errors.New("the cluster has no leader: its servers have not found each other yet, or most of them are down")
 
-// Codes of the server by which it says that it cannot tell now.
+// Error codes of a server that cannot answer now, or cannot place a stream.
 const (
 	codeIncomplete      = 10004
 	codeNoPeers         = 10005
@@ -83,7 +83,7 @@ func placed(err error) error {
 // awaitCluster repeats do while a cluster has no leader or lacks servers, for up to formWithin.
 func (m *Mesh) awaitCluster(ctx context.Context, do func() error) error {
 	clustered := m.nc.ConnectedClusterName() != ""
-	var last error // that says more than that ctx has ended
+	var last error // more useful than the error of a cancelled attempt
 	for began := time.Now(); ; {
 		err := do()
 		if ctx.Err() != nil && last != nil {

@@ -19,11 +19,11 @@ type decided struct {
 	mu   sync.Mutex
 	open map[string]map[string]bool // by subscription and event id
 	told map[string]func()          // by subscription: called when it may have got some
-	look chan struct{}              // asks for a look at all that are open
-	soon bool                       // one will be asked for
+	look chan struct{}              // requests a new listing of the open decisions
+	soon bool                       // such a request is scheduled
 }
 
-// decidedSoon is when a runner that was told of a decision is told again: the record that it looks at is stored after the decision.
+// decidedSoon is the delay before a runner is reminded of a decision, whose record is stored only after it.
 const decidedSoon = time.Second
 
 func newDecided(l ledger) *decided {
@@ -59,7 +59,7 @@ func (d *decided) add(msg *read.Message) {
 	}
 }
 
-// lookSoon has all that are open looked at once more.
+// lookSoon schedules a new listing of the open decisions.
 func (d *decided) lookSoon() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Metadata of a subscription's durable, by which relays know whose events have a taker. They are
+// Metadata of a subscription's durable, by which relays know which consumers have a route. They are
 // stored on the server: renaming one orphans every durable there is.
 const (
 	metaKind      = "mesh.kind" // KindOwner or KindTap

@@ -22,28 +22,28 @@ type failedIDs struct {
 }
 
 // of reports whether the records were listed under these signs.
-func (p *failedIDs) of(signs uint64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.signs == signs
+func (f *failedIDs) of(signs uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.signs == signs
 }
 
 // mayHold reports whether an event, delivered under these signs, may have an older record.
-func (p *failedIDs) mayHold(eventID string, signs uint64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.signs != signs || p.ids[eventID]
+func (f *failedIDs) mayHold(eventID string, signs uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.signs != signs || f.ids[eventID]
 }
 
 // load lists the records.
-func (p *failedIDs) load(ctx context.Context, l ledger, subscription string, signs uint64) error {
+func (f *failedIDs) load(ctx context.Context, l ledger, subscription string, signs uint64) error {
 	ids, err := l.ids(ctx, subscription)
 	if err != nil {
 		return err
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.signs, p.ids = signs, ids
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.signs, f.ids = signs, ids
 	return nil
 }
 

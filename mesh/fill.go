@@ -13,7 +13,7 @@ import (
 const recordsTenths = 9
 
 const (
-	fillEvery = 2 * time.Second // between looks, which only those make who have a new record to store
+	fillEvery = 2 * time.Second // between checks; a process checks only when it has a new record to store
 	fillTold  = time.Minute     // between log lines
 )
 
@@ -25,7 +25,7 @@ type fill struct {
 	told    time.Time
 }
 
-// takesNew reports whether the bucket has room for a new record. In doubt it has: the server decides.
+// takesNew reports whether the bucket has room for a new record. If the check fails, the last result applies.
 func (l ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()

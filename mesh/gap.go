@@ -139,8 +139,8 @@ func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durabl
 	return err
 }
 
-// willMiss counts what a tap has not got, and of what it has got and not answered at most as much as
-// the trimmed part holds, beyond a sequence up to which that was counted before.
+// willMiss counts the tap's undelivered and unacked messages in the range to be trimmed. Messages up to the sequence
+// counted were counted earlier. The number of unacked messages is an upper bound.
 func (m *Mesh) willMiss(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, counted, before uint64) (Gap, error) {
 	filter := m.Names.ConsumerFilter(consumer)
 	ahead, err := countBetween(ctx, stream, trimCounter, []string{filter}, max(d.Delivered, counted)+1, before-1)
@@ -178,9 +178,8 @@ func removed(stream jetstream.Stream) uint64 {
 	return state.LastSeq - min(state.LastSeq, state.Msgs)
 }
 
-// lookAhead compares what a tap knew of the messages before it with what is there, and notes what it
-// knows now. It reports the gap it found, if any. The stream had lost as many messages as before says
-// when the durable was looked up: what is purged between that and now is looked for the next time.
+// lookAhead compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
+// before is the stream's count of removed messages when the durable was looked up: the next call checks for later purges.
 func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before uint64, info *jetstream.ConsumerInfo, f *Checkpoint, holds bool) (*Gap, error) {
 	now := Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
@@ -201,7 +200,7 @@ func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before 
 		}
 	}
 	f.Ahead = nil
-	// Among the pending may be some of what was found, or of what is being trimmed, which were counted earlier.
+	// The pending messages may include some that a gap has counted already.
 	trimmed := slices.ContainsFunc(slices.Collect(maps.Values(f.Counted)), func(seq uint64) bool { return seq > now.Delivered })
 	if found == nil && !trimmed && now.Pending > 0 {
 		// The next message of any consumer is no younger than the next of the tap's.

@@ -33,7 +33,7 @@ func (v *View) GroupsBeside(f RecordFilter, own []string) ([]*FailureGroup, Fres
 			tells[from] = true
 		}
 	}
-	if len(tells) == 0 { // as mostly, however many records there are
+	if len(tells) == 0 { // the usual case, which needs no scan of the records
 		return nil, v.freshness()
 	}
 	groups := map[key]*FailureGroup{}

@@ -33,7 +33,7 @@ type held struct {
 	data    []byte
 	loaded  bool
 	signs   uint64    // of the runner, when it was taken or its last attempt ended
-	tries   int       // attempts of this process that came to a later one
+	tries   int       // earlier attempts in this process
 	due     time.Time // not before
 	waits   int       // 1 + its place among the waiting heads; 0: none
 	by      *delivery // its attempt that is not over

@@ -65,8 +65,8 @@ type movePlan struct {
 }
 
 type plannedOwner struct {
-	Floor   Checkpoint    `json:"floor"` // without consumers the subscription ends
-	AckWait time.Duration `json:"ackWait"`
+	Checkpoint Checkpoint    `json:"floor"` // without consumers the subscription ends
+	AckWait    time.Duration `json:"ackWait"`
 }
 
 // MoveConsumers does a [Move] on a running mesh. Both subscriptions stop for some seconds. The new owner gets every event that the
@@ -190,10 +190,10 @@ func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to Subsc
 	if p.To, err = m.planOwner(ctx, to, union(to.Consumers, mv.Consumers), stopped[len(stopped)-1].Config, p.Handled); err != nil {
 		return nil, err
 	}
-	if len(p.From.Floor.Consumers) == 0 {
-		for _, r := range append(p.From.Floor.Renames, Rename{From: from.Name, At: m.Now()}) {
-			if r.From != to.Name && !slices.ContainsFunc(p.To.Floor.Renames, func(known Rename) bool { return known.From == r.From }) {
-				p.To.Floor.Renames = append(p.To.Floor.Renames, r)
+	if len(p.From.Checkpoint.Consumers) == 0 {
+		for _, r := range append(p.From.Checkpoint.Renames, Rename{From: from.Name, At: m.Now()}) {
+			if r.From != to.Name && !slices.ContainsFunc(p.To.Checkpoint.Renames, func(known Rename) bool { return known.From == r.From }) {
+				p.To.Checkpoint.Renames = append(p.To.Checkpoint.Renames, r)
 			}
 		}
 	}

@@ -27,13 +27,13 @@ func (m *Mesh) checkPlanSize(p *movePlan, from string) error {
 
 // applyMove replaces the durables by paused ones. Every step may be repeated.
 func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
-	from, to := p.From.Floor.Subscription, p.To.Floor.Subscription
+	from, to := p.From.Checkpoint.Subscription, p.To.Checkpoint.Subscription
 	if err := m.checkpoints.claim(ctx, KindOwner, to, nil); err != nil {
 		return err
 	}
 	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
 	// handle the whole stream again.
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Floor; return !found })
+	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 	if err := pauseFor(ctx, relaysNotice); err != nil {
 		return err
 	}
-	copied, err := m.moveRecords(ctx, from, to, p.From.Floor.Consumers)
+	copied, err := m.moveRecords(ctx, from, to, p.From.Checkpoint.Consumers)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
 
 // placeOwner gives a subscription its assignment, checkpoint and durable.
 func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
-	name, checkpoint := o.Floor.Subscription, o.Floor
+	name, checkpoint := o.Checkpoint.Subscription, o.Checkpoint
 	_, err := m.assign(ctx, name, func(a *assignment) {
 		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
 		a.Handled = map[string]handled{}
@@ -81,7 +81,7 @@ func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gain
 		return err
 	}
 	if len(checkpoint.Consumers) == 0 {
-		checkpoint.Consumers, checkpoint.RenamedTo, checkpoint.PausedUntil = lost, p.To.Floor.Subscription, time.Time{}
+		checkpoint.Consumers, checkpoint.RenamedTo, checkpoint.PausedUntil = lost, p.To.Checkpoint.Subscription, time.Time{}
 	}
 	durable := m.Names.OwnerDurable(name)
 	for try := 1; ; try++ { // a process of an older release may make the durable meanwhile, with the consumers of its code

@@ -40,35 +40,35 @@ const (
 func (s *Subscription) nearWindow() int { return (2 + prefetchNear) * s.Concurrency }
 
 // arrived notes a message that takes size bytes of memory.
-func (a *prefetch) arrived(size int, now time.Time) {
-	if a.received == 0 {
-		copy(a.waits[1:], a.waits[:])
-		a.waits[0] = min(now.Sub(a.asked), longestTrip)
+func (p *prefetch) arrived(size int, now time.Time) {
+	if p.received == 0 {
+		copy(p.waits[1:], p.waits[:])
+		p.waits[0] = min(now.Sub(p.asked), longestTrip)
 	}
-	a.received++
-	a.bytes += size
+	p.received++
+	p.bytes += size
 }
 
 // ask notes a request for messages.
-func (a *prefetch) ask(now time.Time) { a.asked, a.received, a.bytes = now, 0, 0 }
+func (p *prefetch) ask(now time.Time) { p.asked, p.received, p.bytes = now, 0, 0 }
 
 // resize follows the handlers' pace and the server's distance.
-func (a *prefetch) resize(sub *Subscription, now time.Time) {
-	trip := slices.Min(a.waits[:])
+func (p *prefetch) resize(sub *Subscription, now time.Time) {
+	trip := slices.Min(p.waits[:])
 	// A count and no rate: slow handlers that end in the same instant would look fast.
-	age := float64(max(now.Sub(a.resized), 1)) / float64(max(prefetchTime, prefetchTrips*trip))
+	age := float64(max(now.Sub(p.resized), 1)) / float64(max(prefetchTime, prefetchTrips*trip))
 	faded := -math.Expm1(-age)
-	a.recent = a.recent*(1-faded) + float64(a.handled)*faded/age
+	p.recent = p.recent*(1-faded) + float64(p.handled)*faded/age
 
 	most, memory := prefetchNear*sub.Concurrency, prefetchBytes
 	if sub.Ordered {
 		memory = longLane
 	}
-	if a.received > 0 {
-		most = max(most, min(int(trip/prefetchStep), memory/(a.bytes/a.received)))
+	if p.received > 0 {
+		most = max(most, min(int(trip/prefetchStep), memory/(p.bytes/p.received)))
 	}
-	a.more = min(max(int(a.recent)-sub.Concurrency, 0), most)
-	a.resized, a.handled = now, 0
+	p.more = min(max(int(p.recent)-sub.Concurrency, 0), most)
+	p.resized, p.handled = now, 0
 }
 
 // awaitPrefetch waits until there is enough room for a request, and returns the number of messages to ask for.

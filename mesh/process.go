@@ -22,7 +22,7 @@ func handles(s *roster.Subscribed, e *Event) bool {
 	return slices.Contains(types, e.Type) || slices.Contains(types, AnyType)
 }
 
-// errNotForProcesses: those that were killed may have left much, which only an admin server removes.
+// errNotForProcesses: killed processes may have left many records, which only an admin server removes.
 var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
 
 // describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
@@ -83,7 +83,7 @@ func (s *Subscription) types() []string {
 	return slices.Compact(types)
 }
 
-// warnOfClashes tells this process's log about those of its own subscriptions.
+// warnOfClashes logs when other processes run one of these subscriptions with another program or MaxRetries.
 func (m *Mesh) warnOfClashes(ctx context.Context, own roster.Process) {
 	processes, err := m.processes(ctx)
 	if err != nil {

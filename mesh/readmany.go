@@ -16,9 +16,9 @@ import (
 // readTimeout bounds the wait for the answers to requests for many records.
 const readTimeout = 10 * time.Second
 
-// readMany is read for many events, whose requests are all under way at once and share one subscription.
+// readMany is get for one or more events, whose requests are all under way at once and share one subscription.
 func (l ledger) readMany(ctx context.Context, subscription string, eventIDs []string, list []Recorded) (err error) {
-	// The first one by the client's way, which hears at once that it is denied.
+	// The first read goes through the client, which reports a missing permission at once.
 	list[0].Record, list[0].Revision, err = l.get(ctx, subscription, eventIDs[0])
 	if errors.Is(err, ErrUnreadable) {
 		list[0].Err, err = err, nil

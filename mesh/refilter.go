@@ -20,7 +20,7 @@ type RefilterOptions struct {
 
 // RefilterSubscription changes the consumers of a subscription, before processes start whose code has
 // the new ones. A durable has one place in the stream for all its consumers, and it cannot be moved
-// back: so it is made again at its floor or, where messages of an added consumer are stored below it, at
+// back: so it is made again at its checkpoint or, where messages of an added consumer are stored below it, at
 // the first of those. The other consumers' handled events from there on are repeated; the result again is their number.
 // An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
 // [Mesh.MoveConsumers] hands them over without repeating anything.

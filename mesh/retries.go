@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/read"
 )
 
-// noteRetries stores the subscription's number where it is another one.
+// noteRetries stores the subscription's retry limit if it has changed.
 func (r *runner) noteRetries(ctx context.Context) {
 	want := r.sub.retries(new(Event))
 	_, err := kv.Change(ctx, r.m.checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// restLooks is how many looks at a durable at rest are left out between two.
+// restLooks is how many checks of an idle durable are skipped in a row.
 const restLooks = 5
 
 // supervise looks at the durable every CheckpointInterval until ctx ends: it keeps the checkpoint,
@@ -70,7 +70,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	info := c.CachedInfo()
 	d, ok := durableOf(info)
 	if !ok || checkpoint.RenamedTo != "" {
-		return info, nil // it was changed by other hands; bind says so
+		return info, nil // another client changed it; bind reports that
 	}
 	if !r.follows(info.Config) {
 		_ = r.outdate()
@@ -112,7 +112,7 @@ func (r *runner) bindAgain(why error) {
 	trySend(r.again, why)
 }
 
-// startRound forgets what was said of the last round of consuming.
+// startRound drops a request to bind again that is left from the last round of consuming.
 func (r *runner) startRound() {
 	select {
 	case <-r.again:

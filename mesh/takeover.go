@@ -38,7 +38,7 @@ const recountAfter = time.Second
 // begin opens the term with the takeover of the messages that earlier holders left.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
-	if !o.r.m.persist(ctx, "cannot look up the durable of an ordered subscription", func() (err error) {
+	if !o.r.m.persist(ctx, "look up the durable of an ordered subscription", func() (err error) {
 		info, err = o.info(ctx)
 		return err
 	}) {
@@ -74,14 +74,14 @@ func (o *order) resolve(ctx context.Context) {
 	reconnects := o.r.m.nc.Stats().Reconnects
 	for retry.Sleep(ctx, takeoverLook) == nil {
 		o.r.mu.Lock()
-		d := o.takeover
+		t := o.takeover
 		o.r.mu.Unlock()
-		if d == nil && reconnects == o.r.m.nc.Stats().Reconnects {
+		if t == nil && reconnects == o.r.m.nc.Stats().Reconnects {
 			continue
 		}
 		now := o.r.m.nc.Stats().Reconnects
 		info, err := o.info(ctx)
-		if d == nil {
+		if t == nil {
 			if err == nil {
 				reconnects = now
 				o.takeOverLostDeliveries(info)
@@ -91,11 +91,11 @@ func (o *order) resolve(ctx context.Context) {
 		o.r.mu.Lock()
 		if err != nil || info.Paused || now != reconnects {
 			reconnects = now
-			d.since = time.Now() // nothing was delivered meanwhile
+			t.since = time.Now() // nothing was delivered meanwhile
 		}
-		if err == nil && d == o.takeover && o.resolvedLocked(d, info) {
+		if err == nil && t == o.takeover && o.resolvedLocked(t, info) {
 			o.takeover = nil
-			o.r.log.Debug().Dur("after", time.Since(d.since)).Int("held", len(o.lanes.bySeq)).Msg("takeover complete: no other process holds an unacked message")
+			o.r.log.Debug().Dur("after", time.Since(t.since)).Int("held", len(o.lanes.bySeq)).Msg("takeover complete: no other process holds an unacked message")
 			for _, ln := range o.lanes.byKey {
 				o.promoteLocked(ln)
 			}
@@ -103,7 +103,7 @@ func (o *order) resolve(ctx context.Context) {
 		}
 		o.r.mu.Unlock()
 		if err == nil && !info.Paused {
-			o.shorten(ctx, d, info)
+			o.shorten(ctx, t, info)
 		}
 	}
 }
@@ -119,16 +119,16 @@ func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 }
 
 // shorten recalls the missing messages of a takeover. If that did not end it, it recalls all unacked messages and counts them anew.
-func (o *order) shorten(ctx context.Context, d *takeover, info *jetstream.ConsumerInfo) {
+func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
 	o.r.mu.Lock()
-	recount := d.recalls > 0
-	due := d == o.takeover && time.Since(d.since) >= d.grace
+	recount := t.recalls > 0
+	due := t == o.takeover && time.Since(t.since) >= t.grace
 	if recount {
 		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
-		due = due && len(o.r.active) == 0 && min(time.Since(d.recalled), time.Since(o.again)) > retry.Delay(d.recalls, recountAfter, 32*recountAfter)
+		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.again)) > retry.Delay(t.recalls, recountAfter, 32*recountAfter)
 	}
 	if due && recount {
-		d.foreign, d.pending, d.upTo, d.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
+		t.foreign, t.pending, t.upTo, t.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
 	}
 	o.r.mu.Unlock()
 	if !due {
@@ -138,28 +138,28 @@ func (o *order) shorten(ctx context.Context, d *takeover, info *jetstream.Consum
 		retry.Sleep(ctx, takeoverLook) // deliveries that are still on their way need no recall
 	}
 	o.recall(ctx, info, recount)
-	d.recalls++
-	d.recalled = time.Now()
+	t.recalls++
+	t.recalled = time.Now()
 }
 
 // resolvedLocked reports whether everything unanswered is here.
-func (o *order) resolvedLocked(d *takeover, info *jetstream.ConsumerInfo) bool {
-	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(d.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
+func (o *order) resolvedLocked(t *takeover, info *jetstream.ConsumerInfo) bool {
+	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(t.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
 		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed: messages that were not redelivered count as acked")
 		return true
 	}
-	if d.foreign {
+	if t.foreign {
 		// Other processes may ack messages held here: only messages that were seen count.
-		return d.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > d.from && h.seq <= d.upTo })
+		return t.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > t.from && h.seq <= t.upTo })
 	}
-	if d.asked == nil {
-		d.asked = info
+	if t.asked == nil {
+		t.asked = info
 	}
-	if o.last < d.asked.Delivered.Consumer {
+	if o.last < t.asked.Delivered.Consumer {
 		return false // on its way
 	}
-	all := o.countLocked(func(h *held) bool { return h.cseq <= d.asked.Delivered.Consumer }) >= d.asked.NumAckPending
-	d.asked = nil
+	all := o.countLocked(func(h *held) bool { return h.cseq <= t.asked.Delivered.Consumer }) >= t.asked.NumAckPending
+	t.asked = nil
 	return all
 }
 

@@ -12,7 +12,7 @@ import (
 // each. It is not safe for concurrent use.
 type Tally struct{ groups map[TallyKey]*tallied }
 
-// A TallyKey is what those of a group have in common.
+// A TallyKey identifies a group.
 type TallyKey struct{ Subscription, Consumer, Type, AggregateType, Status string }
 
 type tallied struct {
@@ -21,7 +21,7 @@ type tallied struct {
 	stale                       bool // the latest one has left
 }
 
-// A Counted is one that counts; those that are neither failed nor skipped do not.
+// A Counted is an event or command in a [Tally]. It is ignored unless it is failed or skipped.
 type Counted struct {
 	TallyKey
 	Exhausted bool

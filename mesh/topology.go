@@ -101,7 +101,7 @@ type StreamState struct {
 	Stream string
 	State  string
 	Err    error  // of a stream that differs a [*TopologyError]
-	Note   string // what to know of one that is accepted; mostly ""
+	Note   string // a remark about an accepted stream; usually ""
 }
 
 // ApplyTopology creates the streams and buckets that do not exist and verifies those that

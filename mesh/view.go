@@ -129,7 +129,7 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 	return taps, owners, nil
 }
 
-// take takes one message of the bucket over.
+// take applies one message of the bucket.
 func (s *seen) take(msg *read.Message) {
 	key := strings.Join(strings.Split(msg.Subject, ".")[2:], ".")
 	s.drop(key)
