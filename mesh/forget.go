@@ -44,10 +44,6 @@ func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done En
 func (v *View) Subscriptions() []string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.subscriptionsLocked()
-}
-
-func (v *View) subscriptionsLocked() []string {
 	var names []string
 	for from := range v.origins {
 		names = append(names, from.subscription)

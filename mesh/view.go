@@ -35,6 +35,7 @@ type seen struct {
 	records map[string]*viewed // by subscription and event id
 	tally   Tally              // of records
 	origins map[origin]int     // how many records each has
+	names   map[string]bool    // of subscriptions that ever had a record
 	others  map[string]bool    // subjects that hold no record
 	again   map[string]int     // records of events that failed again, by the job that replayed them
 }
@@ -49,7 +50,7 @@ type viewed struct {
 type origin struct{ subscription, source string }
 
 func newSeen() *seen {
-	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, others: map[string]bool{}, again: map[string]int{}}
+	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, again: map[string]int{}}
 }
 
 // NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
@@ -143,6 +144,7 @@ func (s *seen) take(msg *read.Message) {
 	s.origins[origin{rec.Subscription, rec.Source}]++
 	s.records[key] = rec
 	s.countAgain(&rec.Record, 1)
+	s.names[rec.Subscription] = true
 }
 
 // drop forgets the record under a key, if there is one.
@@ -183,11 +185,12 @@ func (v *View) Of(eventID string) ([]Record, Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var list []Record
-	for _, name := range v.subscriptionsLocked() {
+	for name := range v.names {
 		if r, ok := v.records[name+"."+eventID]; ok {
 			list = append(list, r.Record)
 		}
 	}
+	slices.SortFunc(list, func(a, b Record) int { return strings.Compare(a.Subscription, b.Subscription) })
 	return list, v.freshness()
 }
 
