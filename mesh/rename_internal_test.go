@@ -1,7 +1,10 @@
 package mesh
 
 import (
+	"errors"
 	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/kv"
 	"jetmesh/internal/natstest"
@@ -41,5 +44,24 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 				t.Errorf("%s at %s: %+v, %v", id, name, rec, err)
 			}
 		}
+	}
+}
+
+// Rename, refilter and removal delete the durable next. With a stale checkpoint, handled events would run again.
+func TestCheckpointOfAnUnreadableDurableIsAnError(t *testing.T) {
+	t.Parallel()
+	_, nc := natstest.Start(t)
+	m, err := New(nc, Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.js.DeleteStream(t.Context(), m.Names.EventsStream()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.checkpointNow(t.Context(), m.Names.OwnerDurable("orders")); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Errorf("the error is %v, want that of the failed lookup", err)
 	}
 }

@@ -198,21 +198,21 @@ func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) er
 	return nil
 }
 
-// checkpointNow stores where a durable stands and returns that.
+// checkpointNow stores a durable's position and returns it. Without the durable, it returns the stored checkpoint.
 func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Checkpoint, error) {
+	stream, err := m.Events(ctx)
+	if err != nil {
+		return Checkpoint{}, err
+	}
+	d, found, err := m.Durable(ctx, durable)
+	if err != nil {
+		return Checkpoint{}, err
+	}
 	return kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
-		stream, err := m.js.Stream(ctx, m.Names.EventsStream())
-		if err != nil {
-			return false
-		}
-		c, err := stream.Consumer(ctx, durable)
-		if err != nil {
-			return false
-		}
-		if d, ok := durableOf(c.CachedInfo()); ok && (!f.of(stream.CachedInfo()) || !f.covers(d.Consumers) || d.AckFloor > f.Seq) {
+		if found && (!f.of(stream.CachedInfo()) || !f.covers(d.Consumers) || d.AckFloor > f.Seq) {
 			f.set(d, stream.CachedInfo())
 		}
-		return true
+		return found
 	})
 }
 
