@@ -94,14 +94,11 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 	if additions {
 		query = additionsQuery
 	}
-	rows, err := conn.Query(ctx, s.sql(`select version, name, checksum, `+portableTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
-	if err != nil {
-		return nil, fmt.Errorf("outbox: read applied migrations: %w", err)
-	}
-	list, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (m Migration, err error) {
+	scan := func(row pgx.CollectableRow) (m Migration, err error) {
 		err = portable(row.Scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
 		return m, err
-	})
+	}
+	list, err := queryAll(ctx, conn, scan, s.sql(`select version, name, checksum, `+portableTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read applied migrations: %w", err)
 	}

@@ -31,12 +31,12 @@ func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
 	if moved && !hadRelay {
 		err = db.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.saga_relay where home <> {{schema}}.home())`)).Scan(&hadRelay)
 	}
-	switch pg := (*pgconn.PgError)(nil); {
+	switch {
 	case moved && hadRelay:
 		return ErrCopy
 	case err == nil, errors.Is(err, pgx.ErrNoRows): // an emptied table meta must not stop compensations
 		return nil
-	case errors.As(err, &pg) && (pg.Code == "42501" || pg.Code == "42P01"): // nor a right or a table that is missing
+	case sqlState(err) == "42501", sqlState(err) == "42P01": // nor a right or a table that is missing
 		return nil
 	}
 	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)

@@ -103,7 +103,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	}
 	done.Cancelled = cancelled.RowsAffected()
 	var seq, last int64
-	if err := d.db().QueryRow(ctx, d.Schema.sql(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
+	if err := d.db().QueryRow(ctx, d.Schema.sql(highestSeq)).Scan(&last); err != nil {
 		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
 	}
 	for seq < last && err == nil {

@@ -66,7 +66,7 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 	if wrote && !wakesWithCommit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)
 		defer cancel()
-		db.Exec(ctx, s.sql(`select pg_notify($1, '') from {{schema}}.meta where relay_asleep`), s.channel())
+		db.Exec(ctx, s.sql(wakeRelay), s.channel())
 	}
 	return nil
 }

@@ -46,14 +46,11 @@ func (s Schema) MissingIndexes(ctx context.Context, db querier) ([]string, error
 }
 
 func (s Schema) missing(ctx context.Context, db querier, names ...string) ([]string, error) {
-	rows, err := db.Query(ctx, `
+	names, err := queryAll(ctx, db, pgx.RowTo[string], `
 		select name from unnest($2::text[]) with ordinality t (name, n) where not exists (
 			select from pg_class c join pg_index i on i.indexrelid = c.oid join pg_namespace n on n.oid = c.relnamespace
 			where n.nspname = $1 and c.relname = name and i.indisvalid)
 		order by n`, string(s), names)
-	if err == nil {
-		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
-	}
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for indexes: %w", err)
 	}

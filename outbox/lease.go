@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/readcommitted"
 	"jetmesh/internal/retry"
@@ -151,14 +150,8 @@ func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 // commit runs the queued statements.
 func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
 	err := l.relay.db.Send(ctx, b)
-	if tookOver(err) {
+	if sqlState(err) == "JM001" { // raised by the function fence
 		return errLeaseLost
 	}
 	return err
-}
-
-// tookOver recognises that another relay has taken over.
-func tookOver(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == "JM001"
 }

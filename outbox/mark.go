@@ -2,11 +2,8 @@ package outbox
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 // An operator's decision after the publish needs a publish of its own. After a restart of the numbers another event may have the
@@ -72,7 +69,4 @@ func (s *settler) reached() int64 {
 }
 
 // lockTimeout recognises that a statement gave up because a row is locked.
-func lockTimeout(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == "55P03"
-}
+func lockTimeout(err error) bool { return sqlState(err) == "55P03" }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/readcommitted"
@@ -139,7 +138,7 @@ func (s Schema) once(ctx context.Context, db beginner, subscription string, e *m
 		switch {
 		case err == nil:
 			return nil
-		case !noted && try < noteTries && serializationFailure(err):
+		case !noted && try < noteTries && sqlState(err) == "40001": // serialization failure
 			// A stricter isolation hides the note of a transaction that was waited for; the next sees it.
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)
@@ -149,9 +148,4 @@ func (s Schema) once(ctx context.Context, db beginner, subscription string, e *m
 			return err
 		}
 	}
-}
-
-func serializationFailure(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == "40001"
 }

@@ -79,13 +79,10 @@ with u as (
 select seq, id::text, consumer, stream_seq from u `
 
 func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([]unsettled, error) {
-	rows, err := r.db.Query(ctx, r.cfg.Schema.sql(unsettledRows+where), append([]any{r.low.Load()}, args...)...)
-	if err != nil {
-		return nil, fmt.Errorf("look for lost messages: %w", err)
-	}
-	list, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (u unsettled, err error) {
+	scan := func(row pgx.CollectableRow) (u unsettled, err error) {
 		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq)
-	})
+	}
+	list, err := queryAll(ctx, r.db, scan, r.cfg.Schema.sql(unsettledRows+where), append([]any{r.low.Load()}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}

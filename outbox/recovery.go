@@ -253,13 +253,10 @@ func (m *memory) unsure() string {
 }
 
 func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]doubted, error) {
-	found, err := r.db.Query(ctx, r.cfg.Schema.sql(query), args...)
-	if err != nil {
-		return nil, fmt.Errorf("look for events whose effect may be lost: %w", err)
-	}
-	rows, err := pgx.CollectRows(found, func(row pgx.CollectableRow) (d doubted, err error) {
+	scan := func(row pgx.CollectableRow) (d doubted, err error) {
 		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.generation, &d.status, &d.exhausted, &d.streamSeq)
-	})
+	}
+	rows, err := queryAll(ctx, r.db, scan, r.cfg.Schema.sql(query), args...)
 	if err != nil {
 		return nil, fmt.Errorf("look for events whose effect may be lost: %w", err)
 	}

@@ -71,13 +71,23 @@ func queryAll[T any](ctx context.Context, db querier, scan pgx.RowToFunc[T], que
 	return pgx.CollectRows(rows, scan)
 }
 
+// queryOne scans the only row of a query into dest. Without a row the error is [pgx.ErrNoRows].
+func queryOne(ctx context.Context, db querier, query string, args []any, dest ...any) error {
+	rows, err := queryAll(ctx, db, func(row pgx.CollectableRow) (any, error) { return nil, row.Scan(dest...) }, query, args...)
+	if err == nil && len(rows) == 0 {
+		return pgx.ErrNoRows
+	}
+	return err
+}
+
 const rowColumns = `o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''),
 	o.payload, o.content_type, o.headers, o.trace_id, o.max_retries, o.status, o.generation, o.attempt, o.retry_count, o.next_retry_at,
 	coalesce(o.error_code, ''), coalesce(o.error_message, ''), coalesce(o.locked_by, ''), o.locked_at, o.started_at,
 	coalesce(o.duration_ms, 0), coalesce(o.stream_seq, 0), coalesce(o.duplicate_of, ''),
 	coalesce(o.occurred_at, o.created_at), o.created_at, o.updated_at, o.published_at, o.settled_at`
 
-func scanRow(row pgx.CollectableRow) (Row, error) { return scanColumns(row.Scan) }
+func scanRow(row pgx.CollectableRow) (Row, error)         { return scanColumns(row.Scan) }
+func scanPortableRow(row pgx.CollectableRow) (Row, error) { return scanPortable(row.Scan) }
 
 // scanColumns reads rowColumns.
 func scanColumns(scan scanner) (Row, error) {
@@ -187,32 +197,28 @@ func (s Schema) Get(ctx context.Context, db querier, id string) (Row, []Attempt,
 	if err := checkUUID("id", id); err != nil {
 		return Row{}, nil, err
 	}
-	rows, err := withOwnSettings(db).Query(ctx, s.sql(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
+	db = withOwnSettings(db)
+	rows, err := queryAll(ctx, db, scanPortableRow, s.sql(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, s.explainMissing(err))
 	}
-	r, err := pgx.CollectExactlyOneRow(rows, func(row pgx.CollectableRow) (Row, error) { return scanPortable(row.Scan) })
-	if errors.Is(err, pgx.ErrNoRows) {
+	if len(rows) == 0 {
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
-	if err != nil {
-		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, s.explainMissing(err))
-	}
-	if rows, err = withOwnSettings(db).Query(ctx, s.sql(`
+	attempts, err := queryAll(ctx, db, scanAttempt, s.sql(`
 		select generation, attempt, instance, `+portableTimes("started_at")+`, duration_ms, error_code, error_message
-		from {{schema}}.outbox_attempt where event_id = $1 order by generation, attempt`), id); err != nil {
-		return Row{}, nil, fmt.Errorf("outbox: read attempts of event %s: %w", id, err)
-	}
-	attempts, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (a Attempt, err error) {
-		var ms float64
-		err = portable(row.Scan)(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
-		a.Duration = time.Duration(ms * float64(time.Millisecond))
-		return a, err
-	})
+		from {{schema}}.outbox_attempt where event_id = $1 order by generation, attempt`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read attempts of event %s: %w", id, err)
 	}
-	return r, attempts, nil
+	return rows[0], attempts, nil
+}
+
+func scanAttempt(row pgx.CollectableRow) (a Attempt, err error) {
+	var ms float64
+	err = portable(row.Scan)(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
+	a.Duration = time.Duration(ms * float64(time.Millisecond))
+	return a, err
 }
 
 // cleanText makes a handler's error text fit for a text column, which takes no NUL and no

@@ -70,7 +70,7 @@ func (s Schema) ListScheduled(ctx context.Context, db querier, f ScheduledFilter
 		}
 	}
 	page.Items, err = s.queryScheduled(ctx, db, `select `+strings.Replace(portableColumns, "o.payload", "''", 1)+` from `+scheduledRows+
-		` o where `+where+` order by not_before, id limit $1`, args, scanPortable)
+		` o where `+where+` order by not_before, id limit $1`, args, scanPortableRow)
 	if len(page.Items) > limit {
 		last := page.Items[limit-1]
 		page.Items, page.NextCursor = page.Items[:limit], fmt.Sprintf("%d_%s", last.NotBefore.UnixMicro(), last.ID)
@@ -99,21 +99,18 @@ func (s Schema) changeScheduled(ctx context.Context, db querier, statement, idOr
 	}
 	changed, err := s.queryScheduled(ctx, db, statement+` where id = coalesce((select id from {{schema}}.scheduled where id = $1),
 		(select id from {{schema}}.scheduled where idempotency_key = $2)) returning 1`,
-		append([]any{id, cleanText(idOrKey)}, args...), func(scanner) (Row, error) { return Row{}, nil })
+		append([]any{id, cleanText(idOrKey)}, args...), func(pgx.CollectableRow) (Row, error) { return Row{}, nil })
 	if err == nil && len(changed) == 0 {
 		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
 	}
 	return err
 }
 
-func (s Schema) queryScheduled(ctx context.Context, db querier, statement string, args []any, scan func(scanner) (Row, error)) (list []Row, err error) {
+func (s Schema) queryScheduled(ctx context.Context, db querier, statement string, args []any, scan pgx.RowToFunc[Row]) ([]Row, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}
-	rows, err := withOwnSettings(db).Query(ctx, s.sql(statement), args...)
-	if err == nil {
-		list, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Row, error) { return scan(row.Scan) })
-	}
+	list, err := queryAll(ctx, withOwnSettings(db), scan, s.sql(statement), args...)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: scheduled events: %w", s.explainMissing(err))
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-
-	"github.com/jackc/pgx/v5"
 )
 
 // Sources are the ids that name an outbox in messages.
@@ -43,15 +41,10 @@ type identity struct {
 	epoch            int64  // of the latest lease
 }
 
-func (s Schema) identity(ctx context.Context, db querier) (identity, error) {
-	rows, err := withOwnSettings(db).Query(ctx, s.sql(`
-		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`))
-	if err != nil {
-		return identity{}, fmt.Errorf("outbox: read table meta: %w", err)
-	}
-	m, err := pgx.CollectExactlyOneRow(rows, func(row pgx.CollectableRow) (m identity, err error) {
-		return m, row.Scan(&m.source, &m.former, &m.original, &m.home, &m.moved, &m.epoch)
-	})
+func (s Schema) identity(ctx context.Context, db querier) (m identity, err error) {
+	err = queryOne(ctx, withOwnSettings(db), s.sql(`
+		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`),
+		nil, &m.source, &m.former, &m.original, &m.home, &m.moved, &m.epoch)
 	if err != nil {
 		return identity{}, fmt.Errorf("outbox: read table meta: %w", err)
 	}

@@ -22,22 +22,16 @@ func (s Schema) State(ctx context.Context, db querier) (State, error) {
 	if err := s.check(); err != nil {
 		return State{}, err
 	}
-	rows, err := withOwnSettings(db).Query(ctx, s.sql(`
+	var st State
+	var left float64
+	err := queryOne(ctx, withOwnSettings(db), s.sql(`
 		select source_id::text, home <> {{schema}}.home(), coalesce(lease_holder, ''), lease_epoch,
 			coalesce(extract(epoch from lease_until - clock_timestamp()), 0)::float8, relay_asleep
-		from {{schema}}.meta`))
+		from {{schema}}.meta`), nil, &st.Source, &st.Copied, &st.Lease.Holder, &st.Lease.Epoch, &left, &st.Asleep)
 	if err != nil {
 		return State{}, fmt.Errorf("outbox: read table meta: %w", err)
 	}
-	st, err := pgx.CollectExactlyOneRow(rows, func(row pgx.CollectableRow) (st State, err error) {
-		var left float64
-		err = row.Scan(&st.Source, &st.Copied, &st.Lease.Holder, &st.Lease.Epoch, &left, &st.Asleep)
-		st.Lease.Left = seconds(left)
-		return st, err
-	})
-	if err != nil {
-		return State{}, fmt.Errorf("outbox: read table meta: %w", err)
-	}
+	st.Lease.Left = seconds(left)
 	return st, nil
 }
 
@@ -51,11 +45,7 @@ func (s Schema) Failed(ctx context.Context, db querier) (retrying, exhausted int
 	if err := s.check(); err != nil {
 		return 0, 0, err
 	}
-	rows, err := withOwnSettings(db).Query(ctx, s.sql(failedQuery), trackedMost)
-	if err != nil {
-		return 0, 0, fmt.Errorf("outbox: count failed events: %w", err)
-	}
-	if _, err = pgx.ForEachRow(rows, []any{&retrying, &exhausted}, func() error { return nil }); err != nil {
+	if err := queryOne(ctx, withOwnSettings(db), s.sql(failedQuery), []any{trackedMost}, &retrying, &exhausted); err != nil {
 		return 0, 0, fmt.Errorf("outbox: count failed events: %w", err)
 	}
 	return retrying, exhausted, nil
@@ -83,16 +73,13 @@ func (s Schema) WaitingConsumers(ctx context.Context, db querier) ([]WaitingCons
 
 // waitingConsumers counts up to most rows of each.
 func (s Schema) waitingConsumers(ctx context.Context, db querier, most int) ([]WaitingConsumer, error) {
-	rows, err := withOwnSettings(db).Query(ctx, s.sql(waitingQuery), most)
-	if err != nil {
-		return nil, fmt.Errorf("outbox: look for consumers that wait: %w", err)
-	}
-	list, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (w WaitingConsumer, err error) {
+	scan := func(row pgx.CollectableRow) (w WaitingConsumer, err error) {
 		var oldest float64
 		err = row.Scan(&w.Consumer, &w.Rows, &oldest)
 		w.Oldest = seconds(oldest)
 		return w, err
-	})
+	}
+	list, err := queryAll(ctx, withOwnSettings(db), scan, s.sql(waitingQuery), most)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for consumers that wait: %w", err)
 	}

@@ -13,13 +13,18 @@ func (s Schema) migrateCommand() string {
 	return "`jetmesh migrate up --schema " + string(s) + "`"
 }
 
-// explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass unchanged.
-func (s Schema) explainMissing(err error) error {
+// sqlState is the code of an error from Postgres, and "" for any other error.
+func sqlState(err error) string {
 	var pg interface{ SQLState() string } // of pgx and of lib/pq
 	if !errors.As(err, &pg) {
-		return err
+		return ""
 	}
-	switch pg.SQLState() {
+	return pg.SQLState()
+}
+
+// explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass unchanged.
+func (s Schema) explainMissing(err error) error {
+	switch sqlState(err) {
 	case "3F000", "42P01", "42703", "42883": // no such schema, table, column, function
 		return &unmigratedError{err, &SchemaError{fmt.Sprintf("schema %s lacks migrations: run %s", string(s), s.migrateCommand())}}
 	}
