@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,18 +34,17 @@ func (e *AdoptionError) Error() string {
 // Adoption says what [Operator.Adopt] would do, or refuses it. The original's ids are known; further ones
 // may be named, such as an id that a relay of an older release has not recorded.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	for _, id := range further {
 		if err := checkUUID("source", id); err != nil {
 			return Adoption{}, err
 		}
 	}
 	// The database may come from before the ids were noted.
-	err := o.DB.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return o.Schema.ValidateMigrations(ctx, conn.Conn()) })
+	err := o.DB.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return o.schema().ValidateMigrations(ctx, conn.Conn()) })
 	if err != nil {
 		return Adoption{}, err
 	}
-	was, err := o.Schema.identity(ctx, o.db())
+	was, err := o.schema().identity(ctx, o.db())
 	if err != nil {
 		return Adoption{}, err
 	}
@@ -88,9 +86,8 @@ func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 	if !a.Needed() {
 		return nil
 	}
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	// The active relay loses its lease, which no other relay takes before it expires.
-	tag, err := o.db().Exec(ctx, o.Schema.sql(`
+	tag, err := o.db().Exec(ctx, o.schema().sql(`
 		update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
 		where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[]`),
 		a.former, a.was.source, a.was.home, a.was.former, a.was.original)

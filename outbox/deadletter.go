@@ -29,13 +29,12 @@ const deadAgain = time.Minute
 // The error is [mesh.ErrNoDeadLetter] where there is none of that number, and a StateError where the event was settled since,
 // was replayed since and has another dead letter, or its subscription is no more.
 func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadReplay, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	letter, err := o.Mesh.DeadLetter(ctx, seq)
 	if err != nil {
 		return DeadReplay{}, err
 	}
 	refuse := func(status, reason string) (DeadReplay, error) {
-		return DeadReplay{}, &StateError{Op: opReplay, EventID: letter.ID, Status: status, Reason: reason}
+		return DeadReplay{}, &StateError{Op: OpReplay, EventID: letter.ID, Status: status, Reason: reason}
 	}
 	s, err := o.Mesh.Destination(ctx, letter.Subscription)
 	for hops := 0; err == nil && s.Durable == nil && s.Floor != nil && s.Floor.RenamedTo != "" && hops < 10; hops++ {
@@ -63,7 +62,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	var row Row
 	ours := false
 	if owns && checkUUID("id", letter.ID) == nil {
-		if row, _, err = o.Schema.Get(ctx, o.db(), letter.ID); err != nil && !errors.Is(err, ErrNotFound) {
+		if row, _, err = o.schema().Get(ctx, o.db(), letter.ID); err != nil && !errors.Is(err, ErrNotFound) {
 			return DeadReplay{}, err
 		}
 		ours = err == nil
@@ -91,7 +90,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	}
 	next := cmp.Or(rec, firstRecord(&letter.Event, s.Name, letter.RetryCount, retries, now))
 	if !interrupted {
-		next = nextRecord(opReplay, *next, row.Generation, a, now)
+		next = nextRecord(OpReplay, *next, row.Generation, a, now)
 		switch err := o.decideAt(ctx, &s, next, revision); {
 		case errors.Is(err, mesh.ErrConflict):
 			return refuse(mesh.RecordReplaying, "")
@@ -100,7 +99,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 	}
 	if ours {
-		if row, err = o.Schema.follow(ctx, o.db(), opReplay, next); err != nil {
+		if row, err = o.schema().follow(ctx, o.db(), OpReplay, next); err != nil {
 			if late := (*StateError)(nil); errors.As(err, &late) {
 				err = errors.Join(err, concede(ctx, o.Mesh, row, next))
 			}

@@ -12,7 +12,7 @@ import (
 //
 // Deprecated: [Schema.FailureSummary] counts all events that failed.
 func (o Operator) Unrecorded(ctx context.Context) ([]mesh.Summary, error) {
-	groups, err := o.database().Schema.FailureSummary(ctx, o.DB, GroupFilter{})
+	groups, err := o.schema().FailureSummary(ctx, o.DB, GroupFilter{})
 	if err != nil || len(groups) == 0 {
 		return nil, err
 	}

@@ -18,7 +18,7 @@ type Database struct {
 	Schema Schema
 }
 
-func (o Operator) database() Database { return Database{o.DB, cmp.Or(o.Schema, DefaultSchema)} }
+func (o Operator) database() Database { return Database{o.DB, o.schema()} }
 
 func (d Database) or(other Database) Database {
 	return Database{cmp.Or(d.DB, other.DB), cmp.Or(d.Schema, other.Schema)}

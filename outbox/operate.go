@@ -25,6 +25,7 @@ type Operator struct {
 }
 
 func (o Operator) db() readcommitted.DB { return readcommitted.DB{Pool: o.DB} }
+func (o Operator) schema() Schema       { return cmp.Or(o.Schema, DefaultSchema) }
 
 // An Action says who does something and why; both are kept in the failure record.
 type Action struct {
@@ -67,63 +68,58 @@ func (e *StateError) Error() string {
 	return fmt.Sprintf("outbox: cannot %s event %s: it is %s", e.Op, e.EventID, e.Status)
 }
 
-// The operations. Their names stand in errors.
+// The operations that [Operator.DecideMany] takes. Their names appear in errors.
 const (
-	opReplay   = "replay"
-	opSkip     = "skip"
-	opFail     = "fail"
-	opDispatch = "dispatch"
-	opPark     = "park" // the relay's own
-	opFollow   = "settle"
+	OpReplay   = "replay"
+	OpSkip     = "skip"
+	OpFail     = "fail"
+	OpDispatch = "dispatch"
 )
 
-// The operations that [Operator.DecideMany] takes.
+// The relay's own operations.
 const (
-	OpReplay   = opReplay
-	OpSkip     = opSkip
-	OpFail     = opFail
-	OpDispatch = opDispatch
+	opPark   = "park"
+	opFollow = "settle"
 )
 
 // leadsTo is the status of a row after an operation.
-var leadsTo = map[string]string{opReplay: StatusPending, opSkip: StatusSkipped, opFail: StatusFailed, opDispatch: StatusDispatched}
+var leadsTo = map[string]string{OpReplay: StatusPending, OpSkip: StatusSkipped, OpFail: StatusFailed, OpDispatch: StatusDispatched}
 
 // The state table: which statuses an operation may start from.
 var allowedFrom = map[string][]string{
-	opReplay:   {StatusFailed, StatusSkipped},
-	opSkip:     {StatusPending, StatusDispatching, StatusFailed},
-	opFail:     {StatusPending, StatusDispatching, StatusFailed},
-	opDispatch: {StatusPending, StatusDispatching, StatusFailed},
+	OpReplay:   {StatusFailed, StatusSkipped},
+	OpSkip:     {StatusPending, StatusDispatching, StatusFailed},
+	OpFail:     {StatusPending, StatusDispatching, StatusFailed},
+	OpDispatch: {StatusPending, StatusDispatching, StatusFailed},
 	opPark:     {StatusPending},
 }
 
 // Replay delivers a failed or skipped event again, to the subscription that owns it. Its
 // retryCount stays. An event that was published before is refused if its consumer no longer has an owner, and waits if the owner is not running.
 func (o Operator) Replay(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, opReplay, id, a)
+	return o.do(ctx, OpReplay, id, a)
 }
 
 // Skip makes an event that is not dispatched unnecessary. A handler that is running may finish;
 // the event stays skipped.
 func (o Operator) Skip(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, opSkip, id, a)
+	return o.do(ctx, OpSkip, id, a)
 }
 
 // Fail marks an event failed like a failed handler does: retryCount + 1, and another attempt
 // while the budget lasts.
 func (o Operator) Fail(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, opFail, id, a)
+	return o.do(ctx, OpFail, id, a)
 }
 
 // Dispatch marks an event as done.
 func (o Operator) Dispatch(ctx context.Context, id string, a Action) (Row, error) {
-	return o.do(ctx, opDispatch, id, a)
+	return o.do(ctx, OpDispatch, id, a)
 }
 
 // do is [Operator.DecideMany] for one event, whose row it returns.
 func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	if err := cmp.Or(o.Schema.check(), checkUUID("id", id)); err != nil {
+	if err := cmp.Or(o.schema().check(), checkUUID("id", id)); err != nil {
 		return Row{}, err
 	}
 	r := &deciding{Replayed: &Replayed{ID: id}, op: op, at: AnyGeneration, single: true}
@@ -134,8 +130,7 @@ func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) 
 // Get reads an event, its failed attempts and the failure record of the subscription that owns it; nil: it has none. Of
 // the row and the record [Version] makes the version.
 func (o Operator) Get(ctx context.Context, id string) (Row, []Attempt, *mesh.Record, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	row, attempts, err := o.Schema.Get(ctx, o.db(), id)
+	row, attempts, err := o.schema().Get(ctx, o.db(), id)
 	if err != nil {
 		return Row{}, nil, nil, err
 	}
@@ -169,7 +164,7 @@ func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string,
 // check refuses transitions that the state table does not allow. The record decides where it is ahead of
 // the row; dispatched is absorbing wherever it stands.
 func check(op string, row Row, rec *mesh.Record) error {
-	if op == opReplay && row.ContentType == mesh.ErasedContentType {
+	if op == OpReplay && row.ContentType == mesh.ErasedContentType {
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its payload was erased"}
 	}
 	status := row.Status

@@ -56,7 +56,7 @@ func (o Operator) shares(ctx context.Context, id string) error {
 		}
 	}
 	var known bool
-	if err := o.db().QueryRow(ctx, o.Schema.sql(`select exists (select from {{schema}}.outbox where id = any($1::uuid[]))`), events).Scan(&known); err != nil {
+	if err := o.db().QueryRow(ctx, o.schema().sql(`select exists (select from {{schema}}.outbox where id = any($1::uuid[]))`), events).Scan(&known); err != nil {
 		return fmt.Errorf("outbox: look for the events of %s: %w", id, err)
 	}
 	if !known {

@@ -338,7 +338,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 		return d.generation + 1, false, nil
 	case succeeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
-		next := nextRecord(opReplay, *rec, d.generation, Action{By: "relay", Reason: "the database lost the handler's committed transaction", ResetRetries: true}, r.m.Now())
+		next := nextRecord(OpReplay, *rec, d.generation, Action{By: "relay", Reason: "the database lost the handler's committed transaction", ResetRetries: true}, r.m.Now())
 		err := r.m.Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
 			return -1, false, nil // somebody else decides

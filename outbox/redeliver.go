@@ -18,14 +18,10 @@ const opRedeliver = "redeliver"
 // The error is [ErrNotFound] where the outbox has no such event, and a [StateError] where the tap takes none of that consumer, where the
 // payload is purged, or where the event is just being replayed to it.
 func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	refuse := func(status, reason string) error {
 		return &StateError{Op: opRedeliver, EventID: id, Status: status, Reason: reason}
 	}
-	if err := checkUUID("id", id); err != nil {
-		return err
-	}
-	row, _, err := o.Schema.Get(ctx, o.db(), id)
+	row, _, err := o.schema().Get(ctx, o.db(), id)
 	if err != nil {
 		return err
 	}
@@ -38,7 +34,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	case row.Purged():
 		return refuse("", "its payload was purged")
 	}
-	state, err := o.Schema.State(ctx, o.DB)
+	state, err := o.schema().State(ctx, o.DB)
 	if err != nil {
 		return err
 	}
@@ -58,7 +54,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		if next.Status == mesh.RecordReplaying && now.Sub(next.UpdatedAt) < deadAgain {
 			return refuse(next.Status, "")
 		}
-		next = nextRecord(opReplay, *next, 0, a, now)
+		next = nextRecord(OpReplay, *next, 0, a, now)
 		if err := o.decideAt(ctx, &s, next, revision); err != nil {
 			return err
 		}

@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,9 +63,8 @@ func (o Operator) Refill(ctx context.Context, subscription, consumer string, fro
 
 // RefillWith is [Operator.Refill] with options. With a filter it closes no gap.
 func (o Operator) RefillWith(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	var done Refilled
-	if err := o.Schema.check(); err != nil {
+	if err := o.schema().check(); err != nil {
 		return done, err
 	}
 	if !from.Before(to) {
@@ -92,12 +90,12 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		run = uuid.NewString() // an event without its note must not be dropped as a duplicate of an earlier refill
 	}
-	state, err := o.Schema.State(ctx, o.DB)
+	state, err := o.schema().State(ctx, o.DB)
 	if err != nil {
 		return done, err
 	}
 	for seq := int64(0); ; {
-		batch, err := queryAll(ctx, o.db(), scanRow, o.Schema.sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
+		batch, err := queryAll(ctx, o.db(), scanRow, o.schema().sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
 		if err != nil {
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}

@@ -37,16 +37,16 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 	r.DecidedBy, r.Reason, r.DecisionID = a.By, a.Reason, a.ID
 	r.NextRetryAt, r.Exhausted = time.Time{}, false
 	switch op {
-	case opReplay:
+	case OpReplay:
 		r.Status = mesh.RecordReplaying
 		if a.ResetRetries {
 			r.RetriesBefore = r.RetryCount
 		}
-	case opSkip:
+	case OpSkip:
 		r.Status = mesh.RecordSkipped
-	case opDispatch:
+	case OpDispatch:
 		r.Status, r.ErrorCode, r.ErrorMessage = mesh.RecordDispatched, "", ""
-	case opFail:
+	case OpFail:
 		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
 		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
 		r.Fail(a.ErrorCode, a.ErrorMessage)

@@ -59,7 +59,6 @@ func (o Operator) ReplayMany(ctx context.Context, targets []Target, a Action) []
 
 // DecideMany is [Operator.ReplayMany] for any operation: [OpReplay], [OpSkip], [OpFail] or [OpDispatch].
 func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a Action) []Replayed {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	done, todo := prepareTargets(op, targets)
 	var parts errgroup.Group
 	parts.SetLimit(replayAtOnce)
@@ -128,7 +127,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 		fail(todo, err)
 		return nil
 	}
-	state, err := o.Schema.State(ctx, o.DB)
+	state, err := o.schema().State(ctx, o.DB)
 	if err != nil {
 		fail(todo, err)
 		return nil
@@ -177,7 +176,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 	for i, r := range todo {
 		ids[i] = r.ID
 	}
-	rows, err := o.Schema.subjects(ctx, o.db(), ids)
+	rows, err := o.schema().subjects(ctx, o.db(), ids)
 	if err != nil {
 		return err
 	}
@@ -258,7 +257,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	if r.at != AnyGeneration && generation != r.at {
 		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "another decision changed the event after it was selected"}
 	}
-	if r.op != opReplay || r.owner != "" || r.row.PublishedAt == nil {
+	if r.op != OpReplay || r.owner != "" || r.row.PublishedAt == nil {
 		return nil
 	}
 	// The event would go to its owner alone, and no owner is known.
@@ -271,7 +270,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 		claims[r.row.Consumer] = err
 	}
 	if errors.Is(err, errUnowned) {
-		return &StateError{Op: opReplay, EventID: r.ID, Status: r.row.Status,
+		return &StateError{Op: OpReplay, EventID: r.ID, Status: r.row.Status,
 			Reason: fmt.Sprintf("no subscription owns consumer %s any more: start one, or skip the event", r.row.Consumer)}
 	}
 	return err
@@ -335,7 +334,7 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 			records[i] = r.next
 		}
 		var err error
-		if moved, err = o.Schema.followAll(ctx, o.db(), skipHeldRows, records...); err != nil {
+		if moved, err = o.schema().followAll(ctx, o.db(), skipHeldRows, records...); err != nil {
 			fail(todo, fmt.Errorf("outbox: %s events: %w", todo[0].op, err))
 			return nil, false
 		}
@@ -347,7 +346,7 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 			continue
 		}
 		// A single event; or its row was locked; or the relay, a later decision or a handler of an older generation was faster.
-		row, err := o.Schema.follow(ctx, o.db(), r.op, r.next)
+		row, err := o.schema().follow(ctx, o.db(), r.op, r.next)
 		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
 			if closing := concede(ctx, o.Mesh, row, r.next); closing != nil {
 				all, err = false, errors.Join(err, closing)

@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -28,8 +27,7 @@ type Choice struct {
 
 // ChooseAll is Choose for any operation, with all filters of [Find]. For all but [OpReplay] a status is pending, dispatching or failed.
 func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(Choice) error) error {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
-	if err := o.Schema.check(); err != nil {
+	if err := o.schema().check(); err != nil {
 		return err
 	}
 	for _, status := range q.Statuses {
@@ -49,7 +47,7 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // it takes longer than the statement
 			return err
 		}
-		rows, err := tx.Query(ctx, o.Schema.sql(query+` order by seq`), args...)
+		rows, err := tx.Query(ctx, o.schema().sql(query+` order by seq`), args...)
 		if err != nil {
 			return err
 		}
@@ -99,11 +97,10 @@ func (o Operator) Targets(ctx context.Context, ids []string) ([]Target, error) {
 
 // Choices is Targets with more about each.
 func (o Operator) Choices(ctx context.Context, ids []string) ([]Choice, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	var choices []Choice
 	for part := range slices.Chunk(ids, 10*replayMost) {
 		known := slices.DeleteFunc(slices.Clone(part), func(id string) bool { return checkUUID("id", id) != nil })
-		rows, err := o.Schema.subjects(ctx, o.db(), known)
+		rows, err := o.schema().subjects(ctx, o.db(), known)
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +120,6 @@ func (o Operator) Refusals(ctx context.Context, targets []Target) ([]error, erro
 
 // RefusalsOf is Refusals for [Operator.DecideMany].
 func (o Operator) RefusalsOf(ctx context.Context, op string, targets []Target) ([]error, error) {
-	o.Schema = cmp.Or(o.Schema, DefaultSchema)
 	done, todo := prepareTargets(op, targets)
 	claims := map[string]error{}
 	for part := range slices.Chunk(todo, replayMost) {
