@@ -48,7 +48,7 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	if err != nil {
 		return Adoption{}, err
 	}
-	is := was.sources(0)
+	is := was.sources()
 	a := Adoption{Source: was.source, Kept: was.moved && len(is.Original) > 0, was: was}
 	for _, id := range slices.Concat(is.Original, further) {
 		if !is.Owns(id) && !slices.Contains(a.Takes, id) {

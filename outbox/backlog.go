@@ -158,7 +158,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 		b.Pending += pending
 		b.oldest.relay, b.oldest.outcome = max(b.oldest.relay, seconds(oldestPending)), max(b.oldest.outcome, seconds(oldestDispatching))
 		b.OldestPending = max(b.OldestPending, b.oldest.relay)
-		b.OldestUnsettled = max(b.OldestUnsettled, b.oldest.relay, b.oldest.outcome)
+		b.OldestUnsettled = max(b.oldest.relay, b.oldest.owner, b.oldest.outcome)
 		switch {
 		case n < backlogWindow:
 			return next, nil
@@ -188,19 +188,14 @@ func (b *Backlog) measureTracked(ctx context.Context, s Schema, tx pgx.Tx) error
 	_, err = pgx.ForEachRow(rows, []any{&state, &n, &age}, func() error {
 		b.Tracked[state] = n
 		switch state {
-		case StatusPending, trackReplay:
-			b.Pending += n
-			b.OldestPending = max(b.OldestPending, seconds(age))
-		}
-		switch state {
 		case StatusPending:
 			b.oldest.owner = seconds(age)
 		case StatusDispatching, trackReplay, trackRepublish, trackRedeliver:
 			b.oldest.outcome = max(b.oldest.outcome, seconds(age))
 		}
-		switch state {
-		case StatusPending, StatusDispatching, trackReplay, trackRepublish, trackRedeliver:
-			b.OldestUnsettled = max(b.OldestUnsettled, seconds(age))
+		if state == StatusPending || state == trackReplay {
+			b.Pending += n
+			b.OldestPending = max(b.OldestPending, seconds(age))
 		}
 		return nil
 	})

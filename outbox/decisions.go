@@ -61,19 +61,15 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 		return err
 	}
 	known := map[mesh.Decision]fate{}
-	var news []mesh.Decision
+	bySubscription := map[string][]mesh.Decision{} // the decisions to look at
 	for _, d := range open {
 		if f, ok := s.known[d]; ok {
 			known[d] = f
 		} else if s.m.Now().Sub(d.At) >= decisionGrace {
-			news = append(news, d)
+			bySubscription[d.Subscription] = append(bySubscription[d.Subscription], d)
 		}
 	}
 	s.known = known
-	bySubscription := map[string][]mesh.Decision{}
-	for _, d := range news {
-		bySubscription[d.Subscription] = append(bySubscription[d.Subscription], d)
-	}
 	for _, all := range bySubscription {
 		for part := range slices.Chunk(all, replayMost) {
 			if err := s.look(ctx, part); err != nil {
@@ -95,6 +91,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 		return err
 	}
 	var behind []mesh.Decision
+	var behindIDs []string
 	for _, d := range decisions {
 		switch row, ours := rows[d.EventID]; {
 		case !ours:
@@ -102,17 +99,13 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 		case row.Generation >= d.Generation && s.routes.subscription(row.Consumer) == d.Subscription:
 			s.known[d] = followed
 		default:
-			behind = append(behind, d)
+			behind, behindIDs = append(behind, d), append(behindIDs, d.EventID)
 		}
 	}
-	ids = ids[:0]
-	for _, d := range behind {
-		ids = append(ids, d.EventID)
-	}
-	if len(ids) == 0 {
+	if len(behind) == 0 {
 		return nil
 	}
-	records, err := s.m.Records(ctx, decisions[0].Subscription, ids)
+	records, err := s.m.Records(ctx, decisions[0].Subscription, behindIDs)
 	if err != nil {
 		return err
 	}

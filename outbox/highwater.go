@@ -81,7 +81,7 @@ func (t *trimmer) lose(ctx context.Context, first, below uint64) error {
 	for i := range lost {
 		lost[i].tracked = t.reclaimer.gone(&lost[i], holdsNone)
 	}
-	lost = slices.DeleteFunc(lost, func(u unsettled) bool { return u.tracked == "" })
+	lost = slices.DeleteFunc(lost, unsettled.intact)
 	if err := t.trim(ctx, first, below); err != nil {
 		return err
 	}

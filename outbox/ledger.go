@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/mesh"
@@ -81,10 +82,8 @@ func (p *purger) ledger(ctx context.Context) error {
 // would be handled without it: such a record stays.
 func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.Duration) error {
 	outstanding := map[[3]string]time.Time{}
-	for len(closed) > 0 {
+	for step := range slices.Chunk(closed, ledgerStep) {
 		began := time.Now()
-		step := closed[:min(len(closed), ledgerStep)]
-		closed = closed[len(step):]
 		ids := make([]string, len(step))
 		for i, r := range step {
 			ids[i] = r.eventID

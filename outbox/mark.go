@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -29,9 +30,7 @@ func (s *settler) mark(ctx context.Context, items []*item) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	for len(items) > 0 {
-		chunk := items[:min(len(items), 1000*s.toPostgres.scale())]
-		items = items[len(chunk):]
+	for chunk := range slices.Chunk(items, 1000*s.toPostgres.scale()) {
 		seqs, streamSeqs, ages := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]float64, len(chunk))
 		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))
 		now := time.Now()

@@ -30,7 +30,7 @@ func (s Schema) Migrate(ctx context.Context, conn *pgx.Conn) error {
 			if !m.AppliedAt.IsZero() {
 				continue
 			}
-			if err := s.apply(ctx, conn, m); err != nil {
+			if err := s.step(ctx, conn, m, m.up, m.record()); err != nil {
 				return err
 			}
 		}
@@ -73,7 +73,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 			if m.Newer {
 				return &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s is newer than this program: revert it with a program that knows it", m.Version, m.Name, string(s))}
 			}
-			if err := s.takeBack(ctx, conn, m); err != nil {
+			if err := s.step(ctx, conn, m, m.down, m.forget()); err != nil {
 				return err
 			}
 		}
@@ -161,14 +161,6 @@ func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([
 		return err
 	}
 	return do(all)
-}
-
-func (s Schema) apply(ctx context.Context, conn *pgx.Conn, m Migration) error {
-	return s.step(ctx, conn, m, m.up, m.record())
-}
-
-func (s Schema) takeBack(ctx context.Context, conn *pgx.Conn, m Migration) error {
-	return s.step(ctx, conn, m, m.down, m.forget())
 }
 
 // step runs one file and its bookkeeping in a transaction. It gives up rather than queue

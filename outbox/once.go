@@ -125,15 +125,12 @@ func (s Schema) once(ctx context.Context, db beginner, subscription string, e *m
 			if err != nil {
 				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
 			}
-			if noted = true; tag.RowsAffected() == 0 {
-				done = true
-				return nil
+			noted = true
+			if tag.RowsAffected() > 0 {
+				err = fn(tx)
 			}
-			if err := fn(tx); err != nil {
-				return err
-			}
-			done = true
-			return nil
+			done = err == nil
+			return err
 		})
 		switch {
 		case err == nil:

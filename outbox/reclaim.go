@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -60,8 +61,10 @@ type unsettled struct {
 	id        string
 	consumer  string
 	streamSeq int64
-	tracked   string // what it becomes
+	tracked   string // its next tracked_status; "": it need not be published again
 }
+
+func (u unsettled) intact() bool { return u.tracked == "" }
 
 // unsettledRows are those that wait for an outcome or a retry, as far as they were marked. Its parameter is
 // the seq from which on rows may not be tracked yet.
@@ -160,16 +163,13 @@ func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, bel
 	if err != nil {
 		return nil, err
 	}
-	var gone []unsettled
-	for _, u := range list {
-		if u.tracked = r.gone(&u, holdsNone); uint64(u.streamSeq) < below {
+	for i := range list {
+		u := &list[i]
+		if u.tracked = r.gone(u, holdsNone); uint64(u.streamSeq) < below {
 			u.tracked = trackRepublish
 		}
-		if u.tracked != "" {
-			gone = append(gone, u)
-		}
 	}
-	return gone, nil
+	return slices.DeleteFunc(list, unsettled.intact), nil
 }
 
 // A beginning is where the events stream began at some time, and the last outcome that was stored by then.
@@ -204,6 +204,7 @@ func (r *reclaimer) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lo
 		if err != nil || len(list) == 0 {
 			return lost, err
 		}
+		below = list[len(list)-1].streamSeq
 		found, err := r.verify(ctx, list, r.gone)
 		if err != nil {
 			return nil, err
@@ -212,7 +213,6 @@ func (r *reclaimer) lostEnd(ctx context.Context, info *jetstream.StreamInfo) (lo
 		if len(found) == 0 {
 			return lost, nil
 		}
-		below = list[len(list)-1].streamSeq
 	}
 }
 
@@ -249,7 +249,7 @@ func (r *reclaimer) gone(u *unsettled, there presence) string {
 	}
 }
 
-// verify asks the stream for the rows' messages and returns the rows that are to be published again.
+// verify asks the stream for the rows' messages and returns the rows that are to be published again. It overwrites list.
 func (r *reclaimer) verify(ctx context.Context, list []unsettled, judge func(*unsettled, presence) string) ([]unsettled, error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {
@@ -270,13 +270,7 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettled, judge func(*un
 	if err := asking.Wait(); err != nil {
 		return nil, err
 	}
-	var found []unsettled
-	for _, u := range list {
-		if u.tracked != "" {
-			found = append(found, u)
-		}
-	}
-	return found, nil
+	return slices.DeleteFunc(list, unsettled.intact), nil
 }
 
 // presence is what the stream holds at a row's sequence.
@@ -307,8 +301,7 @@ func holds(ctx context.Context, stream jetstream.Stream, u *unsettled) (presence
 
 // flag notes that rows are to be published again, unless something has happened to them since.
 func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
-	for from := 0; from < len(list); from += 1000 {
-		chunk := list[from:min(from+1000, len(list))]
+	for chunk := range slices.Chunk(list, 1000) {
 		seqs, streamSeqs, tracked := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]string, len(chunk))
 		for i, u := range chunk {
 			seqs[i], streamSeqs[i], tracked[i] = u.seq, u.streamSeq, u.tracked

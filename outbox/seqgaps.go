@@ -1,8 +1,8 @@
 package outbox
 
 import (
+	"cmp"
 	"slices"
-	"sort"
 	"sync"
 )
 
@@ -84,7 +84,7 @@ func (h *seqGaps) looked(found []int64, upTo int64, oldest, next uint64) {
 			x.horizon = next
 		}
 		// Remove the numbers that were found.
-		i := sort.Search(len(found), func(i int) bool { return found[i] >= x.from })
+		i, _ := slices.BinarySearch(found, x.from)
 		for ; i < len(found) && found[i] <= x.to; i++ {
 			if found[i] > x.from {
 				left = append(left, seqGap{x.from, found[i] - 1, x.horizon})
@@ -105,7 +105,7 @@ func (h *seqGaps) lowest() (seq int64, any bool) {
 	if len(h.list) == 0 {
 		return 0, false
 	}
-	return slices.MinFunc(h.list, func(a, b seqGap) int { return int(min(max(a.from-b.from, -1), 1)) }).from, true
+	return slices.MinFunc(h.list, func(a, b seqGap) int { return cmp.Compare(a.from, b.from) }).from, true
 }
 
 // fresh reports whether a gap has not been looked at yet.

@@ -29,7 +29,7 @@ func (s Schema) Sources(ctx context.Context, db querier) (Sources, error) {
 	if err != nil {
 		return Sources{}, err
 	}
-	return m.sources(0), nil
+	return m.sources(), nil
 }
 
 // An identity is the outbox's ids and location, as recorded in table meta.
@@ -51,12 +51,11 @@ func (s Schema) identity(ctx context.Context, db querier) (m identity, err error
 	return m, nil
 }
 
-// sources does not count the given number of leases: the relay that asks has taken one.
-func (m identity) sources(leases int64) Sources {
+func (m identity) sources() Sources {
 	switch {
 	case !m.moved:
 		return Sources{Source: m.source, Former: m.former, Original: m.original}
-	case m.epoch > leases:
+	case m.epoch > 0:
 		return Sources{Original: append(slices.Clone(m.former), m.source)}
 	default:
 		return Sources{}
@@ -65,12 +64,9 @@ func (m identity) sources(leases int64) Sources {
 
 // openSources reads the former ids before open may change the present one. An adoption in between ends the lease.
 func (s *session) openSources(ctx context.Context) error {
-	m, err := s.cfg.Schema.identity(ctx, s.db)
-	if err != nil {
-		return err
-	}
-	s.former = m.sources(1).Former
-	return nil
+	ids, err := s.cfg.Schema.Sources(ctx, s.db)
+	s.former = ids.Former
+	return err
 }
 
 // sources are the ids whose outcomes this session reads, the present one first.
