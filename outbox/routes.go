@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +19,7 @@ type routes struct {
 
 	mu       sync.Mutex
 	owners   map[string]*owner // by consumer
-	tapped   map[string]bool   // consumers that are tapped, and nobody owns
+	tapped   map[string]bool   // the set of tapped consumers that no subscription owns or has claimed
 	durables map[string]*owner // by durable
 	all      []mesh.Durable    // as listed last
 	ordered  map[string]bool   // by consumer; kept when its owner goes
@@ -55,6 +56,10 @@ type floorAt struct {
 func (t *routes) takes(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.takesLocked(consumer)
+}
+
+func (t *routes) takesLocked(consumer string) bool {
 	if o := t.owners[consumer]; o != nil {
 		return o.room > 0
 	}
@@ -70,12 +75,7 @@ func (t *routes) open() (owned, tapped []string) {
 			owned = append(owned, consumer)
 		}
 	}
-	for consumer, only := range t.tapped {
-		if only {
-			tapped = append(tapped, consumer)
-		}
-	}
-	return owned, tapped
+	return owned, slices.Collect(maps.Keys(t.tapped))
 }
 
 // admit is takes for one event of so many bytes that is then published; not while older rows of the consumer are about to be read.
@@ -142,7 +142,7 @@ func (t *routes) wait(consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, consumer := range consumers {
-		if o := t.owners[consumer]; (o != nil && o.room > 0 || o == nil && t.tapped[consumer]) && !slices.Contains(t.appeared, consumer) {
+		if t.takesLocked(consumer) && !slices.Contains(t.appeared, consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
@@ -227,12 +227,7 @@ func (t *routes) list() (owners []mesh.Durable, tapped []string) {
 	for _, o := range t.durables {
 		owners = append(owners, o.durable)
 	}
-	for consumer, only := range t.tapped {
-		if only {
-			tapped = append(tapped, consumer)
-		}
-	}
-	return owners, tapped
+	return owners, slices.Collect(maps.Keys(t.tapped))
 }
 
 // taps returns the taps' durables listed last.
@@ -265,12 +260,6 @@ func (t *routes) keep(list []mesh.Durable, unanswered []string) []mesh.Durable {
 func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	was := func(consumer string) bool {
-		if o := t.owners[consumer]; o != nil {
-			return o.room > 0
-		}
-		return t.tapped[consumer]
-	}
 	if t.ordered == nil {
 		t.ordered = map[string]bool{}
 	}
@@ -289,20 +278,19 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 			t.ordered[consumer] = d.Ordered
 		}
 	}
-	for _, consumer := range tappedOnly(list) {
-		tapped[consumer] = !claimed[consumer]
-	}
 	for consumer, o := range owners {
 		delete(t.missing, consumer)
-		if o.room > 0 && !was(consumer) {
+		if o.room > 0 && !t.takesLocked(consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
-	for consumer, only := range tapped {
-		if only {
-			delete(t.missing, consumer)
+	for _, consumer := range tappedOnly(list) {
+		if claimed[consumer] {
+			continue
 		}
-		if only && !was(consumer) {
+		tapped[consumer] = true
+		delete(t.missing, consumer)
+		if !t.takesLocked(consumer) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
