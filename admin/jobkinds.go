@@ -229,15 +229,15 @@ func once[T comparable](list []T) []T {
 // chooseEvents puts out the events that a request for an operation means.
 func (s *service) chooseEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (choice, error) {
 	may := mayDecide(ctx)
-	of := func(c outbox.Choice) target {
+	of := func(c outbox.Selected) target {
 		return target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
 	if f == nil {
-		list, err := s.Operator.Choices(ctx, once(ids))
+		list, err := s.Operator.SelectIDs(ctx, once(ids))
 		if err != nil {
 			return nil, err
 		}
-		slices.SortStableFunc(list, func(a, b outbox.Choice) int { return older(a.Seq, b.Seq) })
+		slices.SortStableFunc(list, func(a, b outbox.Selected) int { return older(a.Seq, b.Seq) })
 		targets := make([]target, len(list))
 		for i, c := range list {
 			targets[i] = of(c)
@@ -250,7 +250,7 @@ func (s *service) chooseEvents(ctx context.Context, op string, ids []string, f *
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
 	}
 	return func(take func(target) error) error {
-		return s.Operator.ChooseAll(ctx, op, query, func(c outbox.Choice) error { return take(of(c)) })
+		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
 	}, nil
 }
 

@@ -27,7 +27,7 @@ func TestManyEventsAreDecidedByFilter(t *testing.T) {
 
 	choose := func(operation string, f outbox.Query) (targets []outbox.Target) {
 		t.Helper()
-		if err := op.ChooseAll(t.Context(), operation, f, func(c outbox.Choice) error { targets = append(targets, c.Target); return nil }); err != nil {
+		if err := op.Select(t.Context(), operation, f, func(c outbox.Selected) error { targets = append(targets, c.Target); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		return targets

@@ -85,8 +85,8 @@ func (l *lease) extend(asked time.Time) {
 	l.wallEnd.Store(asked.Add(leaseTime).UnixNano())
 }
 
-// keep renews the lease until ctx ends.
-func (l *lease) keep(ctx context.Context) error {
+// renewLoop renews the lease until ctx ends.
+func (l *lease) renewLoop(ctx context.Context) error {
 	for range retry.Every(ctx, leaseRenew()) {
 		err := l.renew(ctx)
 		switch {

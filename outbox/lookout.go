@@ -139,7 +139,7 @@ func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
 		return err
 	}
 	if l.silent = unanswered != nil; l.silent {
-		list = l.routes.keep(list, unanswered.Durables)
+		list = l.routes.withUnanswered(list, unanswered.Durables)
 	}
 	l.subscriptions.set(list, time.Now())
 	claimed, err := l.claimed(ctx, tappedOnly(list))

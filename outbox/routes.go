@@ -242,8 +242,8 @@ func (t *routes) taps() (taps []mesh.Durable) {
 	return taps
 }
 
-// keep adds to a listing the last known state of durables that do not answer now: they are not gone.
-func (t *routes) keep(list []mesh.Durable, unanswered []string) []mesh.Durable {
+// withUnanswered adds to a listing the last known state of durables that do not answer now: they are not gone.
+func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh.Durable {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var all []mesh.Durable // first, so that what was listed now counts

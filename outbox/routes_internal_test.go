@@ -16,7 +16,7 @@ func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
 	routes := routes{maxLag: 10, claim: time.Minute}
 	routes.set([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
 	routes.takeAppeared()
-	routes.set(routes.keep([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
+	routes.set(routes.withUnanswered([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
 	for consumer, want := range map[string]string{"stock": "audit", "mail": "mail", "orders": "", "gone": ""} {
 		if got := routes.subscription(consumer); got != want {
 			t.Errorf("%s is owned by %q, want %q", consumer, got, want)

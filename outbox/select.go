@@ -15,18 +15,18 @@ import (
 // Choose calls take with every failed or skipped event that matches, oldest first, as they stand at one moment. The filter's
 // status is failed or skipped; "" means failed. An error of take ends it.
 func (o Operator) Choose(ctx context.Context, f Filter, take func(Target) error) error {
-	return o.ChooseAll(ctx, OpReplay, f.query(), func(c Choice) error { return take(c.Target) })
+	return o.Select(ctx, OpReplay, f.query(), func(c Selected) error { return take(c.Target) })
 }
 
-// A Choice is a target with the attributes by which targets are selected.
-type Choice struct {
+// Selected is a target with its position and consumer.
+type Selected struct {
 	Target
 	Seq      int64  // its place in the outbox; 0: there is no such event
 	Consumer string // of the event
 }
 
-// ChooseAll is Choose for any operation, with all filters of [Find]. For all but [OpReplay] a status is pending, dispatching or failed.
-func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(Choice) error) error {
+// Select is Choose for any operation, with all filters of [Find]. For all but [OpReplay] a status is pending, dispatching or failed.
+func (o Operator) Select(ctx context.Context, op string, q Query, take func(Selected) error) error {
 	if err := o.schema().check(); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 		if err != nil {
 			return err
 		}
-		var t Choice
+		var t Selected
 		_, err = pgx.ForEachRow(rows, []any{&t.Seq, &t.ID, &t.Generation, &t.Consumer}, func() error {
 			stopped = take(t)
 			return stopped
@@ -62,7 +62,7 @@ func (o Operator) ChooseAll(ctx context.Context, op string, q Query, take func(C
 		return stopped
 	}
 	if err != nil {
-		return fmt.Errorf("outbox: choose events: %w", err)
+		return fmt.Errorf("outbox: select events: %w", err)
 	}
 	return nil
 }
@@ -87,17 +87,17 @@ func (q *Query) selectStatement() (query string, args []any) {
 
 // Targets returns the events' current generations, in the order of the ids; an unknown event has generation 0.
 func (o Operator) Targets(ctx context.Context, ids []string) ([]Target, error) {
-	choices, err := o.Choices(ctx, ids)
-	targets := make([]Target, len(choices))
-	for i, c := range choices {
+	selected, err := o.SelectIDs(ctx, ids)
+	targets := make([]Target, len(selected))
+	for i, c := range selected {
 		targets[i] = c.Target
 	}
 	return targets, err
 }
 
-// Choices is Targets with more about each.
-func (o Operator) Choices(ctx context.Context, ids []string) ([]Choice, error) {
-	var choices []Choice
+// SelectIDs is [Operator.Targets] with each event's position and consumer.
+func (o Operator) SelectIDs(ctx context.Context, ids []string) ([]Selected, error) {
+	var selected []Selected
 	for part := range slices.Chunk(ids, 10*replayMost) {
 		known := slices.DeleteFunc(slices.Clone(part), func(id string) bool { return checkUUID("id", id) != nil })
 		rows, err := o.schema().subjects(ctx, o.db(), known)
@@ -106,10 +106,10 @@ func (o Operator) Choices(ctx context.Context, ids []string) ([]Choice, error) {
 		}
 		for _, id := range part {
 			row := rows[id]
-			choices = append(choices, Choice{Target{ID: id, Generation: row.Generation}, row.Seq, row.Consumer})
+			selected = append(selected, Selected{Target{ID: id, Generation: row.Generation}, row.Seq, row.Consumer})
 		}
 	}
-	return choices, nil
+	return selected, nil
 }
 
 // Refusals says which targets [Operator.ReplayMany] would refuse now, and why: an entry for each target, nil if it would be replayed.

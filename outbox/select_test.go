@@ -47,7 +47,7 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 		"pending cannot fail": {outbox.OpFail, outbox.Query{Statuses: []string{"pending"}, ErrorCodes: []string{"e0"}}, []string{"pending"}},
 	} {
 		var got, want []string
-		err := op.ChooseAll(t.Context(), c.op, c.query, func(c outbox.Choice) error {
+		err := op.Select(t.Context(), c.op, c.query, func(c outbox.Selected) error {
 			if c.Consumer == "" || c.Seq == 0 {
 				t.Errorf("%s: %+v", name, c)
 			}
@@ -77,7 +77,7 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 		t.Errorf("the outbox was read whole %d times", n)
 	}
 	for field, q := range map[string]outbox.Query{"status": {Statuses: []string{"failed", "dispatched"}}, "fingerprint": {Fingerprints: []string{"x"}}} {
-		err := op.ChooseAll(t.Context(), outbox.OpSkip, q, func(outbox.Choice) error { return nil })
+		err := op.Select(t.Context(), outbox.OpSkip, q, func(outbox.Selected) error { return nil })
 		if wrong := (*mesh.FieldError)(nil); !errors.As(err, &wrong) || wrong.Field != field {
 			t.Errorf("%s: %v", field, err)
 		}

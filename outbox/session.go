@@ -80,7 +80,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		})
 	}
 	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
-	part(&renewing, s.held, "lease", l.keep)
+	part(&renewing, s.held, "lease", l.renewLoop)
 	renewing.Go(func() { s.toPostgres.measure(s.held, r.db.Pool.Ping) })
 	renewing.Go(func() { s.toNATS.measure(s.held, r.m.Conn().FlushWithContext) })
 	loops, err := s.open(reading, routes)

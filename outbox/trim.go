@@ -46,7 +46,7 @@ type trimmer struct {
 	stream jetstream.Stream
 }
 
-// A share is the part of the stream for one taker: messages below a sequence are acked.
+// A share is the part of the stream for one route: messages below a sequence are acked.
 type share struct {
 	filter   string
 	consumer string // "" for replays, which taps of the consumer do not get
@@ -162,7 +162,7 @@ func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below 
 	return shares, needed, held, by, nil
 }
 
-// shares lists how far each taker has acked, and the subjects without a taker. Of consumers that have only taps all may go.
+// shares lists how far each route has acked, and the subjects without a route. All messages of a consumer that has only taps may go.
 func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share) {
 	names := t.s.m.Names
 	owners, tapped := t.routes.list()
