@@ -88,6 +88,9 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if ours && row.Status == StatusDispatched {
 		return refuse(row.Status, "")
 	}
+	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
+		return refuse(row.Status, "its payload was erased")
+	}
 	next := cmp.Or(rec, firstRecord(&letter.Event, s.Name, letter.RetryCount, retries, now))
 	if !interrupted {
 		next = nextRecord(OpReplay, *next, row.Generation, a, now)

@@ -90,3 +90,29 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 		})
 	}
 }
+
+// An interrupted erasure leaves a dead letter beside an erased row. A replay would let the relay publish that row without a payload.
+func TestDeadLetterOfAnErasedEventIsNotReplayed(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	var h switchable
+	h.set(mesh.Permanent(errors.New("down")))
+	m, _ := env.Handle(h.on("orders"))
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	env.AwaitStatus(id, outbox.StatusFailed)
+	var letters []mesh.DeadLetter
+	meshtest.Await(t, "the dead letter", func() bool {
+		letters, _, _ = m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+		return len(letters) == 1
+	})
+	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set payload = '', content_type = $1`, mesh.ErasedContentType); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := operator(env, m).ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "ada"}); !outbox.Refused(err) {
+		t.Errorf("the replay was not refused: %v", err)
+	}
+	if row, _ := env.Row(id); row.Generation != 0 {
+		t.Errorf("the row is at generation %d", row.Generation)
+	}
+}
