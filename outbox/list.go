@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -77,6 +78,11 @@ func (q *Query) filter() (f Filter, ok bool) {
 		}
 	}
 	return f, true
+}
+
+// onlyUUIDs leaves out the ids that no row can have.
+func onlyUUIDs(ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return checkUUID("id", id) != nil })
 }
 
 func checkUUID(field, s string) error {

@@ -119,7 +119,7 @@ func (o Operator) Dispatch(ctx context.Context, id string, a Action) (Row, error
 
 // do is [Operator.DecideMany] for one event, whose row it returns.
 func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) {
-	if err := cmp.Or(o.schema().check(), checkUUID("id", id)); err != nil {
+	if err := checkUUID("id", id); err != nil {
 		return Row{}, err
 	}
 	r := &deciding{Replayed: &Replayed{ID: id}, op: op, at: AnyGeneration, single: true}

@@ -132,14 +132,8 @@ select coalesce(array_agg(o.id::text), '{}') from {{schema}}.outbox o
 where o.id = any($1::uuid[]) and not (o.status in ('dispatched', 'skipped') and o.settled_at < now() - $2::float8 * interval '1 s')`
 
 func (p *purger) unfinished(ctx context.Context, ids []string, kept time.Duration) (map[string]bool, error) {
-	valid := make([]string, 0, len(ids))
-	for _, id := range ids {
-		if checkUUID("id", id) == nil {
-			valid = append(valid, id)
-		}
-	}
 	var found []string
-	if err := p.db.QueryRow(ctx, p.cfg.Schema.sql(unfinished), valid, kept.Seconds()).Scan(&found); err != nil {
+	if err := p.db.QueryRow(ctx, p.cfg.Schema.sql(unfinished), onlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
 		return nil, fmt.Errorf("look for unsettled events: %w", err)
 	}
 	set := make(map[string]bool, len(found))

@@ -366,6 +366,9 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 
 // subjects reads the columns that operations need, without payloads.
 func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[string]Row, error) {
+	if err := s.check(); err != nil {
+		return nil, err
+	}
 	scan := func(row pgx.CollectableRow) (r Row, err error) {
 		var maxRetries *int
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
@@ -376,7 +379,7 @@ func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[str
 	rows, err := queryAll(ctx, db, scan, s.sql(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
 			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at
-		from {{schema}}.outbox o where o.id = any($1::uuid[])`), ids)
+		from {{schema}}.outbox o where o.id = any($1::uuid[])`), onlyUUIDs(ids))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))
 	}

@@ -99,8 +99,7 @@ func (o Operator) Targets(ctx context.Context, ids []string) ([]Target, error) {
 func (o Operator) SelectIDs(ctx context.Context, ids []string) ([]Selected, error) {
 	var selected []Selected
 	for part := range slices.Chunk(ids, 10*replayMost) {
-		known := slices.DeleteFunc(slices.Clone(part), func(id string) bool { return checkUUID("id", id) != nil })
-		rows, err := o.schema().subjects(ctx, o.db(), known)
+		rows, err := o.schema().subjects(ctx, o.db(), part)
 		if err != nil {
 			return nil, err
 		}

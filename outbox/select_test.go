@@ -83,3 +83,17 @@ func TestChoiceIsWhatTheListShows(t *testing.T) {
 		}
 	}
 }
+
+func TestBulkOperationsCheckTheSchemaNameBeforeTheyQuery(t *testing.T) {
+	t.Parallel()
+	const id = "00000000-0000-4000-8000-000000000001"
+	op, targets := outbox.Operator{Schema: "My Schema"}, []outbox.Target{{ID: id}}
+	_, targetsErr := op.Targets(t.Context(), []string{id})
+	_, refusalsErr := op.Refusals(t.Context(), targets)
+	want := op.Schema.Check()
+	for _, err := range []error{targetsErr, refusalsErr, op.ReplayMany(t.Context(), targets, outbox.Action{})[0].Err} {
+		if err == nil || err.Error() != want.Error() {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
