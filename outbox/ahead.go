@@ -9,7 +9,7 @@ import (
 // the relay also looks ahead: it publishes the next rows beyond its cursor of each consumer that its latest read brought nothing of. When
 // the cursor comes to them they are published already. It costs one look into an index for each of these consumers.
 
-// aheadEvery is the most between two looks, and what one of them must take less than a tenth of.
+// aheadEvery is the longest pause between two reads ahead, unless a read takes more than a tenth of it.
 const aheadEvery = 250 * time.Millisecond
 
 // Its limit shares a batch among the consumers. A row to be republished must go before

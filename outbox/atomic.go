@@ -20,7 +20,7 @@ import (
 // batches many times faster (measured: 13 to 17 times); otherwise it stages every message of a batch in
 // a file of its own, for nothing. A client cannot ask for that setting, so the relay finds out.
 const (
-	batchLeast = 64   // messages; with fewer, batches are not thought of
+	batchLeast = 64   // messages; fewer are published one by one
 	batchMost  = 1000 // as many as a server takes
 	// One way is measured by as many messages and for as long, at least.
 	trialLeast = 256
@@ -68,7 +68,7 @@ func (p *pace) window(most int, roundTrip time.Duration) int {
 	return min(most, max(trialLeast, p.n-trialLeast)+travelling/3)
 }
 
-// better reports whether batches are: the server's work is twice as much.
+// better reports whether batches are so much faster that they justify twice the work for the server.
 func (p *pace) better() bool { return p.ways[1].rate > 1.5*p.ways[0].rate }
 
 func (p *pace) index(batches bool) int {
@@ -134,7 +134,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	}
 }
 
-// refused: a batch was not taken. As long as others would not be either, batches are not worth a trial.
+// refused falls back to single messages after the server has refused a batch, and delays the next trial.
 func (p *pace) refused(err error, now time.Time) {
 	if p.fixed {
 		return
@@ -147,7 +147,7 @@ func (p *pace) refused(err error, now time.Time) {
 	p.ways[1] = way{0, now}
 }
 
-// paced has the pace count an answer and tells what comes of it.
+// paced updates the pace, and logs a switch between batches and single messages.
 func (p *publisher) paced(count func(now time.Time)) {
 	pace := &p.s.pace
 	before := pace.batches

@@ -24,7 +24,7 @@ type dbClock struct {
 	moved  time.Duration // by which due times were moved
 }
 
-// clockJump is more than a request takes, and than a clock is corrected by in passing.
+// clockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below it.
 const clockJump = 3 * time.Second
 
 // tell records the database's time, with the local times of query and reply.

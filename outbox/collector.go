@@ -57,7 +57,7 @@ type collector struct {
 	mu     sync.Mutex // a scrape that comes while another one looks waits for what it finds
 	at     time.Time
 	err    error
-	tells  bool // the table is this relay's to tell of
+	tells  bool // this relay exports the table's metrics
 	sample sample
 	from   int64 // where to look from on while no relay works
 	epoch  int64 // of the last one that did

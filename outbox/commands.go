@@ -64,7 +64,7 @@ const (
 	commandsStep  = 1000            // rows that one statement looks at
 )
 
-// commandsLate is how long after a loss the bridge may still tell of documents that it had made before.
+// commandsLate is how long after the loss of the bucket the bridge may still report documents that it created earlier.
 var commandsLate = 30 * time.Second
 
 // A commandsBucket is the bucket's state as recorded in table meta.

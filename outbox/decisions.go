@@ -120,8 +120,8 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 			}
 			continue
 		case owner == "":
-			continue // is not known now
-		case owner == d.Subscription: // a tap's decision is nothing to the row
+			continue // until the routes know the owner
+		case owner == d.Subscription: // a tap's decision does not affect the row
 			row, err := s.cfg.Schema.follow(ctx, s.db, opFollow, rec)
 			if late := (*StateError)(nil); errors.As(err, &late) {
 				err = concede(ctx, s.m, row, rec)

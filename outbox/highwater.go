@@ -15,7 +15,8 @@ func aboveHighWater(info *jetstream.StreamInfo) bool {
 	return most > 0 && info.State.Bytes > uint64(most)/5*4
 }
 
-// excess is the sequence below which a stream above its high-water mark is to lose its messages, so that it is filled to three fifths though some stay.
+// excess is the sequence below which messages must go to bring the stream from above its high-water mark down to 60%.
+// stay counts the older messages that will remain.
 func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
 	if !aboveHighWater(info) {
 		return 0
@@ -44,8 +45,8 @@ func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64
 	return owners, replays
 }
 
-// cut removes all messages below a sequence, and sees to it that those come back that are not answered for. It returns the first
-// sequence that is left: that of a replay, when there is no room to move it.
+// cut removes all messages below a sequence, and has the unacked ones published again. It returns the first remaining
+// sequence, which is that of a replay if the stream has no room to move the replay.
 func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, err error) {
 	replays, until := map[string]uint64{}, below
 	for _, tap := range t.routes.taps() { // no row knows of what was replayed to them
@@ -71,8 +72,8 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 	return below, t.lose(ctx, until, below)
 }
 
-// lose removes messages. What this outbox has published of them, and nobody has answered for, is published again at once; that of other
-// outboxes when their relays miss it, and so is what an error leaves: see withoutOutcome.
+// lose removes messages, and has this outbox's unacked events among them republished at once. Other outboxes, and this one
+// after an error, notice the loss later: see withoutOutcome.
 func (t *trimmer) lose(ctx context.Context, first, below uint64) error {
 	lost, err := t.reclaimer.unsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
 	if err != nil {

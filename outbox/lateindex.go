@@ -59,8 +59,8 @@ func (s Schema) missing(ctx context.Context, db querier, names ...string) ([]str
 
 // buildIndexes builds the missing indexes. An index left by an interrupted build is rebuilt.
 //
-// Postgres lets the build wait for every transaction that is older, and a process that waits for a lock is one: those that wait here ask
-// again and again instead, and nobody holds the lock of migrations, for which older programs wait.
+// The build waits for all older transactions, including those that wait for a lock. So other processes poll for the index lock,
+// and the builder does not hold the migration lock, on which older programs block.
 func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
 	const lock, unlock = `select pg_try_advisory_lock(hashtextextended('jetmesh.index.' || $1, 0))`, `select pg_advisory_unlock(hashtextextended('jetmesh.index.' || $1, 0))`
 	for {

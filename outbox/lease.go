@@ -120,8 +120,8 @@ func (l *lease) renew(ctx context.Context) error {
 	return nil
 }
 
-// release lets the next relay begin at once. If it cannot, the lease runs out. One that ended before NATS was told of the database leaves
-// what the next one needs to compare: who had the lease before, and until when.
+// release lets the next relay begin at once. If it fails, the lease expires. If the session ended before it recorded the database's
+// position in NATS, release restores the state of the previous lease, which the next relay needs to detect lost transactions.
 func (l *lease) release() {
 	before := l.before
 	if l.noted.Load() {

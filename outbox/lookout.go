@@ -47,7 +47,7 @@ var (
 	natsAway  = 15 * time.Second
 )
 
-// look asks for the state of the stream, and for what is not known of its durables; for all of them if they are to be fresh.
+// look reads the stream's state and refreshes the stale durables. With fresh, it lists all durables.
 func (l *lookout) look(ctx context.Context, fresh bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -103,7 +103,7 @@ func (l *lookout) ask(ctx context.Context, info *jetstream.StreamInfo, durables 
 	return nil
 }
 
-// lookAnew has the routes be no older than two looks, for a judgement about messages.
+// lookAnew lists the durables unless the last listing is younger than routesEvery. Call it before judging a message as lost.
 func (l *lookout) lookAnew(ctx context.Context) error {
 	l.mu.Lock()
 	known := time.Since(l.listed) < routesEvery

@@ -28,7 +28,7 @@ func (m *meters) outcome(o *mesh.Outcome) {
 	}
 }
 
-// A meter is a metric that the relay's memory tells.
+// A meter is a metric whose value the relay holds in memory.
 type meter struct {
 	desc  *prometheus.Desc
 	kind  prometheus.ValueType

@@ -175,9 +175,9 @@ func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, bel
 // A beginning is where the events stream began at some time, and the last outcome that was stored by then.
 type beginning struct{ first, outcome uint64 }
 
-// withoutOutcome is the sequence below which no message is left whose outcome may still come. The owner's floor does not tell, since
-// the server moves it over purged messages. But an outcome is stored before its message is acked: what is not settled when all
-// outcomes are applied that were stored by the last look never will be, if the message was gone by then.
+// withoutOutcome is the sequence below which no more outcomes can arrive. The owner's ack floor cannot show this, because the
+// server moves it over purged messages. But an outcome is stored before its message is acked. So once all outcomes stored by the
+// previous look are applied, an unsettled row whose message was already gone at that look will never get one.
 func (r *reclaimer) withoutOutcome(ctx context.Context, info *jetstream.StreamInfo) (below uint64, err error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.OutcomesStream())
 	if err != nil {

@@ -327,8 +327,8 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 	return again, nil
 }
 
-// judge decides by its failure record as which generation an event is delivered again; -1: it is not, unless it is being replayed. Of the
-// same generation the record answers in the handler's place.
+// judge uses the failure record to choose the generation in which an event is delivered again; -1 means no delivery, or a replay.
+// If the generation stays the same, the handler does not run: its process reports the recorded result.
 func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (generation int, replayed bool, err error) {
 	rec := known.Record
 	switch {
@@ -380,7 +380,7 @@ func succeeded(rec *mesh.Record) bool {
 	return last.ErrorCode == "" && last.Generation == rec.Generation
 }
 
-// reconsider does the same for an event that the relay has just found to be published before.
+// reconsider calls deliverAgain for a pending row whose message turned out to be in the stream already.
 func (r *recovery) reconsider(ctx context.Context, it *item) (again bool, err error) {
 	e := &it.event
 	if it.streamSeq > r.memory.Unsure[e.Consumer] {

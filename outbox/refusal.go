@@ -11,8 +11,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// mayPublish: not when another relay may work already, and not to a server that may have lost something while it was
-// away, before that was looked for.
+// mayPublish refuses once the lease may have expired. It also refuses after a reconnect: the server may have lost
+// messages, which the next session looks for first.
 func (s *session) mayPublish() error {
 	if !s.lease.valid() {
 		return errLeaseLost

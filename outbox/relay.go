@@ -53,7 +53,7 @@ type RelayConfig struct {
 }
 
 const (
-	ackTimeout    = 10 * time.Second // what an answer of the server is waited for
+	ackTimeout    = 10 * time.Second // how long the relay waits for an answer from NATS
 	bytesInFlight = 8 << 20
 )
 

@@ -88,7 +88,7 @@ func prepareTargets(op string, targets []Target) (done []Replayed, todo []*decid
 	return done, todo
 }
 
-// A deciding is a target on its way.
+// A deciding is the state of one target during an operation.
 type deciding struct {
 	*Replayed
 	op       string
@@ -98,9 +98,9 @@ type deciding struct {
 	next     *mesh.Record
 	revision uint64
 	owner    string
-	retries  int // that exhaust it there
+	retries  int // the event's retry limit at its owner
 
-	unreadable error // the record
+	unreadable error // why the record cannot be read
 
 	single bool // the call is about this event alone: Action.Match applies, and the caller wants the row
 	after  Row  // of a single event, once it has followed the record
@@ -278,7 +278,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 
 var errUnowned = errors.New("no subscription owns the consumer")
 
-// decideOwned stores the records. What it returns first is decided, or as good as.
+// decideOwned stores the records. It returns the stored targets, those in conflict, and the decisions to close once the rows have followed.
 func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, again []*deciding, opened []mesh.Decision) {
 	type group struct {
 		owner   string

@@ -298,8 +298,8 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 	return len(t.appeared) > 0, lagging
 }
 
-// stale lists the owners of which the relay should know more now: those that are closed, and those that it has published to since it asked, when
-// their room runs out or for askedFor.
+// stale lists the owners whose state needs a refresh: closed owners, and owners that have received messages and are either
+// short of room or were last read askedFor ago.
 func (t *routes) stale() (durables []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

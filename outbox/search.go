@@ -44,7 +44,7 @@ type part struct {
 
 type equal struct{ column, value string }
 
-// has reports whether the index sees to a column.
+// has reports whether the part's index filters on a column.
 func (p part) has(column string) bool {
 	return slices.ContainsFunc(p.equal, func(e equal) bool { return e.column == column })
 }
@@ -249,7 +249,7 @@ func (q search) step(ctx context.Context, p part, before int64, limit, most int)
 	return found, low, nil
 }
 
-// rest adds the conditions that the part's index does not see to.
+// rest adds the conditions that the part's index does not cover.
 func (q search) rest(p part, c *clauses) {
 	q.query.addTo(c, func(column string) bool {
 		return p.has(column) || column == "status" && len(p.equal) > 0 && p.equal[0].column == "tracked_status" && q.always(p.equal[0].value)

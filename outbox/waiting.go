@@ -9,7 +9,7 @@ import (
 )
 
 // A row whose consumer no durable takes now, or whose owner lags, is passed: it stays as it is, and the reader remembers
-// the first one of each consumer. A row that is still unsettled when the sweep comes by is tracked, see track, and then
+// the first one of each consumer. A row that is still unsettled when the sweep comes by is tracked, see sweep.go, and then
 // found by that; an untracked row lies between frontier.low and the cursor. So a consumer that is slow for some seconds
 // costs its rows no update, and a flood for an absent consumer holds up no other.
 
