@@ -59,7 +59,6 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		// attempt counts once.
 		mine := d.attempt
 		if !d.loadRecord(handlers) {
-			d.r.forget(d)
 			return
 		}
 		if f != nil && d.record.overtook(mine, d.r.m.cfg.Instance) {

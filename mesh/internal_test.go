@@ -249,3 +249,10 @@ func TestStalledDurableIsTold(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyColumnsOfOutcomesCountAsAbsent(t *testing.T) {
+	b, err := ParseOutcomes([]byte(`{"ok":{"id":["e1"],"att":[1],"start":[1],"dur":[1],"seq":[1],"pub":[1],"gen":[],"retries":[],"msg":[],"earlier":[]}}`))
+	if err != nil || len(b.Outcomes) != 1 {
+		t.Errorf("%+v, %v", b, err)
+	}
+}

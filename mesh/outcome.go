@@ -208,16 +208,16 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 		o := &rows[i]
 		o.EventID, o.Attempt, o.Duration, o.StreamSeq = s.EventID[i], s.Attempt[i], time.Duration(s.Duration[i]), s.StreamSeq[i]
 		o.StartedAt, o.PublishedAt = time.UnixMicro(s.StartedAt[i]).UTC(), time.UnixMicro(s.PublishedAt[i]).UTC()
-		if s.Generation != nil {
+		if len(s.Generation) > 0 {
 			o.Generation = s.Generation[i]
 		}
-		if s.RetryCount != nil {
+		if len(s.RetryCount) > 0 {
 			o.RetryCount = s.RetryCount[i]
 		}
-		if s.Message != nil {
+		if len(s.Message) > 0 {
 			o.Message = s.Message[i]
 		}
-		if s.Earlier != nil {
+		if len(s.Earlier) > 0 {
 			o.Earlier = s.Earlier[i]
 		}
 	}

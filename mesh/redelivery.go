@@ -11,8 +11,9 @@ import (
 // A redelivered event may already have a result in its failure record.
 
 // loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
+// If ctx ends first, it forgets the delivery and reports false.
 func (d *delivery) loadRecord(ctx context.Context) bool {
-	return d.r.m.persist(ctx, "read failure record", func() error {
+	ok := d.r.m.persist(ctx, "read failure record", func() error {
 		record, revision, err := d.r.m.ledger.get(ctx, d.r.sub.Name, d.event.ID)
 		if err != nil {
 			return err
@@ -22,6 +23,10 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 		}
 		return nil
 	})
+	if !ok {
+		d.r.forget(d)
+	}
+	return ok
 }
 
 // decided acts on what the record already says, or reports false: the next attempt is due.

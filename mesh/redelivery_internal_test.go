@@ -1,0 +1,26 @@
+package mesh
+
+import (
+	"context"
+	"testing"
+
+	"jetmesh/internal/natstest"
+)
+
+// A delivery that stayed active would keep an ordered subscription from ending its next takeover.
+func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
+	t.Parallel()
+	_, nc := natstest.Start(t)
+	m, err := New(nc, Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRunner(m, &Subscription{Name: "orders"})
+	d := &delivery{r: r, event: Event{ID: "e1"}}
+	r.watchLocked(d)
+	ended, end := context.WithCancel(t.Context())
+	end()
+	if ok := d.loadRecord(ended); ok || len(r.active) > 0 {
+		t.Errorf("read: %v, active deliveries: %d", ok, len(r.active))
+	}
+}
