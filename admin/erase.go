@@ -56,6 +56,7 @@ var neverReached = []string{
 	"data that webhook receivers have stored",
 	"backups, WAL archives, and disk blocks that Postgres and NATS have not reused yet",
 	"logs, traces, alerts, and reasons in the audit log",
+	"error texts of outcomes that wait for a stopped relay; it discards them when it runs",
 	"requests and results of saga steps, and events of other aggregates",
 	"the webhook log of events whose rows were purged; it expires within 30 days",
 }
@@ -67,8 +68,8 @@ type erasing struct {
 
 	sources  []string // of this outbox
 	durables []mesh.Durable
-	// Sets. ids are those of the aggregate's events and commands; takers are the subscriptions of their consumers.
-	ids, unfinished, others, takers map[string]bool
+	// Sets. ids are those of the aggregate's events and commands; recipients are the subscriptions of their consumers.
+	ids, unfinished, others, recipients map[string]bool
 }
 
 // A finder returns one step for each entry of a place that has content.
@@ -86,7 +87,7 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 		return report, err
 	}
 	x := &erasing{Eraser: e, aggregateType: aggregateType, aggregateID: aggregateID,
-		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, takers: map[string]bool{}}
+		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, recipients: map[string]bool{}}
 	if err := x.db().QueryRow(ctx, e.Schema.SQL(`select (former_sources || source_id)::text[] from {{schema}}.meta`)).Scan(&x.sources); err != nil {
 		return report, fmt.Errorf("admin: read table meta: %w", err)
 	}
@@ -116,24 +117,28 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 		steps, report.Places = append(steps, found), append(report.Places, ErasedPlace{Name: place.name, Count: len(found)})
 	}
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
-	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.others), append(sorted(x.takers), neverReached...)
+	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.others), append(sorted(x.recipients), neverReached...)
 	switch {
 	case e.DryRun:
 		return report, nil
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
 		return report, ErrUnfinished
 	}
+	audit, entry := NewAudit(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
+		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun}
+	if err := audit.write(ctx, entry); err != nil {
+		return Erasure{}, fmt.Errorf("admin: nothing was erased: %w", err)
+	}
+	entry.Outcome = outcomeOK
 	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run no longer knows its id.
-	return report, x.apply(ctx, report.Places, steps, len(byAggregate))
+	if err = erasePlaces(report.Places, steps, len(byAggregate)); err != nil {
+		entry.Outcome = outcomeFailed
+	}
+	return report, cmp.Or(err, audit.write(ctx, entry))
 }
 
-// apply runs the steps between two entries of the audit log. It stops at the first error: a message whose row is not settled
-// would be published again.
-func (x *erasing) apply(ctx context.Context, places []ErasedPlace, steps [][]func() error, firstPlace int) error {
-	audit, entry := NewAudit(x.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: x.By, Action: "eraseAggregate",
-		Target: x.aggregateType + "/" + x.aggregateID, Reason: x.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun}
-	err := audit.write(ctx, entry)
-	entry.Outcome = outcomeOK
+// erasePlaces stops at the first error: a message whose row is not settled would be published again.
+func erasePlaces(places []ErasedPlace, steps [][]func() error, firstPlace int) (err error) {
 	for n := range places {
 		i := (firstPlace + n) % len(places)
 		for _, step := range steps[i] {
@@ -141,11 +146,11 @@ func (x *erasing) apply(ctx context.Context, places []ErasedPlace, steps [][]fun
 				err = step()
 			}
 			if err != nil {
-				places[i].Error, entry.Outcome = err.Error(), outcomeFailed
+				places[i].Error = err.Error()
 			}
 		}
 	}
-	return cmp.Or(err, audit.write(ctx, entry))
+	return err
 }
 
 func (x *erasing) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
@@ -157,7 +162,7 @@ func (x *erasing) found(id, consumer string, unfinished bool) {
 	}
 	for _, d := range x.durables {
 		if slices.Contains(d.Consumers, consumer) && consumer != command.BridgeConsumer {
-			x.takers["data that "+d.Kind+" "+d.Subscription+" has stored or sent on"] = true
+			x.recipients["data that "+d.Kind+" "+d.Subscription+" has stored or sent on"] = true
 		}
 	}
 }

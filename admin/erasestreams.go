@@ -74,10 +74,11 @@ func (x *erasing) messages(stream string) finder {
 			if !x.ours(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
-			awaitedByTap := func(d mesh.Durable) bool {
-				return d.Kind == mesh.KindTap && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
+			awaited := func(d mesh.Durable) bool { // no row tells of a tap's message, or of a refill
+				rowless := d.Kind == mesh.KindTap || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
+				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
 			}
-			x.found(e.ID, e.Consumer, stream == x.Mesh.Names.QueuesStream() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaitedByTap))
+			x.found(e.ID, e.Consumer, stream == x.Mesh.Names.QueuesStream() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
 			return deletion(ctx, s, msg.Seq)
 		})
 	}
@@ -108,7 +109,7 @@ func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
 			return nil
 		}
 		id := c.ID
-		x.takers["data that executor "+c.Consumer+" has stored or sent on"] = true
+		x.recipients["data that executor "+c.Consumer+" has stored or sent on"] = true
 		if x.found(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
 		}

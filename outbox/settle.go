@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/mesh"
 )
 
 // settleRows applies the last outcome of each event. Of two runs of one attempt the success wins. An outcome of
@@ -39,10 +41,14 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation)`
 
+// logAttempts leaves out the events that were purged meanwhile, and the texts of those that were erased.
 const logAttempts = `
 insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
-select * from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[], $6::float8[], $7::text[], $8::text[]) as u (id)
-where exists (select from {{schema}}.outbox o where o.id = u.id) -- or it was purged
+select u.id, u.generation, u.attempt, u.instance, u.started_at, u.duration_ms, u.code,
+	case when o.content_type = '` + mesh.ErasedContentType + `' then '' else u.message end
+from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[], $6::float8[], $7::text[], $8::text[])
+	as u (id, generation, attempt, instance, started_at, duration_ms, code, message)
+join {{schema}}.outbox o on o.id = u.id
 on conflict do nothing`
 
 const logLate = `

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -145,4 +146,41 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	}
 	o.expect(exitOK, "customer/42", "", "audit ls")
 	o.AwaitStatus(o.Write(event("42", "works"))[0].Row.ID, outbox.StatusDispatched) // the aggregate is not blocked
+}
+
+func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
+	t.Parallel()
+	env, ctx := meshtest.New(t), t.Context()
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	var source atomic.Value
+	m, stop := env.Handle(mesh.OnRaw("mail", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error { source.Store(d.Source); return nil }))
+	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
+	stop()
+	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Refill(ctx, "mail", "mail", row.CreatedAt.Add(-time.Hour), time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the durable to count the refill", func() bool {
+		d, _, _ := m.Durable(ctx, m.Names.OwnerDurable("mail"))
+		return d.Lag() > 0
+	})
+	eraser := admin.Eraser{DB: env.Pool, Mesh: m}
+	if _, err := eraser.Erase(ctx, row.AggregateType, row.AggregateID); !errors.Is(err, admin.ErrUnfinished) {
+		t.Errorf("with a refill under way: %v", err)
+	}
+	eraser.SkipUnfinished = true
+	if _, err := eraser.Erase(ctx, row.AggregateType, row.AggregateID); err != nil {
+		t.Fatal(err)
+	}
+
+	late, err := mesh.OutcomeBatch{Outcomes: []mesh.Outcome{{EventID: row.ID, Attempt: 2, Code: "error", Message: "private"}}}.Encode()
+	if err == nil {
+		_, err = m.JetStream().Publish(ctx, m.Names.OutcomeSubject(source.Load().(string)), late)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the late outcome to be applied", func() bool { return relay.Stats().Ignored > 0 })
+	if _, attempts := env.Row(row.ID); len(attempts) == 0 || strings.Contains(fmt.Sprint(attempts), "private") {
+		t.Errorf("the delivery log is %+v", attempts)
+	}
 }
