@@ -71,26 +71,28 @@ func (s *service) discardDeadLetters(ctx context.Context, r letterBatch) (out, e
 }
 
 func (s *service) bulkEvents(ctx context.Context, kind client.JobKind, b *batch[client.EventFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "ids", b, func() (choice, error) { return s.chooseEvents(ctx, jobKinds[kind].event, b.Ids, b.Filter) })
+	return inBulk(ctx, s, kind, "ids", b, func() (selection, error) { return s.selectEvents(ctx, jobKinds[kind].event, b.Ids, b.Filter) })
 }
 
 func (s *service) bulkCommands(ctx context.Context, kind client.JobKind, b *batch[client.CommandFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "ids", b, func() (choice, error) { return s.chooseCommands(ctx, jobKinds[kind].command, b.Ids, b.Filter) })
+	return inBulk(ctx, s, kind, "ids", b, func() (selection, error) { return s.selectCommands(ctx, jobKinds[kind].command, b.Ids, b.Filter) })
 }
 
 func (s *service) bulkDead(ctx context.Context, kind client.JobKind, b *batch[client.DeadLetterFilter]) (out, error) {
-	return inBulk(ctx, s, kind, "seqs", b, func() (choice, error) { return s.chooseDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter) })
+	return inBulk(ctx, s, kind, "seqs", b, func() (selection, error) {
+		return s.selectDead(ctx, kind == client.ReplayDeadLetters, b.Seqs, b.Filter)
+	})
 }
 
 // inBulk answers with a preview or a job. list is the field that names targets one by one.
-func inBulk[F any](ctx context.Context, s *service, kind client.JobKind, list string, b *batch[F], choose func() (choice, error)) (out, error) {
+func inBulk[F any](ctx context.Context, s *service, kind client.JobKind, list string, b *batch[F], selectTargets func() (selection, error)) (out, error) {
 	if err := oneOf(list, len(b.Ids)+len(b.Seqs), b.Filter != nil, b.Preview); err != nil {
 		return out{}, err
 	}
-	var targets choice
+	var targets selection
 	if b.Preview == "" {
 		var err error
-		if targets, err = choose(); err != nil {
+		if targets, err = selectTargets(); err != nil {
 			return out{}, err
 		}
 	}

@@ -201,11 +201,11 @@ func refusedID(t target) string {
 	return t.ID
 }
 
-// A choice puts out targets, the oldest first and each once.
-type choice = func(take func(target) error) error
+// A selection yields targets, the oldest first and each once.
+type selection = func(take func(target) error) error
 
-// chosen is a choice that was made already.
-func chosen(targets []target) choice {
+// fixedSelection is a selection that was made already.
+func fixedSelection(targets []target) selection {
 	return func(take func(target) error) error {
 		for _, t := range targets {
 			if err := take(t); err != nil {
@@ -226,8 +226,8 @@ func once[T comparable](list []T) []T {
 	})
 }
 
-// chooseEvents puts out the events that a request for an operation means.
-func (s *service) chooseEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (choice, error) {
+// selectEvents yields the events that a request for an operation means.
+func (s *service) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (selection, error) {
 	may := mayDecide(ctx)
 	of := func(c outbox.Selected) target {
 		return target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
@@ -242,7 +242,7 @@ func (s *service) chooseEvents(ctx context.Context, op string, ids []string, f *
 		for i, c := range list {
 			targets[i] = of(c)
 		}
-		return chosen(targets), nil
+		return fixedSelection(targets), nil
 	}
 	query := outbox.Query{
 		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
@@ -265,8 +265,8 @@ func older(a, b int64) int {
 	return 1
 }
 
-// chooseDead puts out the dead letters that a request means.
-func (s *service) chooseDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (choice, error) {
+// selectDead yields the dead letters that a request means.
+func (s *service) selectDead(ctx context.Context, replay bool, seqs []int64, f *client.DeadLetterFilter) (selection, error) {
 	may := mayDecide(ctx)
 	of := func(d *mesh.DeadLetter) target {
 		return target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
@@ -297,11 +297,11 @@ func (s *service) chooseDead(ctx context.Context, replay bool, seqs []int64, f *
 		targets[i] = of(&letter)
 		return err
 	})
-	return chosen(targets), err
+	return fixedSelection(targets), err
 }
 
-// chooseCommands puts out the commands that a request for an operation means.
-func (s *service) chooseCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (choice, error) {
+// selectCommands yields the commands that a request for an operation means.
+func (s *service) selectCommands(ctx context.Context, op string, ids []string, f *client.CommandFilter) (selection, error) {
 	if f == nil {
 		ids = once(ids)
 		found := make([]command.Command, len(ids))
@@ -318,7 +318,7 @@ func (s *service) chooseCommands(ctx context.Context, op string, ids []string, f
 		for i, c := range found {
 			targets[i] = target{ID: c.ID, Status: c.Status}
 		}
-		return chosen(targets), err
+		return fixedSelection(targets), err
 	}
 	if f.Status != "" && !command.Allows(op, string(f.Status)) {
 		return nil, &mesh.FieldError{Field: "filter.status", Reason: fmt.Sprintf("must not be %s: such a command allows no %s", f.Status, op)}

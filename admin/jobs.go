@@ -151,8 +151,8 @@ type queued struct {
 // errTooMany: so many jobs are not finished that no other is taken.
 var errTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel some", jobsMost)
 
-// create stores a job and its set, which choose puts out.
-func (j *Jobs) create(ctx context.Context, doc job, choose choice) (job, error) {
+// create stores a job and its set, which selected yields.
+func (j *Jobs) create(ctx context.Context, doc job, selected selection) (job, error) {
 	now := j.bucket.Mesh.Now().UTC()
 	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
 	if err := j.enqueue(ctx, queued{doc.ID, now}); err != nil {
@@ -168,7 +168,7 @@ func (j *Jobs) create(ctx context.Context, doc job, choose choice) (job, error) 
 		}
 	}()
 	var err error
-	if doc.Total, doc.Chunks, err = j.storeSet(ctx, jobKey(doc.ID), jobMost, choose); err != nil {
+	if doc.Total, doc.Chunks, err = j.storeSet(ctx, jobKey(doc.ID), jobMost, selected); err != nil {
 		return doc, err
 	}
 	if doc.PerSecond > 0 && time.Duration(doc.Total/doc.PerSecond)*time.Second > jobLongest {
@@ -190,8 +190,8 @@ func (j *Jobs) lookSoon() {
 	}
 }
 
-// storeSet stores the targets that choose yields, in chunks under a key.
-func (j *Jobs) storeSet(ctx context.Context, under string, ttl time.Duration, choose choice) (total, chunks int, err error) {
+// storeSet stores the targets that selected yields, in chunks under a key.
+func (j *Jobs) storeSet(ctx context.Context, under string, ttl time.Duration, selected selection) (total, chunks int, err error) {
 	writing, writeCtx := errgroup.WithContext(ctx)
 	writing.SetLimit(chunksAtOnce)
 	var chunk []target
@@ -203,7 +203,7 @@ func (j *Jobs) storeSet(ctx context.Context, under string, ttl time.Duration, ch
 			return err
 		})
 	}
-	err = choose(func(t target) error {
+	err = selected(func(t target) error {
 		if total++; total > jobTargets {
 			return &mesh.FieldError{Field: "filter", Reason: fmt.Sprintf("matches more than %d: narrow it, by createdFrom and createdTo for example", jobTargets)}
 		}

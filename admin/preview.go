@@ -33,11 +33,11 @@ const (
 func previewKey(id string) string { return "preview." + id }
 
 // preview counts a job's targets, and reports which would be refused now.
-func (s *service) preview(ctx context.Context, doc job, choose choice) (client.BatchPreview, error) {
+func (s *service) preview(ctx context.Context, doc job, selected selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Jobs.bucket.Mesh.Now().UTC()
 	var first []target
 	total, err := s.Jobs.keepPreview(ctx, id, preview{Kind: doc.Kind, TokenID: doc.TokenID}, func(take func(target) error) error {
-		return choose(func(t target) error {
+		return selected(func(t target) error {
 			if len(first) < previewed {
 				first = append(first, t)
 			}
@@ -75,7 +75,7 @@ func (s *service) preview(ctx context.Context, doc job, choose choice) (client.B
 }
 
 // keepPreview stores a preview and its set, and drops the oldest of too many.
-func (j *Jobs) keepPreview(ctx context.Context, id string, p preview, choose choice) (total int, err error) {
+func (j *Jobs) keepPreview(ctx context.Context, id string, p preview, selected selection) (total int, err error) {
 	var dropped []queued
 	err = j.changeQueue(ctx, previewsKey, func(list []queued) ([]queued, error) {
 		now := j.bucket.Mesh.Now().UTC()
@@ -93,15 +93,15 @@ func (j *Jobs) keepPreview(ctx context.Context, id string, p preview, choose cho
 	if err != nil {
 		return 0, err
 	}
-	if total, p.Chunks, err = j.storeSet(ctx, previewKey(id), previewKept, choose); err != nil {
+	if total, p.Chunks, err = j.storeSet(ctx, previewKey(id), previewKept, selected); err != nil {
 		return total, err
 	}
 	_, err = j.put(ctx, previewKey(id), p, 0, previewKept)
 	return total, err
 }
 
-// previewed puts out the set of a preview that the same token was shown, for a job of the same kind.
-func (j *Jobs) previewed(ctx context.Context, id string, doc job) (choice, error) {
+// previewed yields the set of a preview that the same token was shown, for a job of the same kind.
+func (j *Jobs) previewed(ctx context.Context, id string, doc job) (selection, error) {
 	var p preview
 	found := uuid.Validate(id) == nil
 	if found {
@@ -152,20 +152,20 @@ func oneOf(list string, given int, filter bool, preview string) error {
 	return nil
 }
 
-// bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, choose is not needed.
-func (s *service) bulk(ctx context.Context, doc job, ask asked, choose choice) (out, error) {
+// bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
+func (s *service) bulk(ctx context.Context, doc job, ask asked, selected selection) (out, error) {
 	doc.By, doc.TokenID = actorOf(ctx).Name, actorOf(ctx).TokenID
 	if ask.preview != "" {
 		var err error
-		if choose, err = s.Jobs.previewed(ctx, ask.preview, doc); err != nil {
+		if selected, err = s.Jobs.previewed(ctx, ask.preview, doc); err != nil {
 			return out{}, err
 		}
 	}
 	if ask.dryRun {
-		p, err := s.preview(ctx, doc, choose)
+		p, err := s.preview(ctx, doc, selected)
 		return out{Body: p}, err
 	}
-	doc, err := s.Jobs.create(ctx, doc, choose)
+	doc, err := s.Jobs.create(ctx, doc, selected)
 	if errors.Is(err, errTooMany) {
 		err = problemf(429, codeTooMany, plain(err))
 	}

@@ -78,7 +78,7 @@ func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client
 		return out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}
 	doc := job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond}
-	choose := func(take func(target) error) error {
+	selected := func(take func(target) error) error {
 		for _, consumer := range e.Consumers {
 			err := eachWritten(ctx, s.Operator, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(target{ID: id, Subscription: name}) })
 			if err != nil {
@@ -89,7 +89,7 @@ func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client
 	}
 	if b.FailedOnly {
 		doc.Kind = string(client.ReplayDeadLetters)
-		choose = func(take func(target) error) error {
+		selected = func(take func(target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, mesh.DeadFilter{Subscription: name}, func(d mesh.DeadLetter) error {
 				if d.DiedAt.Before(b.From) || !d.DiedAt.Before(to) {
 					return nil
@@ -100,18 +100,18 @@ func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client
 	}
 	if t := tenantOf(ctx); t != nil {
 		doc.Tenant = t.Name
-		return s.replayForTenant(ctx, doc, b.DryRun, choose)
+		return s.replayForTenant(ctx, doc, b.DryRun, selected)
 	}
-	return s.bulk(ctx, doc, asked{b.DryRun, b.Preview}, choose)
+	return s.bulk(ctx, doc, asked{b.DryRun, b.Preview}, selected)
 }
 
 // replayForTenant keeps a customer from holding up operators' jobs: it has one small job at a time, at full speed, and no stored preview.
-func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, choose choice) (out, error) {
+func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, selected selection) (out, error) {
 	if doc.PerSecond > 0 {
 		return out{}, &mesh.FieldError{Field: "perSecond", Reason: "can be set by an operator only: set the endpoint's ratePerSecond"}
 	}
 	var targets []target
-	err := choose(func(t target) error {
+	err := selected(func(t target) error {
 		if targets = append(targets, t); len(targets) > tenantReplay {
 			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", tenantReplay)}
 		}
@@ -127,7 +127,7 @@ func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, cho
 	if slices.ContainsFunc(jobs, func(j job) bool { return j.Tenant == doc.Tenant && !j.finished() }) {
 		return out{}, problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
 	}
-	return s.bulk(ctx, doc, asked{}, chosen(targets))
+	return s.bulk(ctx, doc, asked{}, fixedSelection(targets))
 }
 
 // redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.

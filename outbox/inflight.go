@@ -115,7 +115,7 @@ func (p *publisher) due(before time.Time) []*item {
 	return due
 }
 
-// overdue returns the events that cannot stay unmarked even while outcomes keep arriving: the memory is bounded.
+// overdue returns the events that must be marked even while outcomes keep arriving: the memory is bounded.
 func (p *publisher) overdue() []*item {
 	p.mu.Lock()
 	if len(p.inFlightRows) >= inFlightRowsMost {

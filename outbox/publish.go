@@ -75,7 +75,7 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 		return nil, err
 	}
 	p.done.Go(p.acks.watch)
-	// After a relay was killed, each of its unmarked events is a duplicate, and takes a round trip to verify.
+	// After a relay was killed, each event that it had in flight is a duplicate, and takes a round trip to verify.
 	scale := s.toNATS.scale()
 	for range 4 * scale * scale {
 		p.done.Go(p.verifyLoop)
