@@ -3,7 +3,6 @@ package outbox
 import (
 	"bytes"
 	"context"
-	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,37 +19,36 @@ import (
 // insertOne writes an event if it fits the server's max_payload; $1 is its size. It is [insert] without lists, whose plan takes
 // Postgres longer to set up than the row takes to write. {{payload}} is how the payload comes from a driver.
 const insertOne = `
-with written as (
-	insert into {{schema}}.outbox (` + writtenColumns + `)
-	select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
-	` + ifAllFit + `
-	on conflict do nothing
-	returning id, seq, created_at
-)`
+insert into {{schema}}.outbox (` + writtenColumns + `)
+select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
+` + ifAllFit + `
+on conflict do nothing
+returning ` + insertedColumns
+
+// insertedColumns are what each insert yields of a new event, for [portable].
+const insertedColumns = `id, seq, encode(timestamptz_send(created_at), 'hex')`
 
 // ifAllFit yields one row if the largest event, of size $1, fits. The transaction gets its id here, before a row draws its
 // number: the relay relies on that order when it forgets the number of a transaction that never came.
-const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + survive + `) is distinct from ''`
+const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_current_xact_id() is not null and (` + survive + `) is distinct from '' {{wake}}`
 
 // withInput begins the statements for lists. {{input}} is how the events come from a driver, with parameters from $2 on.
 const withInput = `
 with fits as materialized (select ` + ifAllFit + ` limit 1),
 input (` + writtenColumns + `, ord) as (
 	{{input}}
-),`
+)`
 
 // insert writes events, all or none.
 const insert = withInput + `
-written as (
-	insert into {{schema}}.outbox (` + writtenColumns + `)
-	select ` + writtenColumns + ` from fits, input order by ord
-	on conflict do nothing
-	returning id, seq, created_at
-)`
+insert into {{schema}}.outbox (` + writtenColumns + `)
+select ` + writtenColumns + ` from fits, input order by ord
+on conflict do nothing
+returning ` + insertedColumns
 
 // insertScheduled is insert for a call in which an event has a NotBefore. Other calls do not touch the table of scheduled events,
 // and need no right to it. {{times}} is a JSON list with a time, or "", for each event.
-const insertScheduled = withInput + `
+const insertScheduled = withInput + `,
 timed as materialized (
 	select i.*, nullif(t.at, '')::timestamptz as not_before
 	from fits, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord)
@@ -70,24 +68,17 @@ later as (
 	order by ord
 	on conflict do nothing
 	returning id, created_at
-),
-written as (select id, seq, created_at from at_once union all select id, 0, created_at from later)`
+)
+select ` + insertedColumns + ` from (select id, seq, created_at from at_once union all select id, 0, created_at from later) written`
 
 const writtenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
-// selectWritten ends each insert. It yields a row for each new event, or one row without an event. With notify it wakes the relay if
-// that sleeps; Postgres sends equal notifications of a transaction once.
-func (s Schema) selectWritten(notify bool) string {
-	wake := `false`
-	if notify {
-		wake = `case when relay_asleep and w.seq is not null and current_setting('jetmesh.notify', true) is distinct from 'off'
-			then pg_notify('` + s.channel() + `', '') is not null else false end`
-	}
-	return `
-select w.id, w.seq, ` + portableTimes("w.created_at") + `, max_payload, ` + wake + `
-from {{schema}}.meta left join written w on true`
+// wakeClause is a condition that always holds, and wakes the relay if that sleeps. Postgres sends equal notifications of a transaction once.
+func (s Schema) wakeClause() string {
+	return `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
+		then pg_notify('` + s.channel() + `', '') is not null else true end`
 }
 
 // survive keeps an event from being handled before its transaction is on disk.
@@ -161,11 +152,8 @@ func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]
 // writeFree writes those whose keys are not known yet, and finds the others.
 func (s Schema) writeFree(ctx context.Context, d driver, in *input, notify bool) (_ []Written, err error) {
 	defer func() { in.endSpans(err) }()
-	written, maxPayload, err := s.insert(ctx, d, in, notify)
+	written, err := s.insert(ctx, d, in, notify)
 	if err != nil {
-		return nil, err
-	}
-	if err := checkSizes(in.events, maxPayload); err != nil {
 		return nil, err
 	}
 	if err := s.findExisting(ctx, d, in.events, written); err != nil {
@@ -174,7 +162,7 @@ func (s Schema) writeFree(ctx context.Context, d driver, in *input, notify bool)
 	return written, nil
 }
 
-// insertFor chooses the statement for the events, up to its final select.
+// insertFor chooses the statement for the events.
 func insertFor(d driver, in *input) (statement string, args []any, err error) {
 	scheduled := slices.ContainsFunc(in.events, isScheduled)
 	if len(in.events) == 1 && !scheduled {
@@ -200,27 +188,29 @@ func insertFor(d driver, in *input) (statement string, args []any, err error) {
 	return strings.Replace(statement, "{{input}}", input, 1), args, nil
 }
 
-func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (written []Written, maxPayload int, err error) {
+// insert reports each event that it did not write as one that existed.
+func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
 	statement, args, err := insertFor(d, in)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	written = slices.Repeat([]Written{{Existed: true}}, len(in.events))
-	hasMeta := false
-	err = d.query(ctx, s.sql(statement+s.selectWritten(notify)), args, func(scan scanner) error {
-		var id sql.NullString
-		var seq sql.NullInt64
+	wake := ""
+	if notify && slices.ContainsFunc(in.events, func(e mesh.Event) bool { return !isScheduled(e) }) {
+		wake = s.wakeClause()
+	}
+	written := slices.Repeat([]Written{{Existed: true}}, len(in.events))
+	err = d.query(ctx, s.sql(strings.Replace(statement, "{{wake}}", wake, 1)), args, func(scan scanner) error {
+		var id string
+		var seq int64
 		var created time.Time
-		var woken bool
-		hasMeta = true
-		if err := portable(scan)(&id, &seq, &created, &maxPayload, &woken); err != nil || !id.Valid {
+		if err := portable(scan)(&id, &seq, &created); err != nil {
 			return err
 		}
-		i, ok := in.places[id.String]
+		i, ok := in.places[id]
 		if !ok {
-			return fmt.Errorf("a trigger or rule on %s.outbox changed an event's id to %s: remove it", string(s), id.String)
+			return fmt.Errorf("a trigger or rule on %s.outbox changed an event's id to %s: remove it", string(s), id)
 		}
-		row := Row{Event: in.events[i], Seq: seq.Int64, Status: StatusPending, CreatedAt: created, UpdatedAt: created}
+		row := Row{Event: in.events[i], Seq: seq, Status: StatusPending, CreatedAt: created, UpdatedAt: created}
 		if isScheduled(row.Event) {
 			row.Status = StatusScheduled
 		}
@@ -230,13 +220,23 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) (w
 		written[i] = Written{Row: row}
 		return nil
 	})
-	if err == nil && !hasMeta {
+	if err != nil {
+		return nil, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
+	}
+	return written, nil
+}
+
+// checkFit refuses events that exceed the server's max_payload.
+func (s Schema) checkFit(ctx context.Context, d driver, events []mesh.Event) error {
+	maxPayload := -1
+	err := d.query(ctx, s.sql(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
+	if err == nil && maxPayload < 0 {
 		err = fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
 	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
+		return fmt.Errorf("outbox: write events: %w", err)
 	}
-	return written, maxPayload, nil
+	return checkSizes(events, maxPayload)
 }
 
 // findExisting fills in the events that were there already. It is a statement of its own
@@ -283,6 +283,9 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 		e := &events[i]
 		r := find(e)
 		if r == nil {
+			if err := s.checkFit(ctx, d, events); err != nil {
+				return err
+			}
 			return s.whyNotWritten(ctx, d, e)
 		}
 		written[i].Row = *r
