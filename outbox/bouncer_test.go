@@ -24,12 +24,14 @@ import (
 // bouncerModes are the query exec modes that need nothing of a session.
 var bouncerModes = []pgx.QueryExecMode{pgx.QueryExecModeExec, pgx.QueryExecModeCacheDescribe, pgx.QueryExecModeSimpleProtocol}
 
+const bouncerSessions = 4
+
 // bounced is a mesh, and the same mesh through a pgbouncer with fewer connections to the server
 // than it has clients.
 func bounced(t *testing.T, mode pgx.QueryExecMode) (direct, through *meshtest.Env, url string) {
 	t.Helper()
 	direct = effects(t)
-	url = pgtest.Bouncer(t, direct.Pool.Config().ConnString(), 4)
+	url = pgtest.Bouncer(t, direct.Pool.Config().ConnString(), bouncerSessions)
 	cfg, err := pgxpool.ParseConfig(url + "&pool_max_conns=16")
 	if err != nil {
 		t.Fatal(err)
@@ -188,5 +190,26 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 	}
 	for i, status := range []string{outbox.StatusDispatched, outbox.StatusSkipped, outbox.StatusDispatched, outbox.StatusFailed} {
 		env.AwaitStatus(doomed[i].Row.ID, status)
+	}
+}
+
+func TestRelayLeavesNoSettingInAPoolersSession(t *testing.T) {
+	t.Parallel()
+	_, through, _ := bounced(t, bouncerModes[0])
+	var s sink
+	through.Handle(s.on("orders"))
+	_, stop := through.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
+	through.AwaitStatus(through.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	stop()
+	for range bouncerSessions { // each open transaction holds another one
+		tx, err := through.Pool.Begin(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer tx.Rollback(t.Context())
+		var sorts string
+		if err := tx.QueryRow(t.Context(), `show enable_sort`).Scan(&sorts); err != nil || sorts != "on" {
+			t.Errorf("enable_sort is %q, %v", sorts, err)
+		}
 	}
 }

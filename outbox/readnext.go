@@ -55,7 +55,7 @@ func (r *reader) advance(seq int64) {
 
 func (r *reader) nextQuery(passing []string) rowQuery {
 	q := r.newQuery(nextRows, r.cursor, r.numbers, passing)
-	q.publishable, q.settings = publishableNow, plannedOnce
+	q.publishable, q.settings, q.conn = publishableNow, plannedOnce, r.readConn
 	return q
 }
 

@@ -58,6 +58,7 @@ type rowQuery struct {
 	args        []any            // from $2 on
 	publishable string           // the condition for rows to publish
 	settings    string           // the statement that steers the planner
+	conn        *pgx.Conn        // has these settings already; nil: the pool
 	first       func(*pgx.Batch) // queues further statements before the read; may be nil
 	most        int              // rows
 	large       bool             // large payloads are expected
@@ -99,8 +100,11 @@ func (q rowQuery) statement() string {
 }
 
 func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err error) {
-	batch := readcommitted.NewBatch()
-	batch.Queue(q.settings)
+	batch, send := new(pgx.Batch), func(ctx context.Context, b *pgx.Batch) error { return q.conn.SendBatch(ctx, b).Close() }
+	if q.conn == nil {
+		batch, send = readcommitted.NewBatch(), s.db.Send
+		batch.Queue(q.settings)
+	}
 	if q.first != nil {
 		q.first(batch)
 	}
@@ -115,7 +119,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		})
 		return err
 	})
-	if err := s.db.Send(ctx, batch); err != nil {
+	if err := send(ctx, batch); err != nil {
 		return rowsRead{}, fmt.Errorf("read rows: %w", err)
 	}
 	if got.large && !q.large { // payloads are missing

@@ -20,6 +20,7 @@ type session struct {
 	held       context.Context // ends when the lease is lost, or needed no more
 	lose       context.CancelFunc
 	wake       *waker
+	readConn   *pgx.Conn // nil behind a proxy
 	sourceID   string
 	former     []string    // source ids that the outbox had before
 	reconnects uint64      // of the NATS connection, when the session began
@@ -55,8 +56,14 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	defer w.close()
+	defer closeConn(w.conn)
 	s := &session{Relay: r, lease: l, wake: w, stopping: func() bool { return ctx.Err() != nil }}
+	if s.readConn, err = r.openReadConn(ctx); err != nil {
+		return err
+	}
+	if s.readConn != nil {
+		defer closeConn(s.readConn)
+	}
 	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
 	defer func() { r.durables = routes.durables }()
 	// The parts end together. Outstanding publish acks are awaited by the reader; marking and settling go on until it is done.

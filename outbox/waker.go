@@ -48,16 +48,10 @@ func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
 	// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
 	const stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
 	if _, err := w.conn.Exec(ctx, stayOpen+"; listen "+pgx.Identifier{r.cfg.Schema.channel()}.Sanitize()); err != nil {
-		w.close()
+		closeConn(w.conn)
 		return nil, fmt.Errorf("listen: %w", err)
 	}
 	return w, nil
-}
-
-func (w *waker) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	w.conn.Close(ctx)
 }
 
 // listen turns notifications into wake-ups, and notices a connection that died silently.
