@@ -32,12 +32,11 @@ func (l ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 	if time.Since(l.fill.looked) < fillEvery {
 		return !l.fill.crowded
 	}
-	l.fill.looked = time.Now()
-	l.fill.mu.Unlock() // the others go by the last look meanwhile
+	// Other failures wait for the answer: by an old one, a burst of them could use up the operators' reserve.
 	looking, cancel := context.WithTimeout(ctx, publishTimeout)
 	s, err := l.JS.Stream(looking, l.Stream)
 	cancel()
-	l.fill.mu.Lock()
+	l.fill.looked = time.Now()
 	if err != nil {
 		return !l.fill.crowded
 	}
