@@ -120,6 +120,7 @@ func checkOrderUnderFaults(t *testing.T, faults []string) {
 			if err := process.Signal(syscall.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
+			awaitStopped(t, process)
 			say("stop %s", name)
 			if fault == "stop" {
 				await(t, "another process to be active", func() bool { return e.leaseholder("orders") != name })
@@ -167,6 +168,15 @@ func checkOrderUnderFaults(t *testing.T, faults []string) {
 		t.Logf("the log is in %s", keep)
 	}
 	t.Logf("%d runs of %d events", starts, aggregates*each)
+}
+
+// awaitStopped waits until a child's threads have all stopped. They run on until one of them takes the signal.
+func awaitStopped(t *testing.T, p *os.Process) {
+	t.Helper()
+	await(t, "the process to stop", func() bool {
+		pid, _ := syscall.Wait4(p.Pid, nil, syscall.WUNTRACED|syscall.WNOHANG, nil)
+		return pid == p.Pid
+	})
 }
 
 func stopServer(t *testing.T, server any, sig syscall.Signal) {

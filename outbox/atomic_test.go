@@ -3,13 +3,13 @@ package outbox_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/delay"
 	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -126,13 +126,19 @@ func TestBacklogGoesByAtomicBatches(t *testing.T) {
 // A relay tries batches by itself, and what it mixes lies where its rows say.
 func TestRelayTriesBatchesBesideSingleMessages(t *testing.T) {
 	t.Parallel()
-	nats := natstest.Run(t, natsd.Config{ConfigText: []byte("jetstream { max_memory_store: 64MB, max_file_store: 4GB, sync_interval: always }")})
-	nc, err := nats.Conn()
+	// 128 messages in each round trip are too few for the relay to do without a trial, however fast the machine is.
+	const inFlight, roundTrip = 128, 20 * time.Millisecond
+	env, server := onChild(t)
+	proxy, url, err := delay.NATS(server.URL(), roundTrip)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(nc.Close)
-	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	t.Cleanup(proxy.Close)
+	far := *env
+	if far.NC, err = mesh.Connect(url); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(far.NC.Close)
 	var s sink
 	env.Handle(s.on("orders"))
 	const n = 4000 // two trials and what follows
@@ -140,7 +146,7 @@ func TestRelayTriesBatchesBesideSingleMessages(t *testing.T) {
 	for i := 0; i < n; i += 2000 {
 		env.Write(all[i : i+2000]...)
 	}
-	env.Relay(outbox.RelayConfig{})
+	far.Relay(outbox.RelayConfig{MaxInFlight: inFlight})
 	env.AwaitCount(outbox.StatusDispatched, n)
 	if in := checkPlaces(t, env, n); in == 0 {
 		t.Error("no batch was tried")
