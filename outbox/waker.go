@@ -32,7 +32,7 @@ type waker struct {
 const (
 	busyWindow = 250 * time.Millisecond
 	busyAbove  = 100 // rows in a window; notifying commits queue at 200 to 250, so it must lie well below
-	idleBelow  = 40
+	idleBelow  = 75  // close to busyAbove: at rates in between, one burst keeps the relay polling, which adds latency
 	busyPause  = 2 * time.Millisecond
 	pingEvery  = 10 * time.Second
 )
