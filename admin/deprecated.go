@@ -30,41 +30,6 @@ func (s *Service) CancelJob(ctx context.Context, r api.CancelJobRequestObject) (
 	return old(ctx, s, r, (*service).cancelJob, api.CancelJobResponseObject(api.CancelJob200JSONResponse{}))
 }
 
-// CreateNotificationRule does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) CreateNotificationRule(ctx context.Context, r api.CreateNotificationRuleRequestObject) (api.CreateNotificationRuleResponseObject, error) {
-	return old(ctx, s, r, (*service).createNotificationRule, api.CreateNotificationRuleResponseObject(api.CreateNotificationRule201JSONResponse{}))
-}
-
-// CreateWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) CreateWebhookEndpoint(ctx context.Context, r api.CreateWebhookEndpointRequestObject) (api.CreateWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).createWebhookEndpoint, api.CreateWebhookEndpointResponseObject(api.CreateWebhookEndpoint201JSONResponse{}))
-}
-
-// DeleteNotificationRule does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) DeleteNotificationRule(ctx context.Context, r api.DeleteNotificationRuleRequestObject) (api.DeleteNotificationRuleResponseObject, error) {
-	return old(ctx, s, r, (*service).deleteNotificationRule, api.DeleteNotificationRuleResponseObject(api.DeleteNotificationRule200JSONResponse{}))
-}
-
-// DeleteWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) DeleteWebhookEndpoint(ctx context.Context, r api.DeleteWebhookEndpointRequestObject) (api.DeleteWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).deleteWebhookEndpoint, api.DeleteWebhookEndpointResponseObject(api.DeleteWebhookEndpoint200JSONResponse{}))
-}
-
-// DisableWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) DisableWebhookEndpoint(ctx context.Context, r api.DisableWebhookEndpointRequestObject) (api.DisableWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).disableWebhookEndpoint, api.DisableWebhookEndpointResponseObject(api.DisableWebhookEndpoint200JSONResponse{}))
-}
-
 // DiscardDeadLetter does the same as the operation.
 //
 // Deprecated: ask the API with package client.
@@ -77,13 +42,6 @@ func (s *Service) DiscardDeadLetter(ctx context.Context, r api.DiscardDeadLetter
 // Deprecated: ask the API with package client.
 func (s *Service) DispatchEvent(ctx context.Context, r api.DispatchEventRequestObject) (api.DispatchEventResponseObject, error) {
 	return old(ctx, s, r, (*service).dispatchEvent, api.DispatchEventResponseObject(api.DispatchEvent200JSONResponse{}))
-}
-
-// EnableWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) EnableWebhookEndpoint(ctx context.Context, r api.EnableWebhookEndpointRequestObject) (api.EnableWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).enableWebhookEndpoint, api.EnableWebhookEndpointResponseObject(api.EnableWebhookEndpoint200JSONResponse{}))
 }
 
 // EnqueueCommand does the same as the operation.
@@ -142,13 +100,6 @@ func (s *Service) GetJob(ctx context.Context, r api.GetJobRequestObject) (api.Ge
 	return old(ctx, s, r, (*service).getJob, api.GetJobResponseObject(api.GetJob200JSONResponse{}))
 }
 
-// GetNotificationRule does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) GetNotificationRule(ctx context.Context, r api.GetNotificationRuleRequestObject) (api.GetNotificationRuleResponseObject, error) {
-	return old(ctx, s, r, (*service).getNotificationRule, api.GetNotificationRuleResponseObject(api.GetNotificationRule200JSONResponse{}))
-}
-
 // GetSaga does the same as the operation.
 //
 // Deprecated: ask the API with package client.
@@ -161,13 +112,6 @@ func (s *Service) GetSaga(ctx context.Context, r api.GetSagaRequestObject) (api.
 // Deprecated: ask the API with package client.
 func (s *Service) GetSubscription(ctx context.Context, r api.GetSubscriptionRequestObject) (api.GetSubscriptionResponseObject, error) {
 	return old(ctx, s, r, (*service).getSubscription, api.GetSubscriptionResponseObject(api.GetSubscription200JSONResponse{}))
-}
-
-// GetWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) GetWebhookEndpoint(ctx context.Context, r api.GetWebhookEndpointRequestObject) (api.GetWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).getWebhookEndpoint, api.GetWebhookEndpointResponseObject(api.GetWebhookEndpoint200JSONResponse{}))
 }
 
 // ListAudit does the same as the operation.
@@ -220,13 +164,6 @@ func (s *Service) ListJobs(ctx context.Context, r api.ListJobsRequestObject) (ap
 	return old(ctx, s, r, (*service).listJobs, api.ListJobsResponseObject(api.ListJobs200JSONResponse{}))
 }
 
-// ListNotificationRules does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) ListNotificationRules(ctx context.Context, r api.ListNotificationRulesRequestObject) (api.ListNotificationRulesResponseObject, error) {
-	return old(ctx, s, r, (*service).listNotificationRules, api.ListNotificationRulesResponseObject(api.ListNotificationRules200JSONResponse{}))
-}
-
 // ListRelays does the same as the operation.
 //
 // Deprecated: ask the API with package client.
@@ -248,39 +185,11 @@ func (s *Service) ListSubscriptions(ctx context.Context, r api.ListSubscriptions
 	return old(ctx, s, r, (*service).listSubscriptions, api.ListSubscriptionsResponseObject(api.ListSubscriptions200JSONResponse{}))
 }
 
-// ListWebhookDeliveries does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) ListWebhookDeliveries(ctx context.Context, r api.ListWebhookDeliveriesRequestObject) (api.ListWebhookDeliveriesResponseObject, error) {
-	return old(ctx, s, r, (*service).listWebhookDeliveries, api.ListWebhookDeliveriesResponseObject(api.ListWebhookDeliveries200JSONResponse{}))
-}
-
-// ListWebhookEndpoints does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) ListWebhookEndpoints(ctx context.Context, r api.ListWebhookEndpointsRequestObject) (api.ListWebhookEndpointsResponseObject, error) {
-	return old(ctx, s, r, (*service).listWebhookEndpoints, api.ListWebhookEndpointsResponseObject(api.ListWebhookEndpoints200JSONResponse{}))
-}
-
 // PauseSubscription does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) PauseSubscription(ctx context.Context, r api.PauseSubscriptionRequestObject) (api.PauseSubscriptionResponseObject, error) {
 	return old(ctx, s, r, (*service).pauseSubscription, api.PauseSubscriptionResponseObject(api.PauseSubscription200JSONResponse{}))
-}
-
-// PingWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) PingWebhookEndpoint(ctx context.Context, r api.PingWebhookEndpointRequestObject) (api.PingWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).pingWebhookEndpoint, api.PingWebhookEndpointResponseObject(api.PingWebhookEndpoint200JSONResponse{}))
-}
-
-// RedeliverToWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) RedeliverToWebhookEndpoint(ctx context.Context, r api.RedeliverToWebhookEndpointRequestObject) (api.RedeliverToWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).redeliverToWebhookEndpoint, api.RedeliverToWebhookEndpointResponseObject(api.RedeliverToWebhookEndpoint200JSONResponse{}))
 }
 
 // ReplayCommand does the same as the operation.
@@ -339,13 +248,6 @@ func (s *Service) ResumeSubscription(ctx context.Context, r api.ResumeSubscripti
 	return old(ctx, s, r, (*service).resumeSubscription, api.ResumeSubscriptionResponseObject(api.ResumeSubscription200JSONResponse{}))
 }
 
-// RotateWebhookSecret does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) RotateWebhookSecret(ctx context.Context, r api.RotateWebhookSecretRequestObject) (api.RotateWebhookSecretResponseObject, error) {
-	return old(ctx, s, r, (*service).rotateWebhookSecret, api.RotateWebhookSecretResponseObject(api.RotateWebhookSecret200JSONResponse{}))
-}
-
 // RunCommand does the same as the operation.
 //
 // Deprecated: ask the API with package client.
@@ -395,30 +297,9 @@ func (s *Service) SummarizeEvents(ctx context.Context, r api.SummarizeEventsRequ
 	return old(ctx, s, r, (*service).summarizeEvents, api.SummarizeEventsResponseObject(api.SummarizeEvents200JSONResponse{}))
 }
 
-// TestNotificationRule does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) TestNotificationRule(ctx context.Context, r api.TestNotificationRuleRequestObject) (api.TestNotificationRuleResponseObject, error) {
-	return old(ctx, s, r, (*service).testNotificationRule, api.TestNotificationRuleResponseObject(api.TestNotificationRule200JSONResponse{}))
-}
-
 // Trace does the same as the operation.
 //
 // Deprecated: ask the API with package client.
 func (s *Service) Trace(ctx context.Context, r api.TraceRequestObject) (api.TraceResponseObject, error) {
 	return old(ctx, s, r, (*service).trace, api.TraceResponseObject(api.Trace200JSONResponse{}))
-}
-
-// UpdateNotificationRule does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) UpdateNotificationRule(ctx context.Context, r api.UpdateNotificationRuleRequestObject) (api.UpdateNotificationRuleResponseObject, error) {
-	return old(ctx, s, r, (*service).updateNotificationRule, api.UpdateNotificationRuleResponseObject(api.UpdateNotificationRule200JSONResponse{}))
-}
-
-// UpdateWebhookEndpoint does the same as the operation.
-//
-// Deprecated: ask the API with package client.
-func (s *Service) UpdateWebhookEndpoint(ctx context.Context, r api.UpdateWebhookEndpointRequestObject) (api.UpdateWebhookEndpointResponseObject, error) {
-	return old(ctx, s, r, (*service).updateWebhookEndpoint, api.UpdateWebhookEndpointResponseObject(api.UpdateWebhookEndpoint200JSONResponse{}))
 }
