@@ -160,3 +160,14 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 	l.release()
 	return l.before, nil
 }
+
+// ReadSetting is a setting of the connection on which the relay would read new rows.
+func ReadSetting(ctx context.Context, r *Relay, name string) (value string, err error) {
+	conn, err := r.openReadConn(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer closeConn(conn)
+	err = conn.QueryRow(ctx, `select current_setting($1)`, name).Scan(&value)
+	return value, err
+}

@@ -13,10 +13,11 @@ import (
 const readSettings = `
 select set_config(name, value, false) from (values
 	('default_transaction_isolation', 'read committed'), ('datestyle', 'ISO'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on'),
-	('statement_timeout', '1min'), ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
+	('statement_timeout', case when current_setting('statement_timeout')::interval between '1ms' and '1min' then '1min' end),
+	('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
 	('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('jit', 'off'),
 	('plan_cache_mode', 'force_generic_plan')
-) s (name, value) where current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
+) s (name, value) where value is not null and current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
 
 // openReadConn takes a connection out of the pool for reading new rows. There a read is one statement instead of five, which
 // shortens the latency of every event. Behind a proxy it returns nil, and reads use the pool.
