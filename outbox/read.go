@@ -189,11 +189,16 @@ func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, er
 	return items, more, nil
 }
 
-// publish hands rows to the publisher and passes those that no durable takes now, and those whose
-// consumer has older ones waiting. Rows that can never be published it parks.
-func (r *reader) publish(ctx context.Context, items []*item) error {
+// publish hands rows to the publisher, and passes those that no durable takes now or whose consumer has older rows waiting.
+func (r *reader) publish(ctx context.Context, items []*item) error { return r.hand(ctx, items, true) }
+
+// send hands rows to the publisher whose turn has come.
+func (r *reader) send(ctx context.Context, items []*item) error { return r.hand(ctx, items, false) }
+
+// hand parks the rows that can never be published.
+func (r *reader) hand(ctx context.Context, items []*item, mayWait bool) error {
 	for _, it := range items {
-		if !it.publish || r.waitsForRetry(it) || r.unowned(it) || r.publisher.knows(it.event.ID) {
+		if !it.publish || mayWait && (r.waitsForRetry(it) || r.unowned(it)) || r.publisher.knows(it.event.ID) {
 			continue
 		}
 		_, behind := r.waiting[it.event.Consumer]
@@ -202,33 +207,13 @@ func (r *reader) publish(ctx context.Context, items []*item) error {
 			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err
 			}
-		case behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload)):
+		case mayWait && (behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload))):
 			r.pass(it)
 		default:
 			r.highest = max(r.highest, it.seq)
 			if err := r.publisher.publish(ctx, it); err != nil {
 				return err
 			}
-		}
-	}
-	return r.publisher.flush()
-}
-
-// send hands rows to the publisher that have waited.
-func (r *reader) send(ctx context.Context, items []*item) error {
-	for _, it := range items {
-		if !it.publish || r.publisher.knows(it.event.ID) {
-			continue
-		}
-		if why := it.event.CheckWire(r.maxPayload); why != nil {
-			if err := r.publisher.park(ctx, it, why); err != nil {
-				return err
-			}
-			continue
-		}
-		r.highest = max(r.highest, it.seq)
-		if err := r.publisher.publish(ctx, it); err != nil {
-			return err
 		}
 	}
 	return r.publisher.flush()
