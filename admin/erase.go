@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -103,10 +104,10 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	}
 	byAggregate := []place{
 		{"scheduled events", x.scheduled}, {"events and their delivery logs", x.rows}, {"commands", x.commands}, {"failure records", x.records},
-		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.optional(n.QueuesStream(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
+		{"events stream", x.messages(n.EventsStream())}, {"webhook queues", x.optional(hookstream.Of(n).Queues(), x.messages)}, {"dead letters", x.messages(n.DeadStream())},
 	}
 	byID := []place{
-		{"webhook log", x.mentions(n.AttemptsStream())}, {"webhook failure log", x.optional(n.FailedAttemptsStream(), x.mentions)},
+		{"webhook log", x.mentions(n.AttemptsStream())}, {"webhook failure log", x.optional(hookstream.Of(n).Failures(), x.mentions)},
 		{"notifications", x.mentions(n.NotificationsStream())}, {"stored API answers", x.answers},
 	}
 	for _, place := range slices.Concat(byAggregate, byID) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -33,7 +34,7 @@ func (x *erasing) scan(ctx context.Context, source read.Source, match func(jetst
 
 func (x *erasing) optional(stream string, find func(string) finder) finder {
 	return func(ctx context.Context) ([]func() error, error) {
-		if has, err := x.Mesh.HasStream(ctx, stream); !has {
+		if has, err := hookstream.Usable(ctx, x.Mesh.JetStream(), stream); !has {
 			return nil, err
 		}
 		return find(stream)(ctx)
@@ -78,7 +79,7 @@ func (x *erasing) messages(stream string) finder {
 				rowless := d.Kind == mesh.KindTap || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
 				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
 			}
-			x.found(e.ID, e.Consumer, stream == x.Mesh.Names.QueuesStream() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
+			x.found(e.ID, e.Consumer, stream == hookstream.Of(x.Mesh.Names).Queues() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
 			return deletion(ctx, s, msg.Seq)
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -22,7 +23,7 @@ func (t *endpointTaps) movable(ctx context.Context, list []*endpoints.Endpoint) 
 	if err != nil || len(able) == 0 {
 		return never, err
 	}
-	if has, err := m.HasStream(ctx, m.Names.QueuesStream()); !has {
+	if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); !has {
 		return never, err
 	}
 	return func(tap *mesh.SubscriptionState) bool { return tap.Kind == mesh.KindTap && !tap.Durable.Paused }, nil

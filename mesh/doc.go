@@ -4,6 +4,9 @@
 // It does not use Postgres. Package outbox writes events in a database transaction and
 // publishes them; this package delivers them, at least once.
 //
+// A service needs [Event], a subscription ([On], [Tap]), [New] and [Mesh.Run]. [Record], [Outcome], [View], [Queue] and [Names]
+// are the engine's data: packages outbox, webhook and admin use them.
+//
 // # The life of a delivery
 //
 //	           ┌────────────┐ nil              ┌───────────┐

@@ -1,5 +1,7 @@
 package mesh
 
+import "jetmesh/internal/hookstream"
+
 // A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's permissions.
 type Role string
 
@@ -153,6 +155,11 @@ func (n Names) Permissions(r Role) Permissions {
 	default:
 		return Permissions{}
 	}
-	add(n.webhookStreamRights(r)...)
+	switch r {
+	case RoleWebhook:
+		add(hookstream.Of(n).SenderRights()...)
+	case RoleAdmin:
+		add(hookstream.Of(n).AdminRights()...)
+	}
 	return Permissions{Publish: publish, Subscribe: []string{n.InboxPrefix(r) + ".>"}}
 }

@@ -7,11 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/kv"
 )
-
-// QueuePrefix begins the name of every [Queue]; the id of a webhook endpoint follows.
-const QueuePrefix = "hook_"
 
 // A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream MESH_HOOKS, on a subject of
 // its own: a copy that exists is still to be delivered. Failure records and dead letters are those of any tap. Package internal/hookqueue
@@ -32,7 +30,7 @@ func (m *Mesh) Destination(ctx context.Context, name string) (SubscriptionState,
 }
 
 func (m *Mesh) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
-	if strings.HasPrefix(name, QueuePrefix) && validName(name, maxConsumer) {
+	if strings.HasPrefix(name, hookstream.QueuePrefix) && validName(name, maxConsumer) {
 		_, found, err = m.checkpoints.Load(ctx, kv.QueueKey(name), &q)
 	}
 	return q, found, err
@@ -66,7 +64,7 @@ func (m *Mesh) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, 
 // setPause pauses a subscription of either form. While a tap moves to a queue it has both.
 func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	s, err := m.pauseDurable(ctx, name, until)
-	if !strings.HasPrefix(name, QueuePrefix) || err != nil && !errors.Is(err, ErrNoSubscription) {
+	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, ErrNoSubscription) {
 		return s, err
 	}
 	queue, queueErr := m.Destination(ctx, name)

@@ -6,30 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/hookstream"
 )
-
-// The two streams here are optional: a mesh that has the NATS permissions of the first release works without them.
-
-// QueuesStream holds the events of every [Queue].
-func (n Names) QueuesStream() string { return n.stream("HOOKS") }
-
-// QueueSubject is where the events of a queue wait.
-func (n Names) QueueSubject(name string) string {
-	return n.prefix + ".hooks." + strings.TrimPrefix(name, QueuePrefix)
-}
-
-// FailedAttemptsStream holds the failed requests to webhook endpoints, where successes do not push them out.
-func (n Names) FailedAttemptsStream() string { return n.stream("WEBHOOK_FAILURES") }
-
-// FailedAttemptSubject is where a failed request to an endpoint is logged.
-func (n Names) FailedAttemptSubject(endpoint string) string {
-	return n.prefix + ".webhook-failures." + endpoint
-}
 
 // WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a stream has already.
 type WebhookStreams struct {
@@ -57,22 +40,22 @@ func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (s
 		if err != nil {
 			return err
 		}
-		replicas, n := events.CachedInfo().Config.Replicas, m.Names
+		replicas, n := events.CachedInfo().Config.Replicas, hookstream.Of(m.Names)
 		queues := !sizes.NoNewQueues
 		if !queues {
-			if queues, err = m.HasStream(ctx, n.QueuesStream()); err != nil {
+			if queues, err = hookstream.Usable(ctx, m.JetStream(), n.Queues()); err != nil {
 				return err
 			}
 		}
 		if states = nil; queues {
 			states = append(states, m.applyOptional(ctx, sizes.QueueBytes, sizes.QueueDepth, jetstream.StreamConfig{
-				Name: n.QueuesStream(), Subjects: []string{n.QueueSubject("*")}, Description: "events that wait for webhook endpoints", Replicas: replicas,
+				Name: n.Queues(), Subjects: []string{n.QueueSubject("*")}, Description: "events that wait for webhook endpoints", Replicas: replicas,
 				MaxBytes: 512 << 20, MaxMsgsPerSubject: queueDepth, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true, Duplicates: events.CachedInfo().Config.Duplicates,
 			}))
 			err = states[0].Err
 		}
 		failures := m.applyOptional(ctx, sizes.FailureBytes, 0, jetstream.StreamConfig{
-			Name: n.FailedAttemptsStream(), Subjects: []string{n.FailedAttemptSubject("*")}, Description: "failed requests to webhook endpoints", Replicas: replicas,
+			Name: n.Failures(), Subjects: []string{n.FailureSubject("*")}, Description: "failed requests to webhook endpoints", Replicas: replicas,
 			MaxBytes: 128 << 20, MaxMsgsPerSubject: 10_000, MaxAge: 30 * 24 * time.Hour, Discard: jetstream.DiscardOld,
 		})
 		states = append(states, failures)
@@ -86,7 +69,7 @@ var noRoomForStream = []jetstream.ErrorCode{10047, 10027}
 
 func (m *Mesh) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) StreamState {
 	st, replicas := StreamState{Stream: cfg.Name, State: StreamExists}, cfg.Replicas
-	s, err := m.optionalStream(ctx, cfg.Name)
+	s, err := m.js.StreamIfAllowed(ctx, cfg.Name)
 	if err == nil {
 		cfg = s.CachedInfo().Config
 	}
@@ -116,59 +99,15 @@ func (m *Mesh) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstr
 	return st
 }
 
-// HasStream reports whether an optional stream exists and this user may use it.
-func (m *Mesh) HasStream(ctx context.Context, name string) (bool, error) {
-	_, err := m.optionalStream(ctx, name)
-	if unusable(err) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-// optionalStream asks for the user's rights first, so that a look leaves no violation in the server's log.
-func (m *Mesh) optionalStream(ctx context.Context, name string) (jetstream.Stream, error) {
-	if subject := jsAPI + "STREAM.INFO." + name; !m.js.Rights(ctx, m.log).All(subject) {
-		return nil, &PermissionError{Subject: subject}
-	}
-	return m.js.Stream(ctx, name)
-}
-
-// optionalStreams looks up those of the two that exist and that this user may use.
+// optionalStreams looks up the webhook streams that exist and that this user may use.
 func (m *Mesh) optionalStreams(ctx context.Context) (list []*jetstream.StreamInfo, err error) {
-	for _, name := range []string{m.Names.QueuesStream(), m.Names.FailedAttemptsStream()} {
-		switch s, err := m.optionalStream(ctx, name); {
+	for _, name := range []string{hookstream.Of(m.Names).Queues(), hookstream.Of(m.Names).Failures()} {
+		switch s, err := m.js.StreamIfAllowed(ctx, name); {
 		case err == nil:
 			list = append(list, s.CachedInfo())
-		case !unusable(err):
+		case !hookstream.Unusable(err):
 			return list, fmt.Errorf("mesh: look up stream %s: %w", name, err)
 		}
 	}
 	return list, nil
-}
-
-func unusable(err error) bool {
-	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrPermissionViolation)
-}
-
-// webhookStreamRights are the subjects that a role publishes to in order to use the two streams.
-func (n Names) webhookStreamRights(r Role) []string {
-	queues, failed := n.QueuesStream(), n.FailedAttemptsStream()
-	rights := []string{n.QueueSubject("*"), n.FailedAttemptSubject("*")}
-	switch r {
-	case RoleWebhook:
-		return append(rights, jsAPI+"STREAM.INFO."+failed, jsAPI+"STREAM.INFO."+queues, jsAPI+"STREAM.MSG.GET."+queues, jsAPI+"STREAM.MSG.DELETE."+queues,
-			jsAPI+"CONSUMER.CREATE."+queues+".>", jsAPI+"CONSUMER.INFO."+queues+".*", jsAPI+"CONSUMER.MSG.NEXT."+queues+".*", jsAPI+"CONSUMER.DELETE."+queues+".*")
-	case RoleAdmin:
-		for _, s := range []string{queues, failed} {
-			rights = append(rights, jsAPI+"STREAM.*."+s, jsAPI+"STREAM.MSG.*."+s, jsAPI+"STREAM.LEADER.*."+s,
-				jsAPI+"CONSUMER.*."+s, jsAPI+"CONSUMER.*."+s+".>", jsAPI+"CONSUMER.MSG.NEXT."+s+".*")
-		}
-		return rights
-	}
-	return nil
-}
-
-// Optional reports whether a role can work without this subject of [Names.Permissions].
-func (n Names) Optional(subject string) bool {
-	return slices.Contains(n.webhookStreamRights(RoleWebhook), subject) || slices.Contains(n.webhookStreamRights(RoleAdmin), subject)
 }

@@ -21,16 +21,6 @@ func (r *runner) noteRetries(ctx context.Context) {
 	}
 }
 
-// Retries is how many failures exhaust an event at a subscription. maxRetries is the event's own, which binds its owner alone; 0: it has none.
-func (m *Mesh) Retries(ctx context.Context, subscription string, maxRetries int) (int, error) {
-	if maxRetries != 0 || subscription == "" {
-		return MaxRetries(maxRetries), nil
-	}
-	n := defaultMaxRetries
-	_, _, err := m.checkpoints.Load(ctx, kv.RetriesKey(subscription), &n)
-	return n, err
-}
-
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
 	m := v.m

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
 )
 
@@ -284,5 +285,5 @@ func (v *View) IsTap(subscription string) bool {
 
 func (v *View) isTapLocked(subscription string) bool {
 	tap, durable := v.taps[subscription]
-	return tap || !durable && strings.HasPrefix(subscription, QueuePrefix)
+	return tap || !durable && strings.HasPrefix(subscription, hookstream.QueuePrefix)
 }

@@ -71,7 +71,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if !owns {
 		own = 0
 	}
-	retries, err := o.Mesh.Retries(ctx, s.Name, own)
+	retries, err := o.retriesAt(ctx, s.Name, own)
 	if err != nil {
 		return DeadReplay{}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 )
 
@@ -68,7 +69,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 	streams, letters := c.look()
 	var queued uint64 // dead letters of webhook endpoints that have no durable: there may be thousands of these
 	for name, n := range letters {
-		if strings.HasPrefix(name, mesh.QueuePrefix) {
+		if strings.HasPrefix(name, hookstream.QueuePrefix) {
 			queued += n
 		}
 	}
@@ -76,7 +77,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(c.pending, float64(d.Pending), d.Subscription, d.Kind)
 		gauge(c.ackPending, float64(d.AckPending), d.Subscription, d.Kind)
 		gauge(c.idle, time.Since(d.active).Seconds(), d.Subscription, d.Kind)
-		if strings.HasPrefix(d.Subscription, mesh.QueuePrefix) {
+		if strings.HasPrefix(d.Subscription, hookstream.QueuePrefix) {
 			queued -= letters[d.Subscription]
 		}
 		if letters != nil {

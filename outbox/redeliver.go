@@ -16,7 +16,8 @@ const opRedeliver = "redeliver"
 // replayed there, with the retries it had; see [Action].ResetRetries.
 //
 // The error is [ErrNotFound] where the outbox has no such event, and a [StateError] where the tap takes none of that consumer, where the
-// payload is purged, or where the event is just being replayed to it.
+// payload is purged, or where the event is just being replayed to it. It is [mesh.ErrConflict] if the tap or another operator
+// changed the event's record meanwhile.
 func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error {
 	refuse := func(status, reason string) error {
 		return &StateError{Op: opRedeliver, EventID: id, Status: status, Reason: reason}
@@ -42,7 +43,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
-	retries, err := o.Mesh.Retries(ctx, tap, 0)
+	retries, err := o.retriesAt(ctx, tap, 0)
 	if err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		}
 		next = nextRecord(OpReplay, *next, 0, a, now)
 		if err := o.decideAt(ctx, &s, next, revision); err != nil {
-			return err
+			return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 		}
 	}
 	if err := o.publishReplay(ctx, &s, row.Event, next); err != nil {

@@ -12,6 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/hookstream"
+	"jetmesh/internal/kv"
 	"jetmesh/internal/natsconn"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
@@ -89,7 +91,7 @@ func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run st
 	for i, e := range events {
 		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), replayID(&e, to.Name)
 		if to.Queue != nil {
-			subject = o.Mesh.Names.QueueSubject(to.Name)
+			subject = hookstream.Of(o.Mesh.Names).QueueSubject(to.Name)
 		}
 		if run != "" {
 			id = e.ID + "#" + to.Name + "#" + run
@@ -204,4 +206,14 @@ func concede(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) e
 		return err
 	}
 	return nil // somebody else sees that the row is dispatched
+}
+
+// retriesAt is how many failures exhaust an event at a subscription. own is the event's MaxRetries, which binds its owner alone; 0: it has none.
+func (o Operator) retriesAt(ctx context.Context, subscription string, own int) (int, error) {
+	n := mesh.MaxRetries(own)
+	if own != 0 || subscription == "" {
+		return n, nil
+	}
+	_, _, err := kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket()).Load(ctx, kv.RetriesKey(subscription), &n)
+	return n, err
 }

@@ -201,7 +201,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 		}
 	}
 	for owner, all := range byOwner {
-		retries, err := o.Mesh.Retries(ctx, owner, 0)
+		retries, err := o.retriesAt(ctx, owner, 0)
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
 	streams "jetmesh/internal/read"
@@ -97,8 +98,8 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
 			return err
 		}))
-		must(nil, hookqueue.Of(m).Enqueue(ctx, mesh.QueuePrefix+"partner", w[0].Row.Event, ""))
-		for _, subject := range []string{m.Names.AttemptSubject("partner"), m.Names.FailedAttemptSubject("partner"), m.Names.NotificationSubject("ops")} {
+		must(nil, hookqueue.Of(m).Enqueue(ctx, hookstream.QueuePrefix+"partner", w[0].Row.Event, ""))
+		for _, subject := range []string{m.Names.AttemptSubject("partner"), hookstream.Of(m.Names).FailureSubject("partner"), m.Names.NotificationSubject("ops")} {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))
 		}
 		meshtest.Await(t, "the tap to fail", func() bool { r, _, _ := m.Record(ctx, "archive", w[2].Row.ID); return r != nil })

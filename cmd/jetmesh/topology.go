@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/natsroles"
 	"jetmesh/mesh"
 )
@@ -49,7 +50,7 @@ Relay and handlers only look whether the streams are there.`,
 			}
 			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
 				if !queues && (hooks.QueueBytes != 0 || hooks.QueueDepth != 0) {
-					if has, err := m.HasStream(ctx, m.Names.QueuesStream()); err == nil && !has {
+					if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
 						return usageError{errors.New("there are no webhook queues to size: add --webhook-queues")}
 					}
 				}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 )
 
@@ -30,7 +31,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	may, lacks := []string{}, map[mesh.Role][]string{}
 	var meant mesh.Role // the one of which least is missing
 	for _, role := range mesh.Roles() {
-		lacks[role] = slices.DeleteFunc(info.lacks(e.m.Names.Permissions(role)), e.m.Names.Optional)
+		lacks[role] = slices.DeleteFunc(info.lacks(e.m.Names.Permissions(role)), hookstream.Of(e.m.Names).IsRight)
 		if len(lacks[role]) == 0 {
 			may = append(may, string(role))
 		}

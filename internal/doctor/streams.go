@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 )
 
@@ -88,7 +89,7 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the pace since its oldest message", age(left))
 		f = f.fact("fullInSeconds", seconds(left))
 	}
-	if name == names.QueuesStream() && share > 0.5 {
+	if name == hookstream.Of(names).Queues() && share > 0.5 {
 		return f.level(Warning, "each endpoint's queue is cut to 100 events: fix or remove unreachable endpoints, or run `jetmesh topology apply --webhook-queue-bytes BYTES`")
 	}
 	advice := map[string]string{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/hookstream"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -76,8 +77,8 @@ func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err
 	if err != nil || len(queues) == 0 {
 		return nil, err
 	}
-	stream := e.m.Names.QueuesStream()
-	if has, err := e.m.HasStream(ctx, stream); err != nil {
+	stream := hookstream.Of(e.m.Names).Queues()
+	if has, err := hookstream.Usable(ctx, e.m.JetStream(), stream); err != nil {
 		return nil, err
 	} else if !has {
 		return []Finding{ok("%d endpoints need the stream %s, which is missing or denied", len(queues), stream).

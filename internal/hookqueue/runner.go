@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
@@ -47,7 +48,7 @@ const queueMemory, requestMemory = 128 << 20, 64 << 10
 func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *mesh.QueueHandler) *Runner {
 	return &Runner{
 		store: Of(m), m: m, drain: cmp.Or(drain, 30*time.Second),
-		handler: handler, stream: read.Handle{JS: m.JetStream(), Stream: m.Names.QueuesStream()},
+		handler: handler, stream: read.Handle{JS: m.JetStream(), Stream: hookstream.Of(m.Names).Queues()},
 		memory: semaphore.NewWeighted(queueMemory), log: m.Logger().Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
 		last: map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
 	}
@@ -113,8 +114,8 @@ func (r *Runner) failed(err error) {
 
 // followEvents learns which queues get events. Workers read the events themselves, from the stream's leader.
 func (r *Runner) followEvents(ctx context.Context) {
-	n := r.m.Names
-	read.Source{JS: r.store.js, Stream: n.QueuesStream(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, read.Follower{
+	n := hookstream.Of(r.m.Names)
+	read.Source{JS: r.store.js, Stream: n.Queues(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, read.Follower{
 		Failed: r.failed,
 		Begin: func() { // in a new stream the sequences that workers hold mean nothing
 			r.mu.Lock()

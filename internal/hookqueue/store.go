@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/kv"
 	"jetmesh/internal/natsconn"
 	"jetmesh/mesh"
@@ -14,17 +15,18 @@ import (
 // A Store reads and changes the queues of a mesh. It is safe for concurrent use.
 type Store struct {
 	m      *mesh.Mesh
+	names  hookstream.Names
 	js     *natsconn.JS
 	floors *kv.Bucket
 }
 
 // Of returns the store of a mesh.
 func Of(m *mesh.Mesh) Store {
-	return Store{m, natsconn.Of(m.JetStream()), kv.Open(m.JetStream(), m.Names.FloorsBucket())}
+	return Store{m, hookstream.Of(m.Names), natsconn.Of(m.JetStream()), kv.Open(m.JetStream(), m.Names.FloorsBucket())}
 }
 
 func (s Store) queueOf(subject string) string {
-	return mesh.QueuePrefix + strings.TrimPrefix(subject, s.m.Names.QueueSubject(""))
+	return hookstream.QueuePrefix + strings.TrimPrefix(subject, s.names.QueueSubject(""))
 }
 
 // Place makes a queue known to operators' replays. An existing queue is left unchanged.
@@ -43,7 +45,7 @@ func (s Store) List(ctx context.Context) (map[string]mesh.Queue, error) {
 
 // Remove deletes a queue with its waiting events and gaps. [mesh.Mesh.EndSubscription] deletes its failures.
 func (s Store) Remove(ctx context.Context, name string) error {
-	if _, err := s.js.PurgeSubject(ctx, s.m.Names.QueuesStream(), s.m.Names.QueueSubject(name)); err != nil {
+	if _, err := s.js.PurgeSubject(ctx, s.names.Queues(), s.names.QueueSubject(name)); err != nil {
 		return err
 	}
 	return s.floors.Delete(ctx, gapsKey(name), kv.QueueKey(name))
@@ -55,7 +57,7 @@ var ErrFull = errors.New("mesh: the queue of the webhook endpoint is full")
 // Enqueue stores a copy of an event in a queue, or returns [ErrFull]. The message id is <event>#<name><suffix>.
 func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix string) error {
 	e.Generation, e.Failures, e.LastAttempt = 0, 0, 0 // those count at another subscription
-	err := s.js.Store(ctx, e.Message(s.m.Names.QueueSubject(name), e.ID+"#"+name+suffix))
+	err := s.js.Store(ctx, e.Message(s.names.QueueSubject(name), e.ID+"#"+name+suffix))
 	if natsconn.StreamFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
@@ -81,7 +83,7 @@ const crowdedDepth = 100
 
 // Depths counts the waiting events of the queue of that name, or of all for "*". The stream must exist.
 func (s Store) Depths(ctx context.Context, name string) (Depths, error) {
-	info, err := s.js.CountSubjects(ctx, s.m.Names.QueuesStream(), s.m.Names.QueueSubject(name))
+	info, err := s.js.CountSubjects(ctx, s.names.Queues(), s.names.QueueSubject(name))
 	if err != nil {
 		return Depths{}, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 )
@@ -173,7 +174,7 @@ func (w *worker) read(ctx context.Context, from uint64, base int64) (*jetstream.
 // first asks the leader for a queue's first message from a sequence on; nil if there is none.
 func (r *Runner) first(ctx context.Context, name string, from uint64) (msg *jetstream.RawStreamMsg, err error) {
 	err = r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
-		msg, err = read.First(ctx, s, r.m.Names.QueueSubject(name), from)
+		msg, err = read.First(ctx, s, hookstream.Of(r.m.Names).QueueSubject(name), from)
 		return err
 	})
 	return msg, err

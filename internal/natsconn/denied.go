@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/natsrights"
@@ -174,4 +175,12 @@ func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
 		p.Publish.Allow = append(p.Publish.Allow, "$JS.ACK.>")
 	}
 	return p.Publish
+}
+
+// StreamIfAllowed asks for the user's rights first, so that a lookup leaves no violation in the server's log.
+func (g *JS) StreamIfAllowed(ctx context.Context, name string) (jetstream.Stream, error) {
+	if subject := jetstream.DefaultAPIPrefix + "STREAM.INFO." + name; !g.Rights(ctx, zerolog.Nop()).All(subject) {
+		return nil, g.asError(&Denial{Subject: subject})
+	}
+	return g.Stream(ctx, name)
 }

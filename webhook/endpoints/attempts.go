@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -73,7 +74,7 @@ func (l Attempts) note(endpoint string, a Attempt, logsFailures bool) {
 		err = l.Mesh.Conn().Publish(l.Mesh.Names.AttemptSubject(endpoint), data)
 	}
 	if err == nil && logsFailures && !a.Succeeded {
-		err = l.Mesh.Conn().Publish(l.Mesh.Names.FailedAttemptSubject(endpoint), data)
+		err = l.Mesh.Conn().Publish(hookstream.Of(l.Mesh.Names).FailureSubject(endpoint), data)
 	}
 	if err != nil {
 		l.Mesh.Logger().Debug().Err(err).Str("endpoint", endpoint).Msg("cannot store a webhook attempt in the delivery log")

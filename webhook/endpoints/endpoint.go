@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -53,7 +54,7 @@ type Endpoint struct {
 // StateKey is the name under which [webhook.States] know the only endpoint of a subscription.
 const StateKey = "default"
 
-const subscriptionPrefix = mesh.QueuePrefix
+const subscriptionPrefix = hookstream.QueuePrefix
 
 // SubscriptionOf is the name of the tap of the endpoint with that id.
 func SubscriptionOf(id string) string { return subscriptionPrefix + id }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -22,7 +23,7 @@ func Ping(ctx context.Context, m *mesh.Mesh, e Endpoint, client webhook.ClientCo
 		return Attempt{}, fmt.Errorf("webhook: encode a test: %w", err)
 	}
 	event := mesh.Event{Type: PingType, AggregateType: "webhook-endpoint", AggregateID: e.ID, Payload: payload}
-	logsFailures, _ := m.HasStream(ctx, m.Names.FailedAttemptsStream()) // the ping is worth more than its entry there
+	logsFailures, _ := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Failures()) // the ping is worth more than its entry there
 	a, err := webhook.Send(ctx, restricted(e.Settings, client), client, event)
 	if err != nil {
 		return Attempt{}, err

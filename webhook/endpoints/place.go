@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/hookstream"
 	"jetmesh/mesh"
 )
 
@@ -61,7 +62,7 @@ func (r Registry) admit(ctx context.Context, e *Endpoint) (queued bool, err erro
 	full := len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= mostDurables
 	_, served, err := hookqueue.Of(m).Runners(ctx)
 	if err == nil && !e.Owner && (served || full) {
-		queued, err = m.HasStream(ctx, m.Names.QueuesStream())
+		queued, err = hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues())
 	}
 	if err == nil && full && !queued {
 		err = &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would exceed the limit of %d endpoints with a durable of their own: "+

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -168,11 +169,11 @@ func (r *Runner) look(ctx context.Context) error {
 	if _, err := r.m.Events(ctx); err != nil { // sets the clock
 		return err
 	}
-	for stream, found := range map[string]*atomic.Bool{r.m.Names.QueuesStream(): &r.hasQueues, r.m.Names.FailedAttemptsStream(): &r.logsFailures} {
+	for stream, found := range map[string]*atomic.Bool{hookstream.Of(r.m.Names).Queues(): &r.hasQueues, hookstream.Of(r.m.Names).Failures(): &r.logsFailures} {
 		if found.Load() {
 			continue
 		}
-		has, err := r.m.HasStream(ctx, stream)
+		has, err := hookstream.Usable(ctx, r.m.JetStream(), stream)
 		if err != nil {
 			return err
 		}
@@ -223,7 +224,7 @@ func (r *Runner) plans() map[string]plan {
 	}
 	if len(routed) > 0 && !r.hasQueues.Load() {
 		r.rarely.Do(func() {
-			r.log.Error().Str("stream", r.m.Names.QueuesStream()).Msg("webhook endpoints need a stream that is missing or denied, their events wait")
+			r.log.Error().Str("stream", hookstream.Of(r.m.Names).Queues()).Msg("webhook endpoints need a stream that is missing or denied, their events wait")
 		})
 		return plans
 	}

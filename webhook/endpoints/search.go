@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
 )
 
@@ -33,12 +34,12 @@ func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log
 	n := l.Mesh.Names
 	log = read.Source{JS: l.Mesh.JetStream(), Stream: n.AttemptsStream(), Subject: n.AttemptSubject(endpoint)}
 	if failures {
-		if failures, err = l.Mesh.HasStream(ctx, n.FailedAttemptsStream()); err != nil {
+		if failures, err = hookstream.Usable(ctx, l.Mesh.JetStream(), hookstream.Of(n).Failures()); err != nil {
 			return log, err
 		}
 	}
 	if failures {
-		log.Stream, log.Subject = n.FailedAttemptsStream(), n.FailedAttemptSubject(endpoint)
+		log.Stream, log.Subject = hookstream.Of(n).Failures(), hookstream.Of(n).FailureSubject(endpoint)
 	}
 	log.Opened, err = log.JS.Stream(ctx, log.Stream)
 	return log, err
