@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,6 +27,7 @@ type waker struct {
 
 	window time.Time // the current quarter of a second, in which rows counts arrivals
 	rows   int
+	heard  atomic.Int64 // notifications in the window: a write of duplicates notifies, and brings no row
 	busy   bool
 }
 
@@ -62,6 +64,7 @@ func (w *waker) listen(ctx context.Context) error {
 		cancel()
 		switch {
 		case err == nil:
+			w.heard.Add(1)
 			w.signal()
 		case ctx.Err() != nil:
 			return nil
@@ -94,8 +97,9 @@ func (w *waker) arrived(ctx context.Context, n int) error {
 			w.busy = false
 		}
 		w.window, w.rows = now, 0
+		w.heard.Store(0)
 	}
-	if w.rows += n; w.rows > busyAbove {
+	if w.rows += n; w.rows > busyAbove || w.heard.Load() > busyAbove {
 		w.busy = true
 	}
 	if w.busy && w.asleep {

@@ -1,6 +1,9 @@
 package outbox
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestRelayStopsPollingWhenABacklogGivesWayToModerateTraffic(t *testing.T) {
 	for perSecond, polls := range map[float64]bool{200: false, 350: true} {
@@ -8,5 +11,13 @@ func TestRelayStopsPollingWhenABacklogGivesWayToModerateTraffic(t *testing.T) {
 		if err := w.arrived(t.Context(), 0); err != nil || w.busy != polls {
 			t.Errorf("at %v events a second: polling %v, %v", perSecond, w.busy, err)
 		}
+	}
+}
+
+func TestRelayPollsWhenDuplicatesNotifyOften(t *testing.T) {
+	w := waker{window: time.Now().Add(time.Hour)}
+	w.heard.Store(busyAbove + 1)
+	if err := w.arrived(t.Context(), 0); err != nil || !w.busy {
+		t.Errorf("polling %v, %v", w.busy, err)
 	}
 }
