@@ -317,9 +317,9 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 	}
 	// Ids are new, so without a key it was the number that existed.
 	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
-		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: write again in 30 s, when the relay has repaired the sequence", string(s))
+		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
 	}
-	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: write it again", e.IdempotencyKey)
+	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: roll back, and write it again", e.IdempotencyKey)
 }
 
 // jsonText is a list of valid UTF-8 strings as JSON.

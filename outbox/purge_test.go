@@ -245,7 +245,7 @@ func TestDuplicateOfARowThatIsPurgedMeanwhileIsAnError(t *testing.T) {
 	}
 	t.Cleanup(pool.Close)
 	e := keyed("old:1")
-	if err := write(t.Context(), pool, e); err == nil || !strings.Contains(err.Error(), `"old:1" existed and was purged meanwhile: write it again`) {
+	if err := write(t.Context(), pool, e); err == nil || !strings.Contains(err.Error(), `"old:1" existed and was purged meanwhile: roll back, and write it again`) {
 		t.Errorf("error %v", err)
 	}
 	if w := env.Write(e)[0]; w.Existed {

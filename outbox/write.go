@@ -49,9 +49,11 @@ func Write(ctx context.Context, tx pgx.Tx, event mesh.Event) (Written, error) {
 	return DefaultSchema.Write(ctx, tx, event)
 }
 
-// WriteMany is [Write] for several events, in one round trip: all of them, or an error and
-// none; with [*TakenError]s all but those. They are published in the order given, as far as no publish must be repeated. Transactions
+// WriteMany is [Write] for several events, in one round trip: all of them, or none if one is
+// invalid; with [*TakenError]s all but those. They are published in the order given, as far as no publish must be repeated. Transactions
 // that write the same keys in opposite order can deadlock, as with any unique column.
+//
+// Roll back after an error that is no [mesh.FieldError], [mesh.KeyError] or [*TakenError]: some events may have been written.
 func WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) ([]Written, error) {
 	return DefaultSchema.WriteMany(ctx, tx, events)
 }
