@@ -26,6 +26,9 @@ func SetSettleTimeout(d time.Duration) { settleTimeout = d }
 // SetPollInterval has a relay that is not running yet poll less often than its settings allow.
 func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }
 
+// SetReadTimeout shortens the wait for new rows of a relay that is not running yet.
+func SetReadTimeout(r *Relay, d time.Duration) { r.readTimeout = d }
+
 // SetNATSAway shortens what a relay that works waits for NATS.
 func SetNATSAway(d time.Duration) { natsAway = d }
 
@@ -161,13 +164,16 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 	return l.before, nil
 }
 
-// ReadSetting is a setting of the connection on which the relay would read new rows.
-func ReadSetting(ctx context.Context, r *Relay, name string) (value string, err error) {
-	conn, err := r.openReadConn(ctx)
+// OpenReadConn takes the lease in one relay's database, and opens the read connection in the other's.
+func OpenReadConn(ctx context.Context, leasing, reading *Relay) error {
+	l, err := leasing.takeLease(ctx)
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer closeConn(conn)
-	err = conn.QueryRow(ctx, `select current_setting($1)`, name).Scan(&value)
-	return value, err
+	l.relay = reading
+	conn, err := l.openReadConn(ctx)
+	if conn != nil {
+		closeConn(conn)
+	}
+	return err
 }

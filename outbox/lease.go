@@ -149,7 +149,10 @@ func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 
 // commit runs the queued statements.
 func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
-	err := l.relay.db.Send(ctx, b)
+	return fenceError(l.relay.db.Send(ctx, b))
+}
+
+func fenceError(err error) error {
 	if sqlState(err) == "JM001" { // raised by the function fence
 		return errLeaseLost
 	}

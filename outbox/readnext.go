@@ -59,6 +59,12 @@ func (r *reader) nextQuery(passing []string) rowQuery {
 	return q
 }
 
+func (r *reader) readInTime(ctx context.Context, q rowQuery) (rowsRead, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.readTimeout)
+	defer cancel()
+	return r.readRows(ctx, q)
+}
+
 // A prefetch reads the next rows of a backlog while the reader publishes the previous ones.
 type prefetch struct {
 	began time.Time
@@ -82,7 +88,7 @@ func (r *reader) startPrefetch(ctx context.Context) {
 	r.prefetch = p
 	go func() {
 		defer close(p.done)
-		p.got, p.err = r.readRows(ctx, q)
+		p.got, p.err = r.readInTime(ctx, q)
 	}()
 }
 
@@ -101,7 +107,7 @@ func (r *reader) takeNext(ctx context.Context) (rowsRead, error) {
 	if p := r.endPrefetch(); p != nil && r.mayPrefetch() && now.Sub(p.began) < prefetchKept {
 		return p.got, p.err
 	}
-	return r.readRows(ctx, r.nextQuery(r.passing()))
+	return r.readInTime(ctx, r.nextQuery(r.passing()))
 }
 
 // skipRows returns, of the next $1 rows, those after a gap, those to publish, and the last one.

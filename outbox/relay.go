@@ -67,6 +67,7 @@ type Relay struct {
 	log   zerolog.Logger
 	stats relayStats
 
+	readTimeout   time.Duration
 	growReads     bool                   // BatchSize is the default
 	working       atomic.Pointer[loops]  // nil: none
 	denial        atomic.Pointer[denial] // that ended the latest session
@@ -142,7 +143,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	return &Relay{db: readcommitted.DB{Pool: db}, m: m, cfg: cfg, growReads: growReads, log: cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()}, nil
+	return &Relay{db: readcommitted.DB{Pool: db}, m: m, cfg: cfg, readTimeout: readTimeout, growReads: growReads, log: cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()}, nil
 }
 
 // Stats may be called at any time.

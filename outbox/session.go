@@ -58,7 +58,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	defer closeConn(w.conn)
 	s := &session{Relay: r, lease: l, wake: w, stopping: func() bool { return ctx.Err() != nil }}
-	if s.readConn, err = r.openReadConn(ctx); err != nil {
+	if s.readConn, err = l.openReadConn(ctx); err != nil {
 		return err
 	}
 	if s.readConn != nil {

@@ -168,22 +168,3 @@ func TestFailuresAreGroupedAlikeWithoutStandardConformingStrings(t *testing.T) {
 		t.Error("the failure's fingerprint differs from that under default settings")
 	}
 }
-
-func TestRelayRaisesOnlyShortTimeoutsOfItsReads(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for configured, want := range map[string]string{"0": "0", "30s": "1min", "5min": "5min"} {
-		pool := pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["statement_timeout"] = configured })
-		relay, err := outbox.NewRelay(pool, m, outbox.RelayConfig{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, err := outbox.ReadSetting(t.Context(), relay, "statement_timeout"); err != nil || got != want {
-			t.Errorf("a statement_timeout of %s becomes %q, want %s: %v", configured, got, want, err)
-		}
-	}
-}

@@ -1,0 +1,67 @@
+package outbox_test
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/outbox"
+)
+
+func relayOn(t *testing.T, env *meshtest.Env, pool *pgxpool.Pool) *outbox.Relay {
+	t.Helper()
+	r, err := outbox.NewRelay(pool, mustMesh(t, env), outbox.RelayConfig{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// A muteConn loses the first read of new rows among all connections that share lost.
+type muteConn struct {
+	net.Conn
+	lost *atomic.Bool
+}
+
+func (c muteConn) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("r.seq > $2 and pg_relation_filenode")) && !c.lost.Swap(true) {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func TestRelayReplacesAReadConnectionThatDiedSilently(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var lost atomic.Bool
+	r := relayOn(t, env, pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
+		dial := c.DialFunc
+		c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dial(ctx, network, address)
+			return muteConn{conn, &lost}, err
+		}
+	}))
+	outbox.SetReadTimeout(r, 2*time.Second)
+	env.Handle(new(sink).on("orders"))
+	env.Run("relay", r.Run)
+	meshtest.Await(t, "a read to be lost", lost.Load)
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+}
+
+func TestRelayReadsOnlyWhereItHoldsTheLease(t *testing.T) {
+	t.Parallel()
+	promoted, former := meshtest.New(t), meshtest.New(t)
+	err := outbox.OpenReadConn(t.Context(), relayOn(t, promoted, promoted.Pool), relayOn(t, former, former.Pool))
+	if err == nil || !strings.Contains(err.Error(), "another database has taken over") {
+		t.Errorf("a connection to the former primary: %v", err)
+	}
+}
