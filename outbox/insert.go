@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,8 +26,8 @@ select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, 
 on conflict do nothing
 returning ` + insertedColumns
 
-// insertedColumns are what each insert yields of a new event, for [portable].
-const insertedColumns = `id, seq, encode(timestamptz_send(created_at), 'hex')`
+// insertedColumns are what each insert yields of a new event. Texts are the quickest for pgx to scan into strings.
+const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
 
 // ifAllFit yields one row if the largest event, of size $1, fits. The transaction gets its id here, before a row draws its
 // number: the relay relies on that order when it forgets the number of a transaction that never came.
@@ -75,10 +76,15 @@ const writtenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, 
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
-// wakeClause is a condition that always holds, and wakes the relay if that sleeps. Postgres sends equal notifications of a transaction once.
-func (s Schema) wakeClause() string {
-	return `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
+// waking completes a statement. Its {{wake}} becomes nothing, or a condition that always holds and wakes the relay if that sleeps.
+// Postgres sends equal notifications of a transaction once.
+func (s Schema) waking(statement string, wake bool) string {
+	condition := ""
+	if wake {
+		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
 		then pg_notify('` + s.channel() + `', '') is not null else true end`
+	}
+	return s.sql(strings.Replace(statement, "{{wake}}", condition, 1))
 }
 
 // survive keeps an event from being handled before its transaction is on disk.
@@ -122,23 +128,23 @@ func (d pgxTx) query(ctx context.Context, statement string, args []any, fn func(
 // input sends no null in an array: with array_nulls = off the text protocols would make the key "NULL" of it.
 // The subquery hides the number of events from the planner, which would plan each short list anew.
 func (d pgxTx) input(in *input) (string, []any, error) {
+	texts := func() []string { return make([]string, len(in.events)) }
+	ids, consumers, types, aggTypes, aggIDs, keys, contentTypes, traceIDs := texts(), texts(), texts(), texts(), texts(), texts(), texts(), texts()
+	payloads, maxRetries, occurred := make([][]byte, len(ids)), make([]int, len(ids)), make([]time.Time, len(ids))
+	for i := range in.events {
+		e := &in.events[i]
+		ids[i], consumers[i], types[i], aggTypes[i], aggIDs[i], keys[i] = e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey
+		payloads[i], contentTypes[i], traceIDs[i], maxRetries[i], occurred[i] = e.Payload, e.ContentType, e.TraceID, -1, e.Time.UTC()
+		if n := maxRetriesColumn(e); n != nil {
+			maxRetries[i] = *n
+		}
+	}
 	return `select * from unnest((select $2::uuid[]), $3::text[], $4::text[], $5::text[], $6::text[], array_replace($7::text[], '', null), $8::bytea[], $9::text[], $10::jsonb[], $11::text[],
 		array_replace($12::int[], -1, null), array_replace($13::timestamptz[], '0001-01-01 00:00+00', null)) with ordinality`,
-		[]any{uuids(in.ids), in.consumers, in.types, in.aggTypes, in.aggIDs, withoutNulls(in.keys, ""), in.payloads, in.contentTypes, in.headers, in.traceIDs,
-			withoutNulls(in.maxRetries, -1), withoutNulls(in.occurred, time.Time{})}, nil
+		[]any{uuids(ids), consumers, types, aggTypes, aggIDs, keys, payloads, contentTypes, in.headers, traceIDs, maxRetries, occurred}, nil
 }
 
 func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
-
-func withoutNulls[T any](list []*T, instead T) []T {
-	values := make([]T, len(list))
-	for i, p := range list {
-		if values[i] = instead; p != nil {
-			values[i] = *p
-		}
-	}
-	return values
-}
 
 // write writes events that were prepared. With a [*TakenError] the others are written.
 func (s Schema) write(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
@@ -162,13 +168,36 @@ func (s Schema) writeFree(ctx context.Context, d driver, in *input, notify bool)
 	return written, nil
 }
 
+// singleInserts holds [insertOne] for each singleInsert in use. Filling it in took a tenth of Write's time in the process.
+var singleInserts sync.Map
+
+type singleInsert struct {
+	schema  Schema
+	payload string
+	wake    bool
+}
+
+func (k singleInsert) statement() string {
+	statement, known := singleInserts.Load(k)
+	if !known {
+		statement = k.schema.waking(strings.Replace(insertOne, "{{payload}}", k.payload, 1), k.wake)
+		singleInserts.Store(k, statement)
+	}
+	return statement.(string)
+}
+
 // insertFor chooses the statement for the events.
-func insertFor(d driver, in *input) (statement string, args []any, err error) {
+func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, args []any, err error) {
 	scheduled := slices.ContainsFunc(in.events, isScheduled)
 	if len(in.events) == 1 && !scheduled {
-		expression, payload := d.payload(in.payloads[0])
-		return strings.Replace(insertOne, "{{payload}}", expression, 1), []any{in.largest, in.ids[0], in.consumers[0], in.types[0], in.aggTypes[0], in.aggIDs[0],
-			in.keys[0], payload, in.contentTypes[0], in.headers[0], in.traceIDs[0], in.maxRetries[0], timeText(in.occurred[0])}, nil
+		e := &in.events[0]
+		expression, payload := d.payload(e.Payload)
+		var key any
+		if e.IdempotencyKey != "" {
+			key = e.IdempotencyKey
+		}
+		return singleInsert{s, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
+			key, payload, e.ContentType, in.headers[0], e.TraceID, maxRetriesColumn(e), timeText(e.Time)}, nil
 	}
 	input, args, err := d.input(in)
 	if err != nil {
@@ -179,34 +208,34 @@ func insertFor(d driver, in *input) (statement string, args []any, err error) {
 		times := make([]string, len(in.events))
 		for i, e := range in.events {
 			if isScheduled(e) {
-				times[i] = *timeText(&e.NotBefore)
+				times[i] = *timeText(e.NotBefore)
 			}
 		}
 		args = append(args, jsonText(times))
 		statement = strings.Replace(insertScheduled, "{{times}}", fmt.Sprint("$", len(args)), 1)
 	}
-	return strings.Replace(statement, "{{input}}", input, 1), args, nil
+	wake := notify && slices.ContainsFunc(in.events, func(e mesh.Event) bool { return !isScheduled(e) })
+	return s.waking(strings.Replace(statement, "{{input}}", input, 1), wake), args, nil
 }
 
 // insert reports each event that it did not write as one that existed.
 func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([]Written, error) {
-	statement, args, err := insertFor(d, in)
+	statement, args, err := s.insertFor(d, in, notify)
 	if err != nil {
 		return nil, err
 	}
-	wake := ""
-	if notify && slices.ContainsFunc(in.events, func(e mesh.Event) bool { return !isScheduled(e) }) {
-		wake = s.wakeClause()
-	}
 	written := slices.Repeat([]Written{{Existed: true}}, len(in.events))
-	err = d.query(ctx, s.sql(strings.Replace(statement, "{{wake}}", wake, 1)), args, func(scan scanner) error {
-		var id string
+	err = d.query(ctx, statement, args, func(scan scanner) error {
+		var id, at string
 		var seq int64
-		var created time.Time
-		if err := portable(scan)(&id, &seq, &created); err != nil {
+		if err := scan(&id, &seq, &at); err != nil {
 			return err
 		}
-		i, ok := in.places[id]
+		created, err := parseHexTime(at)
+		if err != nil {
+			return err
+		}
+		i, ok := in.place(id)
 		if !ok {
 			return fmt.Errorf("a trigger or rule on %s.outbox changed an event's id to %s: remove it", string(s), id)
 		}

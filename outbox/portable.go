@@ -71,13 +71,20 @@ func (h *hexTime) Scan(src any) error {
 	case []byte:
 		text = string(src)
 	}
+	t, err := parseHexTime(text)
+	if err == nil {
+		h.set(t)
+	}
+	return err
+}
+
+func parseHexTime(text string) (time.Time, error) {
 	bits, err := strconv.ParseUint(text, 16, 64)
 	if err != nil {
-		return fmt.Errorf("decode a time: %w", err)
+		return time.Time{}, fmt.Errorf("decode a time: %w", err)
 	}
 	micros := int64(bits)
-	h.set(time.Unix(year2000+micros/1e6, micros%1e6*1e3))
-	return nil
+	return time.Unix(year2000+micros/1e6, micros%1e6*1e3), nil
 }
 
 // withOwnSettings runs reads on a pool with the mesh's isolation and settings. A transaction or a connection keeps the caller's.

@@ -77,7 +77,7 @@ type jsonRow struct {
 	Type           string          `json:"event_type"`
 	AggregateType  string          `json:"aggregate_type"`
 	AggregateID    string          `json:"aggregate_id"`
-	IdempotencyKey *string         `json:"idempotency_key"`
+	IdempotencyKey string          `json:"idempotency_key,omitempty"`
 	Payload        []byte          `json:"payload"`
 	ContentType    string          `json:"content_type"`
 	Headers        json.RawMessage `json:"headers"`
@@ -87,11 +87,12 @@ type jsonRow struct {
 }
 
 func (d sqlTx) input(in *input) (string, []any, error) {
-	rows := make([]jsonRow, len(in.ids))
+	rows := make([]jsonRow, len(in.events))
 	for i := range rows {
+		e := &in.events[i]
 		rows[i] = jsonRow{
-			in.ids[i], in.consumers[i], in.types[i], in.aggTypes[i], in.aggIDs[i], in.keys[i], in.payloads[i], in.contentTypes[i],
-			json.RawMessage(in.headers[i]), in.traceIDs[i], in.maxRetries[i], timeText(in.occurred[i]),
+			e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey, e.Payload, e.ContentType,
+			json.RawMessage(in.headers[i]), e.TraceID, maxRetriesColumn(e), timeText(e.Time),
 		}
 	}
 	data, err := json.Marshal(rows)
@@ -104,9 +105,9 @@ func (d sqlTx) input(in *input) (string, []any, error) {
 		as r (id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at, ord)`, []any{string(data)}, nil
 }
 
-// timeText is a time as Postgres reads it; it has no year 0, which is 1 BC.
-func timeText(t *time.Time) *string {
-	if t == nil {
+// timeText is a time as Postgres reads it, nil for the zero time. Postgres has no year 0, which is 1 BC.
+func timeText(t time.Time) *string {
+	if t.IsZero() {
 		return nil
 	}
 	text := t.UTC().Format("2006-01-02T15:04:05.000000Z")

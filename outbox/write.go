@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -91,25 +92,30 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 	return s.write(ctx, pgxTx{tx}, in, !quiet)
 }
 
-// input is the columns of the events to be written.
+// input holds the events of one call, completed and checked.
 type input struct {
-	events                                  []mesh.Event
-	ids, consumers, types, aggTypes, aggIDs []string
-	keys                                    []*string
-	payloads                                [][]byte
-	contentTypes, headers, traceIDs         []string
-	maxRetries                              []*int
-	occurred                                []*time.Time
-	largest                                 int            // the max_payload that the largest event needs
-	places                                  map[string]int // in events, by id
-	spans                                   []trace.Span   // of the events; none without tracing
+	events  []mesh.Event
+	headers []string       // the column of each event
+	largest int            // the max_payload that the largest event needs
+	places  map[string]int // in events, by id; nil for a single event
+	spans   []trace.Span   // of the events; none without tracing
+}
+
+// place finds an event by its id.
+func (in *input) place(id string) (i int, found bool) {
+	i = in.places[id]
+	return i, in.events[i].ID == id
 }
 
 // prepare completes and checks the events.
 func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
-	in := &input{events: make([]mesh.Event, len(events)), places: make(map[string]int, len(events))}
+	in := &input{events: slices.Clone(events), headers: make([]string, len(events))}
+	if len(events) > 1 {
+		in.places = make(map[string]int, len(events))
+	}
 	var errs []error
-	for i, e := range events {
+	for i := range events {
+		e := &in.events[i]
 		if e.ID == "" {
 			id, err := uuid.NewV7()
 			if err != nil {
@@ -117,7 +123,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 			}
 			e.ID = id.String()
 		}
-		in.trace(ctx, &e)
+		in.trace(ctx, e)
 		e.Time = e.Time.Truncate(time.Microsecond) // as Postgres keeps it
 		err := e.Validate()
 		if err == nil {
@@ -125,8 +131,9 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		}
 		if _, seen := in.places[e.ID]; seen {
 			err = &mesh.FieldError{Field: "id", Reason: "appears twice in one call: " + e.ID}
+		} else if in.places != nil {
+			in.places[e.ID] = i
 		}
-		in.places[e.ID] = i
 		if err != nil {
 			if len(events) > 1 {
 				err = fmt.Errorf("event %d of %d: %w", i+1, len(events), err)
@@ -137,35 +144,13 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		if e.ContentType == "" {
 			e.ContentType = mesh.DefaultContentType
 		}
-		headers, err := headersColumn(&e)
-		if err != nil {
+		if in.headers[i], err = headersColumn(e); err != nil {
 			return nil, err
-		}
-		var key *string
-		if e.IdempotencyKey != "" {
-			key = &e.IdempotencyKey
 		}
 		if e.Payload == nil {
 			e.Payload = []byte{}
 		}
-		in.events[i] = e
-		in.ids = append(in.ids, e.ID)
-		in.consumers = append(in.consumers, e.Consumer)
-		in.types = append(in.types, e.Type)
-		in.aggTypes = append(in.aggTypes, e.AggregateType)
-		in.aggIDs = append(in.aggIDs, e.AggregateID)
-		in.keys = append(in.keys, key)
-		in.payloads = append(in.payloads, e.Payload)
-		in.contentTypes = append(in.contentTypes, e.ContentType)
-		in.headers = append(in.headers, headers)
-		in.traceIDs = append(in.traceIDs, e.TraceID)
-		in.maxRetries = append(in.maxRetries, maxRetriesColumn(&e))
 		in.largest = max(in.largest, e.NeededMaxPayload())
-		var occurred *time.Time
-		if !e.Time.IsZero() {
-			occurred = &e.Time
-		}
-		in.occurred = append(in.occurred, occurred)
 	}
 	if err := errors.Join(errs...); err != nil {
 		err = fmt.Errorf("outbox: event refused: %w", err)
