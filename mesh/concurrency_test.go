@@ -178,7 +178,5 @@ func TestEventsInRetryHoldUpNoOthers(t *testing.T) {
 	if n := h.count(); n != 10 {
 		t.Errorf("%d calls, want 10", n)
 	}
-	if c := e.durable("orders"); c.NumAckPending != 50 {
-		t.Errorf("%d in retry, want 50", c.NumAckPending)
-	}
+	await(t, "only the 50 in retry to be unacked", func() bool { return e.durable("orders").NumAckPending == 50 })
 }
