@@ -123,6 +123,7 @@ func TestFailureGroupsAreOperated(t *testing.T) {
 	o.failing()
 	o.writeFailed(3)
 	marked := o.writeFailed(1)[0]
+	o.expect(exitOK, "is paused", "", "subs pause mail --until 1h") // else the retry that follows a manual failure changes the group
 	o.expect(exitOK, "event "+marked, "", "events fail "+marked+" --error-code other")
 	var mail, other client.FailureGroup
 	meshtest.Await(t, "two groups", func() bool {
