@@ -274,6 +274,19 @@ func TestJobsRefuseAndTellWhy(t *testing.T) {
 	}
 }
 
+// awaitHeartbeat waits for a worker's next write of its job. The worker then knows of every earlier cancel and pause.
+func awaitHeartbeat(t *testing.T, jobs *Jobs, id string) {
+	t.Helper()
+	_, before, err := jobs.load(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the worker's next heartbeat", func() bool {
+		_, revision, err := jobs.load(t.Context(), id)
+		return err == nil && revision > before
+	})
+}
+
 func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -310,14 +323,10 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	if j, err := cancel(job.Id); err != nil || j.State != api.JobStateCancelled {
 		t.Errorf("%+v, %v", j, err)
 	}
-	meshtest.Await(t, "the worker to hear of it", func() bool {
-		doc, _, err := s.Jobs.load(t.Context(), job.Id)
-		return err == nil && doc.Canceled && doc.Partly == 39
-	})
+	awaitHeartbeat(t, s.Jobs, job.Id)
 	close(halt)
-	// It may do one more, if the word came while it slept.
 	got := awaitJob(t, s, job.Id)
-	if got.State != api.JobStateCancelled || got.Done < 39 || got.Done > 40 || got.Replayed != got.Done {
+	if got.State != api.JobStateCancelled || got.Done != 39 || got.Replayed != got.Done {
 		t.Errorf("job %+v", got)
 	}
 	if rest := env.Count(outbox.StatusFailed); rest != 60-got.Done {
@@ -359,14 +368,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	if doc, err := s.Jobs.pause(t.Context(), begun.Id, true); err != nil || (&service{Service: s}).jobOf(doc).State != statePaused {
 		t.Errorf("%+v, %v", doc, err)
 	}
-	_, paused, err := s.Jobs.load(t.Context(), begun.Id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	meshtest.Await(t, "the worker to store the job after the pause", func() bool {
-		doc, revision, err := s.Jobs.load(t.Context(), begun.Id)
-		return err == nil && revision > paused && doc.Paused && doc.Partly == 9
-	})
+	awaitHeartbeat(t, s.Jobs, begun.Id)
 	close(halt)
 	meshtest.Await(t, "the job to be free", func() bool {
 		doc, _, err := s.Jobs.load(t.Context(), begun.Id)
