@@ -267,10 +267,11 @@ func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
 		bulk(t, env, "orders", 10, 30_000)
 		meshtest.Await(t, "outcomes", func() bool { return relay.Stats().Settled > 1000 })
 		stop()
-		// What was acked too late for the relay counts as a duplicate. Of a publish that was not acked at all only the outcome may have come.
-		pending, s := env.Count(outbox.StatusPending), relay.Stats()
-		if known := int64(pending) + s.Published + s.Duplicates; known > 30_000 || known < 30_000 && s.Retried == 0 {
-			t.Errorf("%d pending, %+v", pending, s)
+		// Each acked publish is marked. A stalled server adds rows whose ack came too late: the relay may have learned of
+		// them from an outcome or a duplicate.
+		marked, s := 30_000-int64(env.Count(outbox.StatusPending)), relay.Stats()
+		if stored := int64(eventsInfo(t, env.NC).State.LastSeq); marked < s.Published || marked > stored {
+			t.Errorf("%d marked, %d stored, %+v", marked, stored, s)
 		}
 	})
 	t.Run("with a row that somebody locks", func(t *testing.T) {
