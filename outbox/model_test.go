@@ -92,7 +92,7 @@ func (h *history) startMesh() {
 	if h.runnerNC, err = nats.Connect(h.url, nats.SetCustomDialer(&h.losses)); err != nil {
 		h.t.Fatal(err)
 	}
-	m, err := mesh.New(h.runnerNC, mesh.Config{DrainTimeout: 20 * time.Millisecond})
+	m, err := mesh.New(h.runnerNC, mesh.Config{DrainTimeout: 20 * time.Millisecond, Logger: h.env.Log})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -111,11 +111,11 @@ func (h *history) startMesh() {
 }
 
 func (h *history) startRelay() {
-	m, err := mesh.New(h.env.NC, mesh.Config{})
+	m, err := mesh.New(h.env.NC, mesh.Config{Logger: h.env.Log})
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	relay, err := outbox.NewRelay(h.env.Pool, m, outbox.RelayConfig{PollInterval: 20 * time.Millisecond})
+	relay, err := outbox.NewRelay(h.env.Pool, m, outbox.RelayConfig{PollInterval: 20 * time.Millisecond, Logger: h.env.Log})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func (mm *modelMesh) history(t *rapid.T) {
 	}()
 	h := &history{modelMesh: mm, t: t, began: time.Now(), consumer: fmt.Sprintf("model-%d", rand.Uint64()), handler: modelHandler{runs: map[string]*modelRuns{}}}
 	var err error
-	if h.m, err = mesh.New(mm.env.NC, mesh.Config{}); err != nil {
+	if h.m, err = mesh.New(mm.env.NC, mesh.Config{Logger: mm.env.Log}); err != nil {
 		t.Fatal(err)
 	}
 	h.op = outbox.Operator{DB: mm.env.Pool, Mesh: h.m}
