@@ -198,6 +198,9 @@ func matches(filter, subject string) bool {
 // before finds the first sequence whose message is not older than a time.
 func (t *trimmer) before(ctx context.Context, info *jetstream.StreamInfo, at time.Time) (uint64, error) {
 	low, high := info.State.FirstSeq, info.State.LastSeq+1 // the answer is in between
+	if !info.State.FirstTime.Before(at) {
+		return low, nil // each read of the search may load a block of the stream
+	}
 	for low < high {
 		middle := low + (high-low)/2
 		msg, err := t.stream.GetMsg(ctx, middle, jetstream.WithGetMsgSubject(">")) // that one, or the next there is
