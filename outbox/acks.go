@@ -19,7 +19,7 @@ import (
 // Each message gets one answer: stored or failed is called, on another goroutine, unless publish returned an error.
 type acks struct {
 	nc      *nats.Conn
-	timeout time.Duration // then a message counts as failed
+	timeout time.Duration // then a message counts as failed, unless the server is still answering earlier ones
 	stored  func(*nats.Msg, *jetstream.PubAck)
 	failed  func(*nats.Msg, error)
 
@@ -33,6 +33,9 @@ type acks struct {
 	last    uint64 // number of the last message
 	oldest  uint64 // none below waits
 	waiting map[uint64]unanswered
+
+	reached   uint64 // the highest number that was answered
+	reachedAt time.Time
 }
 
 type unanswered struct {
@@ -82,6 +85,7 @@ func (a *acks) answered(answer *nats.Msg) {
 	if err != nil {
 		return
 	}
+	a.reach(n, time.Now())
 	msg, ok := a.take(n)
 	if !ok {
 		return // given up before
@@ -92,6 +96,15 @@ func (a *acks) answered(answer *nats.Msg) {
 		return
 	}
 	a.stored(msg, ack)
+}
+
+// reach notes how far the server has come. It answers in the order of the publishes.
+func (a *acks) reach(n uint64, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if n > a.reached {
+		a.reached, a.reachedAt = n, now
+	}
 }
 
 // parse reads an answer; the usual one, {"stream":"MESH_EVENTS", "seq":7}, without a decoder.
@@ -139,7 +152,8 @@ func (a *acks) watch() {
 	}
 }
 
-// fail gives up the publishes made before a time, or all if the time is zero.
+// fail gives up the publishes made before a time, or all if the time is zero. It spares those that queue behind a recent
+// answer: a slow server would get each of them twice, and fall further behind.
 func (a *acks) fail(before time.Time, why error) {
 	var lost []*nats.Msg
 	a.mu.Lock()
@@ -148,7 +162,8 @@ func (a *acks) fail(before time.Time, why error) {
 		if !waits {
 			continue
 		}
-		if !before.IsZero() && !u.at.Before(before) {
+		queued := a.oldest > a.reached && a.reachedAt.After(before)
+		if !before.IsZero() && (queued || !u.at.Before(before)) {
 			break
 		}
 		delete(a.waiting, a.oldest)

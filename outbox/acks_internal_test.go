@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -109,6 +110,23 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 	}
 	if len(patient.waiting)+len(hasty.waiting) > 0 {
 		t.Errorf("%v and %v wait on", patient.waiting, hasty.waiting)
+	}
+}
+
+func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
+	t.Parallel()
+	var failed []string
+	a := &acks{oldest: 1, last: 4, waiting: map[uint64]unanswered{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
+		failed: func(msg *nats.Msg, _ error) { failed = append(failed, msg.Subject) }}
+	for i, subject := range []string{"lost", "stored", "queued", "last"} {
+		a.waiting[uint64(i+1)] = unanswered{&nats.Msg{Subject: subject}, time.Now().Add(-time.Hour)}
+	}
+	a.answered(&nats.Msg{Subject: "2", Data: []byte(`{"stream":"EVENTS","seq":1}`)})
+	if a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"lost"}) {
+		t.Errorf("while the server answers, %v failed", failed)
+	}
+	if a.fail(time.Now().Add(time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"lost", "queued", "last"}) {
+		t.Errorf("after its silence, %v failed", failed)
 	}
 }
 

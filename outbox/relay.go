@@ -24,6 +24,7 @@ type RelayConfig struct {
 	PollInterval time.Duration // fallback when no wake-up arrives; default 1s, 10ms to 10min
 	BatchSize    int           // rows read at once; 1 to 10,000; default 1,000, growing to 8,000 with the round trip to Postgres
 	// Grace is how long the server may leave a publish without an answer before it is repeated; default 10s, 1s to 1min.
+	// Each answer to an earlier publish starts that time anew.
 	Grace time.Duration
 	// MaxAttempts is how often the server may refuse an event itself, such as one that is too large for the stream, before it
 	// fails; default 1, since it would refuse it again, up to 100. Other events wait for the
