@@ -10,10 +10,11 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/leaktest"
 	"jetmesh/internal/pgtest"
 )
 
-func TestMain(m *testing.M) { pgtest.Main(m) }
+func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.Run(m) })) }
 
 // artifact is this machine's file of the release with an extension.
 func artifact(t *testing.T, extension string) string {

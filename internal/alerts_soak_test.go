@@ -26,7 +26,6 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
 	"jetmesh/internal/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -34,8 +33,6 @@ import (
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
 )
-
-func TestMain(m *testing.M) { pgtest.Main(m) }
 
 // thresholds are shortened, so that each alert fires within seconds. Every other part of its rule stays.
 var thresholds = map[string][2]string{

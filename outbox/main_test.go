@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"jetmesh/internal/leaktest"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natsd"
@@ -33,7 +31,5 @@ func TestMain(m *testing.M) {
 	outbox.SetDeadSweep(time.Hour) // tests of the purge need the letters
 	outbox.SetCommandsLate(time.Second)
 	outbox.SetPurgeIntervals(2*time.Second, 4*time.Second)
-	// A proxy that is broken in the middle of a message leaves one behind now and then.
-	proxies := goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run")
-	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }, proxies))
+	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

@@ -4,14 +4,15 @@ import (
 	"os"
 	"testing"
 
+	"jetmesh/internal/leaktest"
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/pgtest"
 )
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
-	os.Exit(func() int {
+	os.Exit(leaktest.Watch(func() int {
 		defer browser.close()
 		return pgtest.Run(m)
-	}())
+	}))
 }

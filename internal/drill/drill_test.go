@@ -9,17 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"jetmesh/internal/leaktest"
 	"jetmesh/internal/natsd"
 )
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
-	// A proxy that is broken in the middle of a message leaves one behind now and then.
-	proxies := goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run")
-	os.Exit(leaktest.Run(m.Run, proxies))
+	os.Exit(leaktest.Run(m.Run))
 }
 
 // The short form of what `make soak` does for twenty minutes, on the clock as it is. Its plan kills relay, handler, Postgres and NATS,

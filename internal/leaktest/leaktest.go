@@ -12,15 +12,21 @@ import (
 // patience is long because it only runs out where something was left: on a busy machine goroutines take their time to end.
 const patience = time.Minute
 
-// kept are goroutines that fasthttp, once used, keeps for good.
+// kept are goroutines that libraries never end: fasthttp's once it was used, and those of a proxy that was broken in the
+// middle of a message.
 var kept = []goleak.Option{
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
+	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2.(*ToxicLink).read"),
+	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2.(*ToxicLink).write"),
+	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run"),
 }
 
-// Run runs tests. A hanging test ends the process within two minutes, with its name and a goroutine dump. Leaked goroutines fail the
-// run.
-func Run(tests func() int, options ...goleak.Option) int {
+// Run is [Watch], and fails the run if goroutines are left.
+func Run(tests func() int, options ...goleak.Option) int { return check(Watch(tests), options...) }
+
+// Watch runs tests. A hanging test ends the process within two minutes, with its name and a goroutine dump.
+func Watch(tests func() int) int {
 	ended, watched := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(watched)
@@ -29,7 +35,7 @@ func Run(tests func() int, options ...goleak.Option) int {
 	code := tests()
 	close(ended)
 	<-watched
-	return check(code, options...)
+	return code
 }
 
 // check waits for the tests' goroutines to end. It returns code, or 1 if a goroutine remains.

@@ -34,7 +34,7 @@ type source struct {
 func URL(tb testing.TB, template func(ctx context.Context, url string) error) string {
 	tb.Helper()
 	if !running.Load() {
-		tb.Fatal("pgtest: the package needs: func TestMain(m *testing.M) { pgtest.Main(m) }")
+		tb.Fatal("pgtest: the package needs: func TestMain(m *testing.M) { os.Exit(pgtest.Run(m)) }")
 	}
 	url, drop, err := shared.clone(template)
 	if err != nil {

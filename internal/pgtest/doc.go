@@ -1,6 +1,6 @@
 // Package pgtest gives tests real PostgreSQL databases, each its own.
 //
-//	func TestMain(m *testing.M) { pgtest.Main(m) }
+//	func TestMain(m *testing.M) { os.Exit(pgtest.Run(m)) }
 //
 //	func TestSomething(t *testing.T) {
 //		t.Parallel()

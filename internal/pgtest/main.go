@@ -14,11 +14,7 @@ import (
 
 const urlVariable = "JETMESH_TEST_DATABASE_URL"
 
-// Main is a whole TestMain: it runs the tests, removes what they used, and exits.
-func Main(m *testing.M) { os.Exit(Run(m)) }
-
-// Run is Main without the exit, for a TestMain with more to check, such as
-// goroutines that were left behind.
+// Run is for TestMain: it runs the tests, removes what they used, and returns the exit code.
 func Run(m *testing.M) (code int) {
 	running.Store(true)
 	code = m.Run()
