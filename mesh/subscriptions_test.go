@@ -197,9 +197,13 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 				last := e.event(c.consumers[0])
 				e.publish(last)
 				await(t, "the last event", func() bool { return len(h.of(last.ID)) == 1 })
+				parked := 0
+				if slices.Contains(c.consumers, "orders") {
+					parked = 1
+				}
 				await(t, "the durable to come to the end", func() bool {
 					s, err := m.Subscription(t.Context(), "audit")
-					return err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending <= 1
+					return err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == parked
 				})
 				calls := make([]string, len(events))
 				for i, ev := range events {
