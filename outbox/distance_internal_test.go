@@ -42,7 +42,7 @@ func TestMarksWaitWhileOutcomesArriveQuickly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &publisher{s: &session{Relay: &Relay{cfg: RelayConfig{MaxInFlight: 64}}}, dedupe: time.Minute}
 		p.room = sync.NewCond(&p.mu)
-		it := &item{publishedAt: time.Now()}
+		it := &inFlightRow{publishedAt: time.Now()}
 		for range inFlightRowsMost {
 			p.inFlightRows = append(p.inFlightRows, it)
 		}

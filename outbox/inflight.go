@@ -6,6 +6,27 @@ import (
 	"time"
 )
 
+// An inFlightRow is all that the relay keeps of an item from its ack until its outcome or mark. A backlog has tens of thousands,
+// and whole items would be most of the relay's memory.
+type inFlightRow struct {
+	seq                     int64
+	id                      string
+	generation, lastAttempt int       // as the row was read
+	lost                    uint64    // see item
+	streamSeq               uint64    // of the acked message
+	publishedAt             time.Time // zero: not acked yet
+	settled                 bool      // an outcome came before the mark
+	done                    bool      // nobody owns its consumer: taps only, which send no outcome
+}
+
+// track makes an item known before its publish, since its outcome may overtake the ack.
+func (p *publisher) track(it *item) {
+	if it.row == nil {
+		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lost: it.lost}
+	}
+	p.byID[it.row.id] = it.row
+}
+
 // inFlightRowsMost is how many events may be published and neither settled nor marked before some are marked at once, and awaitedMost
 // how many before no more are published: a relay publishes faster than it marks.
 const (
@@ -77,35 +98,34 @@ func (p *publisher) settledRows(rows *settleColumns) {
 // settledEvent notes that an event needs no mark any more. An outcome that its row knew when it was read says nothing about
 // the publish that is on its way.
 func (p *publisher) settledEvent(id string, generation, attempt int, streamSeq uint64, succeeded bool) {
-	if it, ok := p.byID[id]; ok {
-		read := &it.event
-		if generation < read.Generation || generation == read.Generation && (attempt < read.LastAttempt || attempt == read.LastAttempt && !succeeded) {
+	if row, ok := p.byID[id]; ok {
+		if generation < row.generation || generation == row.generation && (attempt < row.lastAttempt || attempt == row.lastAttempt && !succeeded) {
 			return
 		}
-		if it.lost != 0 && it.lost == streamSeq && !succeeded {
+		if row.lost != 0 && row.lost == streamSeq && !succeeded {
 			return // of the message in whose place this one is published
 		}
-		it.settled = true
-		if !it.publishedAt.IsZero() {
-			p.settling += (time.Since(it.publishedAt) - p.settling) / 64
+		row.settled = true
+		if !row.publishedAt.IsZero() {
+			p.settling += (time.Since(row.publishedAt) - p.settling) / 64
 			delete(p.byID, id)
 		}
 	}
 }
 
 // due removes the unsettled events that were published before the given time.
-func (p *publisher) due(before time.Time) []*item {
+func (p *publisher) due(before time.Time) []*inFlightRow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var due []*item
+	var due []*inFlightRow
 	n := 0
-	for _, it := range p.inFlightRows {
-		if !it.publishedAt.Before(before) {
+	for _, row := range p.inFlightRows {
+		if !row.publishedAt.Before(before) {
 			break
 		}
 		n++
-		if !it.settled {
-			due = append(due, it)
+		if !row.settled {
+			due = append(due, row)
 		}
 	}
 	clear(p.inFlightRows[:n])
@@ -116,10 +136,10 @@ func (p *publisher) due(before time.Time) []*item {
 }
 
 // overdue returns the events that must be marked even while outcomes keep arriving: the memory is bounded.
-func (p *publisher) overdue() []*item {
+func (p *publisher) overdue() []*inFlightRow {
 	p.mu.Lock()
 	if len(p.inFlightRows) >= inFlightRowsMost {
-		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(it *item) bool { return it.settled })
+		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(row *inFlightRow) bool { return row.settled })
 		p.tellRoom()
 	}
 	n, paced := len(p.inFlightRows), p.outcomes.perSecond() >= pacedRate
@@ -133,14 +153,14 @@ func (p *publisher) overdue() []*item {
 	return p.due(time.Now().Add(-markLeast))
 }
 
-// marked forgets items after their mark was committed.
-func (p *publisher) marked(items []*item) {
+// marked forgets rows after their mark was committed.
+func (p *publisher) marked(rows []*inFlightRow) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, it := range items {
-		delete(p.byID, it.event.ID)
+	for _, row := range rows {
+		delete(p.byID, row.id)
 	}
-	p.marking -= len(items)
+	p.marking -= len(rows)
 	p.tellRoom()
 }
 
@@ -148,9 +168,9 @@ func (p *publisher) marked(items []*item) {
 func (p *publisher) lowest() (seq int64, any bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, it := range p.byID {
-		if !any || it.seq < seq {
-			seq, any = it.seq, true
+	for _, row := range p.byID {
+		if !any || row.seq < seq {
+			seq, any = row.seq, true
 		}
 	}
 	return seq, any

@@ -15,16 +15,15 @@ type item struct {
 	tracked   string // the row's tracked_status
 	event     mesh.Event
 
-	size        int    // what it takes of bytesInFlight; 0: nothing yet
-	msgID       string // under which it was published last
-	tries       int    // publishes whose fate is unknown, or that the server refused
-	refusals    int    // of them those for its own sake
-	notBefore   time.Time
-	streamSeq   uint64 // of its latest message
-	publishedAt time.Time
-	lost        uint64 // the message that it is published in place of; 0: none
-	settled     bool   // an outcome came before the mark
-	ordered     bool   // its consumer's owner keeps the order
-	leads       bool   // it is the first in a batch of its aggregate
-	done        bool   // nobody owns its consumer: taps only, which send no outcome
+	size      int    // what it takes of bytesInFlight; 0: nothing yet
+	msgID     string // under which it was published last
+	tries     int    // publishes whose fate is unknown, or that the server refused
+	refusals  int    // of them those for its own sake
+	notBefore time.Time
+	streamSeq uint64 // of its latest message
+	lost      uint64 // the message that it is published in place of; 0: none
+	ordered   bool   // its consumer's owner keeps the order
+	leads     bool   // it is the first in a batch of its aggregate
+
+	row *inFlightRow // set when the publisher takes the item
 }

@@ -24,19 +24,19 @@ where o.seq = u.seq and o.id = u.id and o.generation = u.generation and (o.statu
 const skipLockedMarks = ` and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)`
 
 // mark marks rows as dispatching that were published a while ago and are still unsettled.
-func (s *settler) mark(ctx context.Context, items []*item) error {
-	if len(items) == 0 {
+func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
+	if len(rows) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	for chunk := range slices.Chunk(items, 1000*s.toPostgres.scale()) {
+	for chunk := range slices.Chunk(rows, 1000*s.toPostgres.scale()) {
 		seqs, streamSeqs, ages := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]float64, len(chunk))
 		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))
 		now := time.Now()
-		for i, it := range chunk {
-			seqs[i], streamSeqs[i], ages[i] = it.seq, int64(it.streamSeq), float64(now.Sub(it.publishedAt))/float64(time.Millisecond)
-			generations[i], done[i], ids[i] = it.event.Generation, it.done, it.event.ID
+		for i, row := range chunk {
+			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), float64(now.Sub(row.publishedAt))/float64(time.Millisecond)
+			generations[i], done[i], ids[i] = row.generation, row.done, row.id
 		}
 		update := func(statement string) error {
 			// A mark that a crash forgets is made again after the row was published again under the

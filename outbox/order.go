@@ -80,7 +80,7 @@ func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err erro
 		p.gate.through[key] = it
 		return false, nil
 	}
-	p.byID[it.event.ID] = it
+	p.track(it)
 	it.size = len(it.event.Payload) + 1024
 	p.bytes += it.size
 	p.gate.queues[key] = append(p.gate.queues[key], it)
@@ -138,7 +138,7 @@ func (p *publisher) sendReady() {
 			}
 			it := p.gate.ready[0]
 			p.gate.ready = p.gate.ready[1:]
-			if it.settled {
+			if it.row.settled {
 				p.drop(it)
 				p.mu.Unlock()
 				continue

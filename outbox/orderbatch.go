@@ -26,7 +26,7 @@ func (p *publisher) takeFollowers(first *item) []*item {
 	}
 	// The server does not answer a batch with a message that is too large for the stream.
 	limit := int(p.stream.CachedInfo().Config.MaxMsgSize)
-	fits := func(it *item) bool { return !it.settled && (limit <= 0 || it.event.NeededMaxPayload() <= limit) }
+	fits := func(it *item) bool { return !it.row.settled && (limit <= 0 || it.event.NeededMaxPayload() <= limit) }
 	var followers []*item
 	for _, it := range queue[:n] {
 		if !fits(first) || !fits(it) {

@@ -36,11 +36,11 @@ type publisher struct {
 	byMsg        map[*nats.Msg]*item      // published, no answer yet
 	batches      map[*nats.Msg][]outgoing // the same of atomic batches, by their last message
 	batched      int                      // events in them
-	byID         map[string]*item         // those, those to be repeated, and those not yet marked
+	byID         map[string]*inFlightRow  // those, those to be repeated, and those not yet marked
 	gate         gate
 	bytes        int
-	inFlightRows []*item // in the order of their acks
-	marking      int     // were among them, and are being marked
+	inFlightRows []*inFlightRow // in the order of their acks
+	marking      int            // were among them, and are being marked
 	repeats      []*item
 	parked       []refused
 	closed       bool
@@ -66,7 +66,7 @@ func newPublisher(ctx context.Context, s *session, routes *routes, recovery *rec
 	}
 	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
 		dedupe: stream.CachedInfo().Config.Duplicates, writing: make(chan struct{}, 4),
-		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*item{}, gate: newGate()}
+		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*inFlightRow{}, gate: newGate()}
 	p.room = sync.NewCond(&p.mu)
 	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	p.acks, err = newAcks(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
@@ -97,7 +97,7 @@ func (p *publisher) knowsEarlier(it *item) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known := p.byID[it.event.ID]
-	return known != nil && known.event.Generation < it.event.Generation
+	return known != nil && known.generation < it.event.Generation
 }
 
 // publish sends an item, waiting for room in the pipeline.
@@ -160,7 +160,7 @@ func (p *publisher) send(ctx context.Context, it *item) error {
 		p.mu.Unlock()
 		return err
 	}
-	p.byID[it.event.ID] = it
+	p.track(it)
 	if it.size == 0 {
 		it.size = len(msg.Data) + 1024
 		p.bytes += it.size
@@ -275,14 +275,13 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 
 // stored notes that the stream holds the event.
 func (p *publisher) stored(it *item) {
-	if it.settled {
+	if it.row.settled {
 		p.drop(it)
 		return
 	}
-	it.publishedAt = time.Now()
-	it.done = p.routes.tapsOnly(it.event.Consumer)
+	it.row.streamSeq, it.row.publishedAt, it.row.done = it.streamSeq, time.Now(), p.routes.tapsOnly(it.event.Consumer)
 	p.release(it)
-	p.inFlightRows = append(p.inFlightRows, it)
+	p.inFlightRows = append(p.inFlightRows, it.row)
 }
 
 // fails notes that a message was not acked, or the last one of a batch.

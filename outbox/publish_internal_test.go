@@ -53,13 +53,13 @@ func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
 	p.room = sync.NewCond(&p.mu)
 	published := time.Now().Add(-time.Second)
 	for range inFlightRowsMost {
-		p.inFlightRows = append(p.inFlightRows, &item{publishedAt: published, settled: true}, &item{publishedAt: published})
+		p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: published, settled: true}, &inFlightRow{publishedAt: published})
 	}
 	p.inFlightRows = p.inFlightRows[2:] // one too few
 	if due := p.overdue(); len(due) > 0 {
 		t.Errorf("%d of %d are to be marked", len(due), inFlightRowsMost-1)
 	}
-	p.inFlightRows = append(p.inFlightRows, &item{publishedAt: published})
+	p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: published})
 	if due := p.overdue(); len(due) != inFlightRowsMost {
 		t.Errorf("%d of %d are to be marked", len(due), inFlightRowsMost)
 	}
@@ -94,11 +94,11 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 func TestPublishingWaitsForMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &session{Relay: &Relay{m: &mesh.Mesh{}, cfg: RelayConfig{MaxInFlight: 64}}}
-		p := &publisher{s: s, byID: map[string]*item{}, gate: newGate()}
+		p := &publisher{s: s, byID: map[string]*inFlightRow{}, gate: newGate()}
 		s.pace.fixed = true
 		p.room = sync.NewCond(&p.mu)
 		for range awaitedMost {
-			p.inFlightRows = append(p.inFlightRows, &item{publishedAt: time.Now()})
+			p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: time.Now()})
 		}
 		sent := make(chan error)
 		go func() {

@@ -48,10 +48,10 @@ func (p *publisher) repeat(ctx context.Context) error {
 func (p *publisher) dropSettled(it *item) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if it.settled {
+	if it.row.settled {
 		p.drop(it)
 	}
-	return it.settled
+	return it.row.settled
 }
 
 func (p *publisher) nextRepeat() (at time.Time, waiting bool) {
