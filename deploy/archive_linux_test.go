@@ -1,8 +1,8 @@
 package deploy_test
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -81,20 +81,24 @@ func followInstallPage(t *testing.T, archive string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-e", "-x", "-c", commands)
-	var out bytes.Buffer
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &out, &out
+	// A file: jetmesh serve, which the commands leave in the background, would hold a pipe open.
+	log, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	// jetmesh serve, which the commands leave in the background, holds the output open.
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = time.Millisecond
 	err = cmd.Run()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-	if err != nil && err != exec.ErrWaitDelay {
-		t.Fatalf("%v\n%s", err, out.String())
+	out, readErr := os.ReadFile(log.Name())
+	if err := errors.Join(err, readErr); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 	for _, want := range []string{"hello, world", "jetmesh " + strings.Split(name, "_")[1], `jetmesh_outbox_up{schema="mesh"} 1`, `"person.met"`} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is missing in:\n%s", want, out.String())
+		if !strings.Contains(string(out), want) {
+			t.Errorf("%q is missing in:\n%s", want, out)
 		}
 	}
 }

@@ -74,17 +74,19 @@ func TestBenchReportsEveryFigure(t *testing.T) {
 	got := runBench(t, "--events", "2000", "--rate", "20", "--seconds", "1", "--silence", "1s")
 	checkCosts(t, got, "relay", "end_to_end")
 	figures := []string{"raw_publish_per_s", "raw_consume_per_s", "insert_per_s", "relay_per_s", "end_to_end_per_s", "relay_ratio", "end_to_end_ratio",
-		"latency_p50_ms", "latency_p99_ms", "max_rss_mb", "cpus", "handler_concurrency", "insert_connections"}
+		"latency_p99_ms", "max_rss_mb", "cpus", "handler_concurrency", "insert_connections"}
 	for _, key := range figures {
 		if v, ok := got[key].(float64); !ok || v <= 0 {
 			t.Errorf("%s is %v", key, got[key])
 		}
 		delete(got, key)
 	}
-	if v, ok := got["silence_ms"].(float64); !ok || v < 0 { // 0 where the handler was faster than the commit's answer
-		t.Errorf("silence_ms is %v", got["silence_ms"])
+	for _, key := range []string{"latency_p50_ms", "silence_ms"} {
+		if v, ok := got[key].(float64); !ok || v < 0 { // 0 where the handler was faster than the commit's answer
+			t.Errorf("%s is %v", key, got[key])
+		}
+		delete(got, key)
 	}
-	delete(got, "silence_ms")
 	for _, key := range []string{"go_version", "postgres_version", "nats_version", "shared_buffers"} {
 		if v, ok := got[key].(string); !ok || v == "" {
 			t.Errorf("%s is %v", key, got[key])

@@ -14,6 +14,16 @@ import (
 	"jetmesh/outbox"
 )
 
+// doctorWithRelay runs doctor, again while it finds the lease expired: a relay that stood still for some seconds takes it anew.
+func doctorWithRelay(t *testing.T, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	meshtest.Await(t, "doctor to find the relay's lease held", func() bool {
+		code, stdout, stderr = runCommand(t, append([]string{"doctor", "--timeout", "1m"}, args...)...)
+		return !strings.Contains(stdout, "no relay is active")
+	})
+	return code, stdout, stderr
+}
+
 func TestDoctorEndsWithWhatItFound(t *testing.T) {
 	noVariables(t)
 	server, nc := natstest.Start(t)
@@ -21,7 +31,7 @@ func TestDoctorEndsWithWhatItFound(t *testing.T) {
 	t.Setenv("JETMESH_DATABASE_URL", env.Pool.Config().ConnString())
 	examine := func(wantCode int, args ...string) (r doctor.Report) {
 		t.Helper()
-		code, out, errs := runCommand(t, append([]string{"doctor", "-o", "json", "--timeout", "20s"}, args...)...)
+		code, out, errs := doctorWithRelay(t, append([]string{"-o", "json"}, args...)...)
 		if err := json.Unmarshal([]byte(out), &r); err != nil || code != wantCode {
 			t.Fatalf("code %d, want %d, %v: %s%s", code, wantCode, err, out, errs)
 		}

@@ -125,7 +125,10 @@ func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {
 	_, stop := service.Handle(outbox.OnceRaw(app, "orders", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	id := service.Write(meshtest.Event("orders"))[0].Row.ID
 	meshtest.WithPool(t, db.pool).AwaitStatus(id, outbox.StatusDispatched)
-	expect("schema mesh is at version 1000; this program knows", "doctor", "--database-url", db.url("watcher"), "--nats-url", roles.URL(mesh.RoleAdmin))
+	if code, out, errs := doctorWithRelay(t, "--database-url", db.url("watcher"), "--nats-url", roles.URL(mesh.RoleAdmin)); code != exitOK ||
+		!strings.Contains(out, "schema mesh is at version 1000; this program knows") {
+		t.Fatalf("doctor: code %d\n%s%s", code, out, errs)
+	}
 	stop()
 	end()
 	if code := <-ended; code != exitOK || len(roles.Denied()) > 0 {

@@ -2,10 +2,10 @@ package main
 
 import (
 	"encoding/json"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -13,21 +13,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/freeport"
 )
 
-// nobody is an address at which nothing listens.
-func nobody(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	url := "http://" + l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	return url
-}
+// nobody is an address at which nothing listens, and which no other test's server gets.
+func nobody(*testing.T) string { return "http://127.0.0.1:" + strconv.Itoa(freeport.Take()) }
 
 // adminCommands are the commands that ask the admin API.
 func adminCommands(t *testing.T) (list []*cobra.Command) {

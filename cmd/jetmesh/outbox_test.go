@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -22,6 +24,15 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 		}
 		relay, stop := env.Relay(outbox.RelayConfig{})
 		meshtest.Await(t, "the relay to work", func() bool { return relay.Stats().Active })
+		// Only this shows adopt that the relay is there, and it begins later.
+		m, err := mesh.New(nc, mesh.Config{Logger: env.Log})
+		if err != nil {
+			t.Fatal(err)
+		}
+		meshtest.Await(t, "the relay to read outcomes", func() bool {
+			readers, _ := m.OutcomeReaders(t.Context())
+			return slices.ContainsFunc(readers, func(r mesh.OutcomeReader) bool { return r.Waiting > 0 })
+		})
 		return stop
 	}
 	source := func(env *meshtest.Env) (id string) {
@@ -40,7 +51,10 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	o.expect(operate.ExitConflict, "", "the original is in use: stop that relay", "outbox", "adopt", "--yes")
 	stop()
 	stop = begin(env)
-	o.expect(exitOK, "began as a copy of "+source(original)+"; if the original is gone, run `jetmesh outbox adopt`", "", "doctor", "--timeout", "20s")
+	if code, out, errs := doctorWithRelay(t, "--nats-url", server.URL(), "--database-url", env.Pool.Config().ConnString()); code != exitOK ||
+		!strings.Contains(out, "began as a copy of "+source(original)+"; if the original is gone, run `jetmesh outbox adopt`") {
+		t.Errorf("doctor: code %d\n%s%s", code, out, errs)
+	}
 	o.expect(exitUsage, "", "give --yes", "outbox", "adopt")
 	if code, _, errs := o.run("n\n", "outbox", "adopt"); code != exitFailure || !strings.Contains(errs, "Is the original gone for good") {
 		t.Errorf("code %d, stderr %q", code, errs)

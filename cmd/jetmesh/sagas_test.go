@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -84,18 +82,10 @@ func TestServeTakesSagasThatNobodyEnds(t *testing.T) {
 	})
 	_, url, _ := strings.Cut(stdout.String(), "metrics at ")
 	url, _, _ = strings.Cut(url, "\n")
-	for path, want := range map[string]string{"/metrics": `jetmesh_saga_open{outcome="aborting"} 1`, "/readyz": ""} {
-		resp, err := http.Get(strings.TrimSuffix(url, "/metrics") + path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		if err != nil || resp.StatusCode != http.StatusOK || !strings.Contains(string(body), want) {
-			t.Errorf("%s: %s, %v", path, resp.Status, err)
-		}
-	}
-	http.DefaultClient.CloseIdleConnections()
+	// Both give up on a Postgres that is slow for a moment.
+	served := &monitored{t: t, base: strings.TrimSuffix(url, "/metrics")}
+	served.await("/metrics", 200, `jetmesh_saga_open{outcome="aborting"} 1`)
+	served.await("/readyz", 200)
 	end()
 	if code := <-ended; code != exitOK || !strings.Contains(stdout.String(), "ready") {
 		t.Errorf("exit code %d: %s%s", code, stdout.String(), stderr.String())

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"io"
-	"net/http"
 	"strconv"
 	"strings"
 	"testing"
@@ -60,20 +58,13 @@ func TestServeDeliversWebhooks(t *testing.T) {
 	if byDefault.count(second) > 0 || named.count(first) > 0 {
 		t.Error("an endpoint of the settings was sent another's event")
 	}
-	answer, err := http.Get("http://" + metrics + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := io.ReadAll(answer.Body)
-	answer.Body.Close()
+	// The role commands starts beside the role webhook, and may be the later one.
+	meshtest.Await(t, "all roles to have started", func() bool { return strings.Contains(stdout.String(), "ready") })
 	for _, subscription := range []string{"webhook", endpoints.SubscriptionOf(e.ID), command.BridgeConsumer} {
-		if err != nil || !strings.Contains(string(text), `jetmesh_handler_slots{subscription="`+subscription+`"}`) {
-			t.Errorf("the metrics lack %s (%v)", subscription, err)
-		}
+		(&monitored{t: t, base: "http://" + metrics}).await("/metrics", 200, `jetmesh_handler_slots{subscription="`+subscription+`"}`)
 	}
-	http.DefaultClient.CloseIdleConnections()
 	end()
-	if code := <-ended; code != exitOK || !strings.Contains(stdout.String(), "ready") || len(roles.Denied()) != 0 {
+	if code := <-ended; code != exitOK || len(roles.Denied()) != 0 {
 		t.Errorf("exit code %d, denied %q: %s%s", code, roles.Denied(), stdout.String(), stderr.String())
 	}
 }

@@ -156,10 +156,12 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	}
 
 	m.loseStore()
+	var said string // one answer: a later look that times out takes the streams for present
 	meshtest.Await(t, "the server not to be ready", func() bool {
-		return strings.Contains(m.readyz(), "13 streams do not exist: run `jetmesh topology apply`")
+		said = m.readyz()
+		return strings.Contains(said, "13 streams do not exist: run `jetmesh topology apply`")
 	})
-	if said := m.readyz(); !strings.HasPrefix(said, "503") || !strings.Contains(said, "KV_mesh-admin") || !strings.Contains(said, "`jetmesh topology restore`") {
+	if !strings.HasPrefix(said, "503") || !strings.Contains(said, "KV_mesh-admin") || !strings.Contains(said, "`jetmesh topology restore`") {
 		t.Errorf("/readyz says %s", said)
 	}
 	m.expect(exitFailure, "", "run `jetmesh topology apply`", "topology restore")

@@ -117,12 +117,12 @@ func TestWebhooks(t *testing.T) {
 	if out := o.expect(exitOK, "orders", "", "webhooks show "+id); strings.Contains(out, "s3cr3t") {
 		t.Errorf("the secret is shown: %s", out)
 	}
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --name globex --header X-Key=s3cr3t --disable-after -1s --request-timeout 3s")
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --name globex --header X-Key=s3cr3t --disable-after -1s --request-timeout 100s")
 	changed := answers[struct {
 		client.WebhookEndpoint
 		Etag string `json:"etag"`
 	}](o, exitOK, "webhooks show "+id)[0]
-	if changed.Name != "globex" || changed.DisableAfterSeconds != -1 || changed.RequestTimeoutSeconds != 3 || changed.Headers["X-Key"] != endpoints.Hidden || !slices.Equal(changed.EventTypes, []string{"order.*"}) {
+	if changed.Name != "globex" || changed.DisableAfterSeconds != -1 || changed.RequestTimeoutSeconds != 100 || changed.Headers["X-Key"] != endpoints.Hidden || !slices.Equal(changed.EventTypes, []string{"order.*"}) {
 		t.Errorf("changed: %+v", changed)
 	}
 	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --header X-Shop=1 --header X-Old=1")

@@ -135,8 +135,8 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 	if err := b.fill(t.Context(), "storage", n); err != nil {
 		t.Fatal(err)
 	}
-	b.mustExec(t, `update mesh.outbox set updated_at = now()`)
-	b.mustExec(t, `update mesh.outbox set consumer = 'other'`) // touches an index
+	// The second touches an index. In one transaction, since Postgres's statistics could show one without the other.
+	b.mustExec(t, `update mesh.outbox set updated_at = now(); update mesh.outbox set consumer = 'other'`)
 	var s Storage
 	if err := errors.Join(b.storage(t.Context(), n, &s), b.indexBloat(t.Context(), &s)); err != nil {
 		t.Fatal(err)

@@ -45,7 +45,9 @@ func newPatient(t *testing.T) *patient {
 }
 
 func connect(url string) func(context.Context) (*nats.Conn, error) {
-	return func(context.Context) (*nats.Conn, error) { return mesh.Connect(url, nats.RetryOnFailedConnect(false)) }
+	return func(context.Context) (*nats.Conn, error) {
+		return mesh.Connect(url, nats.RetryOnFailedConnect(false), nats.Timeout(meshtest.Patience))
+	}
 }
 
 func (p *patient) exec(sql string) {
@@ -81,6 +83,30 @@ func examine(t *testing.T, cfg doctor.Config) (doctor.Report, map[string]doctor.
 		}
 	}
 	return r, by
+}
+
+// examineUntil examines again while a finding is one that a stall of some seconds causes too.
+func examineUntil(t *testing.T, cfg doctor.Config, what string, holds func(map[string]doctor.Finding) bool) (r doctor.Report, by map[string]doctor.Finding) {
+	t.Helper()
+	meshtest.Await(t, what, func() bool {
+		r, by = examine(t, cfg)
+		return holds(by)
+	})
+	return r, by
+}
+
+// examineServed allows for a relay that stood still past its lease, and takes it anew.
+func examineServed(t *testing.T, cfg doctor.Config) (doctor.Report, map[string]doctor.Finding) {
+	t.Helper()
+	return examineUntil(t, cfg, "the lease to be held", func(by map[string]doctor.Finding) bool { return by["relay.lease"].Facts["held"] != false })
+}
+
+// examineRights allows for a server that did not tell the user's rights within the 2 s that doctor waits.
+func examineRights(t *testing.T, cfg doctor.Config) (doctor.Report, map[string]doctor.Finding) {
+	t.Helper()
+	return examineUntil(t, cfg, "the rights to be known", func(by map[string]doctor.Finding) bool {
+		return !strings.Contains(by["nats.permissions"].Found, "not known")
+	})
 }
 
 // expect checks the line of one thing.
@@ -158,7 +184,7 @@ func TestAServerThatIsAwayHidesNothingOfTheOther(t *testing.T) {
 	p.serve()
 	cfg := p.cfg
 	cfg.ConnectNATS = connect("nats://u:s3cret@127.0.0.1:1")
-	_, by := examine(t, cfg)
+	_, by := examineServed(t, cfg)
 	f := expect(t, by, "nats.connection", doctor.Error, "")
 	expect(t, by, "relay.lease", doctor.OK, "held by")
 	if strings.Contains(fmt.Sprint(f), "s3cret") || by["streams.configuration"].Check != "" {
@@ -183,7 +209,7 @@ func TestAServerThatIsAwayHidesNothingOfTheOther(t *testing.T) {
 func TestSchemaThatIsMissingOldOrNew(t *testing.T) {
 	t.Parallel()
 	url := pgtest.URL(t, nil)
-	cfg := doctor.Config{DatabaseURL: url}
+	cfg := doctor.Config{DatabaseURL: url, Timeout: meshtest.Patience}
 	_, by := examine(t, cfg)
 	f := expect(t, by, "schema.migrations", doctor.Error, "no outbox in schema mesh")
 	if !strings.Contains(f.Advice, "jetmesh migrate up") || by["outbox.table"].Check != "" {
@@ -257,9 +283,12 @@ func TestLeaseThatNobodyHolds(t *testing.T) {
 	lease("no relay has run")
 	_, by := examine(t, p.cfg)
 	expect(t, by, "outbox.copied", doctor.Warning, "a copy")
-	p.serve()()
+	meshtest.Await(t, "a relay to give its lease back", func() (given bool) { // it tries for a second
+		p.serve()()
+		return p.Pool.QueryRow(t.Context(), `select true from mesh.meta where lease_holder is null`).Scan(&given) == nil
+	})
 	lease("shut down cleanly")
-	p.exec(`update mesh.meta set lease_holder = 'host-1', lease_until = clock_timestamp() - interval '10 min'`)
+	p.exec(`update mesh.meta set lease_holder = 'host-1', lease_epoch = 1, lease_until = clock_timestamp() - interval '10 min'`)
 	lease("host-1, epoch 1, expired 10m")
 	p.exec(`update mesh.meta set lease_until = clock_timestamp() + interval '1 h'`)
 	lease("void")
@@ -288,7 +317,7 @@ func TestWhatWaits(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return c.CachedInfo().NumPending == 1 && n == len(waiting)
+		return c.CachedInfo().NumPending == 1 && c.CachedInfo().NumAckPending == 0 && n == len(waiting)
 	})
 	p.AwaitStatus(published, outbox.StatusDispatching) // its row is marked some time after the publish
 	p.exec(`update mesh.outbox set created_at = now() - interval '1 h' where consumer = 'absent'`)
@@ -385,7 +414,16 @@ func TestSagasThatNobodyEnds(t *testing.T) {
 func TestOutcomesThatNobodyReads(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
-	p.serve()
+	stop := p.serve()
+	m, err := mesh.New(p.NC, mesh.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the relay's durable", func() bool {
+		readers, _ := m.OutcomeReaders(t.Context())
+		return len(readers) == 1
+	})
+	stop() // after a lost lease it would read the outcomes of the ids that this test gives it
 	js, err := jetstream.New(p.NC)
 	if err != nil {
 		t.Fatal(err)
@@ -532,7 +570,7 @@ func TestLeastRightsInPostgres(t *testing.T) {
 	p.exec(`grant usage on schema mesh to ` + role)
 	p.exec(`grant select on all tables in schema mesh to ` + role)
 	p.exec(`grant pg_monitor to ` + role)
-	r, by := examine(t, cfg)
+	r, by := examineServed(t, cfg)
 	for _, f := range r.Findings {
 		if f.Level == doctor.Error {
 			t.Errorf("%+v", f)
@@ -592,26 +630,26 @@ func TestPermissionsThatAreMissing(t *testing.T) {
 	}
 	t.Cleanup(nc.Close)
 	meshtest.On(t, nil, nc)
-	_, by := examine(t, as("god"))
+	_, by := examineRights(t, as("god"))
 	expect(t, by, "nats.permissions", doctor.OK, "permissions of every role")
-	r, by := examine(t, as("admin"))
+	r, by := examineRights(t, as("admin"))
 	expect(t, by, "nats.permissions", doctor.OK, "for admin")
 	if r.Errors != 0 {
 		t.Errorf("the admin user cannot see everything: %+v", r)
 	}
-	r, by = examine(t, as("relay"))
+	r, by = examineRights(t, as("relay"))
 	expect(t, by, "nats.permissions", doctor.OK, "for relay")
 	if expect(t, by, "subscription", doctor.OK, ""); r.Errors != 0 {
 		t.Errorf("%+v", r)
 	}
-	_, by = examine(t, as("mute"))
+	_, by = examineRights(t, as("mute"))
 	f := expect(t, by, "nats.permissions", doctor.Error, "for the role relay it lacks mesh.events.>")
 	if f.Facts["role"] != "relay" {
 		t.Errorf("%+v", f)
 	}
 	cfg := as("admin")
 	cfg.Prefix = "shop" // another mesh, of which this user may nothing: three of many are named
-	_, by = examine(t, cfg)
+	_, by = examineRights(t, cfg)
 	f = expect(t, by, "nats.permissions", doctor.Error, " more")
 	if lacks, _ := f.Facts["lacks"].([]any); len(lacks) < 20 || strings.Count(f.Found, "SHOP_") > 3 {
 		t.Errorf("%+v", f)

@@ -34,7 +34,13 @@ func TestKilledChildKeepsWhatItAcknowledged(t *testing.T) {
 	if c.URL() != url {
 		t.Errorf("URL %s after Restart, want %s", c.URL(), url)
 	}
-	publish(t, js, 1) // the client comes back by itself
+	// The client comes back by itself. What it sends before it has noticed the kill is lost.
+	for deadline := time.Now().Add(2 * time.Minute); js.Conn().Stats().Reconnects == 0 || !js.Conn().IsConnected(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the client does not come back")
+		}
+	}
+	publish(t, js, 1)
 	if n := messages(t, str); n != 101 {
 		t.Errorf("%d messages, want 101", n)
 	}

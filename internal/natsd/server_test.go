@@ -3,7 +3,6 @@ package natsd_test
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/freeport"
 	"jetmesh/internal/logtest"
 	"jetmesh/internal/natsd"
 )
@@ -80,12 +80,7 @@ func TestStartSaysWhatIsWrong(t *testing.T) {
 }
 
 func TestPortOfTheConfiguration(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := l.Addr().String()
-	l.Close()
+	addr := fmt.Sprint("127.0.0.1:", freeport.Take())
 	s := start(t, natsd.Config{ConfigText: fmt.Appendf(nil, "listen: %q", addr)})
 	if s.URL() != "nats://"+addr {
 		t.Errorf("listens on %s, want %s", s.URL(), addr)

@@ -35,10 +35,11 @@ func TestServersEndWithTheirTests(t *testing.T) {
 			return c.URL(), nc
 		},
 	} {
-		var url string
+		var url, id string
 		t.Run(name, func(t *testing.T) {
 			var nc *nats.Conn
 			url, nc = start(t)
+			id = nc.ConnectedServerId()
 			js, err := jetstream.New(nc)
 			if err != nil {
 				t.Fatal(err)
@@ -49,8 +50,10 @@ func TestServersEndWithTheirTests(t *testing.T) {
 			}
 		})
 		if nc, err := nats.Connect(url); err == nil {
+			if nc.ConnectedServerId() == id { // another test's server may have the port by now
+				t.Errorf("%s: still there after its test", name)
+			}
 			nc.Close()
-			t.Errorf("%s: still there after its test", name)
 		}
 	}
 }

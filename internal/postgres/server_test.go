@@ -107,8 +107,7 @@ func TestKillLosesNothingThatWasCommitted(t *testing.T) {
 		_, err := conn.Exec(t.Context(), "select count(*) from generate_series(1, 1000000000)")
 		busy <- err
 	}()
-	backend := number(t, query(t, s, "select pid from pg_stat_activity "+
-		"where pid <> pg_backend_pid() and backend_type = 'client backend'"))
+	backend := int(conn.PgConn().PID())
 
 	if err := s.Kill(); err != nil {
 		t.Fatal(err)

@@ -37,18 +37,29 @@ func TestOutOfReachOfTheTerminal(t *testing.T) {
 	}
 }
 
+// initdbBegun also holds when initdb has ended: a test that stands still can miss all of it, and then tries again.
+func initdbBegun(dir string) bool { return exists(dir, "data.new/PG_VERSION") || exists(dir, "data") }
+
 func TestInterruptedInitdb(t *testing.T) {
 	t.Parallel()
-	dir := tempDir(t)
-	owner, _ := helper(t, dir)
-	until(t, "initdb at work", func() bool { return exists(dir, "data.new/PG_VERSION") })
-	if err := owner.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	_ = owner.Wait()
-	if exists(dir, "data") {
-		t.Skip("initdb was too fast to be interrupted")
-	}
+	var dir string
+	until(t, "initdb interrupted", func() bool {
+		dir = tempDir(t)
+		owner, _ := helper(t, dir)
+		until(t, "initdb at work", func() bool { return initdbBegun(dir) })
+		if err := owner.Process.Kill(); err != nil {
+			t.Fatal(err)
+		}
+		_ = owner.Wait()
+		if !exists(dir, "data") {
+			return true
+		}
+		if err := start(t, Config{Dir: dir}).Stop(); err != nil { // waits for a server that the owner left
+			t.Fatal(err)
+		}
+		return false
+	})
+
 	s := start(t, Config{Dir: dir})
 	query(t, s, "select 1")
 	if exists(dir, "data.new") {
@@ -58,16 +69,25 @@ func TestInterruptedInitdb(t *testing.T) {
 
 func TestCanceledStart(t *testing.T) {
 	t.Parallel()
-	dir := tempDir(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	failed := make(chan error)
-	go func() {
-		_, err := Start(ctx, Config{Dir: dir})
-		failed <- err
-	}()
-	until(t, "initdb at work", func() bool { return exists(dir, "data.new/PG_VERSION") })
-	cancel()
-	if err := <-failed; !errors.Is(err, context.Canceled) {
+	var dir string
+	var err error
+	until(t, "initdb canceled", func() bool {
+		dir = tempDir(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		failed := make(chan error)
+		go func() {
+			s, err := Start(ctx, Config{Dir: dir})
+			if err == nil {
+				err = s.Stop()
+			}
+			failed <- err
+		}()
+		until(t, "initdb at work", func() bool { return initdbBegun(dir) })
+		cancel()
+		err = <-failed
+		return !exists(dir, "data")
+	})
+	if !errors.Is(err, context.Canceled) {
 		t.Errorf("Start() = %v, want that it was canceled", err)
 	}
 	query(t, start(t, Config{Dir: dir}), "select 1")

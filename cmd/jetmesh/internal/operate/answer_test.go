@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/freeport"
 )
 
 // ask asks a server for its relays.
@@ -57,8 +58,7 @@ func TestRefusalsHaveAnExitCode(t *testing.T) {
 
 func TestNoAnswerOfTheAPIHasAdvice(t *testing.T) {
 	t.Parallel()
-	dead := httptest.NewServer(nil)
-	dead.Close()
+	dead := fmt.Sprint("http://127.0.0.1:", freeport.Take()) // a closed server's port could go to the next one
 	answers := func(status int) string {
 		return serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
 	}
@@ -70,7 +70,7 @@ func TestNoAnswerOfTheAPIHasAdvice(t *testing.T) {
 	}{
 		"another server": {answers(http.StatusOK), codeFailed, "--admin-url", ExitFailed, 0},
 		"a proxy":        {answers(http.StatusBadGateway), client.CodeUnavailable, "proxy", ExitUnreachable, 0},
-		"nothing":        {dead.URL, client.CodeUnavailable, "JETMESH_ADMIN_URL", ExitUnreachable, 0},
+		"nothing":        {dead, client.CodeUnavailable, "JETMESH_ADMIN_URL", ExitUnreachable, 0},
 		"silence":        {hangs, client.CodeTimeout, "--admin-timeout", ExitUnreachable, 300 * time.Millisecond},
 	} {
 		if _, err := ask(t, t.Context(), tc.url, tc.timeout); err == nil || err.Code != tc.code || err.Exit != tc.exit || !strings.Contains(err.Error(), tc.url) || !strings.Contains(err.Advice, tc.advice) {
