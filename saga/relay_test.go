@@ -164,6 +164,7 @@ func TestOnePoisonedSagaHoldsUpNoOther(t *testing.T) {
 			}
 			return nil
 		},
+		Timeout: time.Hour, // it hangs until the test lets it go on
 	})
 	poisoned := w.fail(undoFails)
 	w.expire()
@@ -268,7 +269,8 @@ func TestPassEndsWhenAnotherProcessHasTheSaga(t *testing.T) {
 	})
 	o := w.fail(undoFails)
 	w.expire()
-	r := w.relay(func(c *saga.RelayConfig) { c.Registry, c.Lease = reg, time.Second })
+	// One worker: a second one that starts late would find the short lease over, and claim the saga again.
+	r := w.relay(func(c *saga.RelayConfig) { c.Registry, c.Lease, c.Concurrency = reg, time.Second, 1 })
 	if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{Claimed: 1}) {
 		t.Errorf("%+v, %v", s, err)
 	}

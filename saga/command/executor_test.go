@@ -62,11 +62,9 @@ func (codeError) ErrorCode() string { return "bank_closed" }
 func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	cfg := never()
-	cfg.Timeout = 300 * time.Millisecond
 	hang := make(chan struct{})
 	t.Cleanup(func() { close(hang) })
-	x, _ := e.execute(cfg, command.On("payment", "payment.refund", func(ctx context.Context, d command.Delivery[does]) error {
+	handle := func(ctx context.Context, d command.Delivery[does]) error {
 		switch d.Data.Do {
 		case "error":
 			return codeError{errors.New("closed")}
@@ -85,7 +83,14 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 			runtime.Goexit()
 		}
 		return nil
-	}))
+	}
+	x, _ := e.execute(never(), command.On("payment", "payment.refund", handle))
+	// The short timeout is for those alone that run into it: after a stall any other failure would count as a timeout.
+	cfg := never()
+	cfg.Timeout = 300 * time.Millisecond
+	hasty, _ := e.execute(cfg, command.On("hasty", "payment.refund", handle))
+	timeout, hanging := doing("timeout"), doing("hang")
+	timeout.Consumer, hanging.Consumer = "hasty", "hasty"
 	unknown := refund()
 	unknown.Type = "payment.unknown"
 	undecodable := refund()
@@ -102,8 +107,8 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		"permanent":    {doing("permanent"), mesh.CodeError, true},
 		"retry after":  {doing("retry after"), mesh.CodeError, false},
 		"panic":        {doing("panic"), mesh.CodePanic, false},
-		"timeout":      {doing("timeout"), mesh.CodeTimeout, false},
-		"hang":         {doing("hang"), mesh.CodeTimeout, false},
+		"timeout":      {timeout, mesh.CodeTimeout, false},
+		"hang":         {hanging, mesh.CodeTimeout, false},
 		"exit":         {doing("exit"), mesh.CodePanic, false},
 		"undecodable":  {undecodable, mesh.CodeUndecodable, true},
 		"unknown type": {unknown, mesh.CodeNoHandler, false},
@@ -119,22 +124,18 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 	}
 	ok := e.enqueue(doing("ok"))
 	e.awaitStatus(ok.ID, command.StatusSucceeded)
-	want := map[string]float64{
+	promtest.Await(t, x.Collector(), map[string]float64{
 		`jetmesh_command_outcomes_total{command_type="payment.refund",consumer="payment",outcome="succeeded"}`: 1,
-		`jetmesh_command_outcomes_total{command_type="payment.refund",consumer="payment",outcome="failed"}`:    6,
+		`jetmesh_command_outcomes_total{command_type="payment.refund",consumer="payment",outcome="failed"}`:    4,
 		`jetmesh_command_outcomes_total{command_type="payment.refund",consumer="payment",outcome="exhausted"}`: 3,
 		`jetmesh_command_outcomes_total{command_type="(none)",consumer="payment",outcome="failed"}`:            1,
-		`jetmesh_commands_running{command_type="payment.refund",consumer="payment"}`:                           1,
-		`jetmesh_command_duration_seconds{command_type="payment.refund",consumer="payment"}`:                   9,
-	}
-	meshtest.Await(t, "the metrics to tell of them", func() bool {
-		got := promtest.Gather(t, x.Collector())
-		for key, n := range want {
-			if got[key] != n {
-				return false
-			}
-		}
-		return true
+		`jetmesh_commands_running{command_type="payment.refund",consumer="payment"}`:                           0,
+		`jetmesh_command_duration_seconds{command_type="payment.refund",consumer="payment"}`:                   8,
+	})
+	promtest.Await(t, hasty.Collector(), map[string]float64{
+		`jetmesh_command_outcomes_total{command_type="payment.refund",consumer="hasty",outcome="failed"}`: 2,
+		`jetmesh_commands_running{command_type="payment.refund",consumer="hasty"}`:                        1,
+		`jetmesh_command_duration_seconds{command_type="payment.refund",consumer="hasty"}`:                1,
 	})
 }
 
@@ -194,11 +195,12 @@ func TestLostStreamOfHintsLosesNoCommand(t *testing.T) {
 func TestDecisionFencesARunningHandler(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	fenced := make(chan error, 10)
+	began, fenced := make(chan struct{}, 10), make(chan error, 10)
 	e.execute(quick(), command.On("payment", "payment.refund", func(ctx context.Context, d command.Delivery[does]) error {
 		if d.Data.Do != "wait" || d.RetryCount > 0 {
 			return nil
 		}
+		began <- struct{}{}
 		<-ctx.Done()
 		fenced <- context.Cause(ctx)
 		return nil
@@ -208,6 +210,7 @@ func TestDecisionFencesARunningHandler(t *testing.T) {
 			continue
 		}
 		id := e.enqueue(doing("wait")).ID
+		<-began // the claim is stored before the executor listens for decisions about it
 		running := e.awaitStatus(id, command.StatusRunning)
 		action := command.Action{ErrorMessage: "by hand"}
 		decided, revision, err := op.do(e.Commands, t.Context(), id, action)

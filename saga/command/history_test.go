@@ -24,7 +24,8 @@ func TestRandomHistoryOfKillsAndOperators(t *testing.T) {
 	e := start(t)
 	e.ClaimTimeout = time.Second
 	journal := t.TempDir() + "/journal"
-	children := []*child{e.child(childSpec{Journal: journal}), e.child(childSpec{Journal: journal})}
+	spec := childSpec{Journal: journal, Lease: 2 * time.Second}
+	children := []*child{e.child(spec), e.child(spec)}
 	here := childSpec{Journal: journal, Tame: true}
 	cfg := quick()
 	cfg.ClaimTimeout, cfg.Concurrency = time.Second, 1

@@ -24,10 +24,10 @@ import (
 // childSpec says what this test binary does as a process of its own, which may be killed.
 type childSpec struct {
 	URL     string
-	Journal string // file of what handlers did
-	Point   string // fault point at which the process kills itself
-	Hit     int    // the how manieth time it comes there
-	Lease   time.Duration
+	Journal string          // file of what handlers did
+	Point   string          // fault point at which the process kills itself
+	Hit     int             // the how manieth time it comes there
+	Lease   time.Duration   // default: longer than a test, see endLease
 	Tame    bool            // handlers that would kill the process do not
 	Enqueue command.Command // to be enqueued, before anything else
 	Replay  string          // command to be replayed
@@ -164,9 +164,6 @@ func (e *env) child(spec childSpec) *child {
 	if spec.Journal == "" {
 		spec.Journal = e.t.TempDir() + "/journal"
 	}
-	if spec.Lease == 0 {
-		spec.Lease = 2 * time.Second
-	}
 	c := &child{e: e, spec: spec}
 	c.start()
 	return c
@@ -263,7 +260,7 @@ func TestKillBetweenTheStepsOfACommand(t *testing.T) {
 		id string
 	}
 	steps := make([]step, len(cases))
-	for i, c := range cases { // they wait for leases, most of the time: all at once
+	for i, c := range cases { // they wait for hints, most of the time: all at once
 		e := start(t)
 		steps[i] = step{env: e, id: e.enqueue(doing(c.do)).ID}
 		steps[i].child = e.child(childSpec{Point: c.point, Hit: c.hit})
@@ -271,6 +268,7 @@ func TestKillBetweenTheStepsOfACommand(t *testing.T) {
 	for i := range steps {
 		p := steps[i].child
 		p.awaitKilled()
+		steps[i].endLease(steps[i].id)
 		p.spec.Point = ""
 		p.start()
 	}
@@ -340,6 +338,7 @@ func TestHandlerThatAlwaysKillsItsProcessEnds(t *testing.T) {
 			p := e.child(childSpec{})
 			for range c.lives {
 				p.awaitKilled()
+				e.endLease(id)
 				p.start()
 			}
 			beside := e.enqueue(doing("ok"))
@@ -362,6 +361,14 @@ func TestHandlerThatAlwaysKillsItsProcessEnds(t *testing.T) {
 				t.Errorf("replayed: %+v", got)
 			}
 		})
+	}
+}
+
+// endLease ends the lease of a process that was killed. A short one would also end while its process stands still, and count an attempt.
+func (e *env) endLease(id string) {
+	e.t.Helper()
+	if err := e.EndLease(e.t.Context(), id); err != nil {
+		e.t.Fatal(err)
 	}
 }
 

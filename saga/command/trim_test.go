@@ -86,14 +86,23 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	e.run("view", v.Run)
 	succeeded := func() (ids []string) { return all(t, v, command.Filter{Status: command.StatusSucceeded}, 200) }
 	meshtest.Await(t, "all commands to succeed", func() bool { return len(succeeded()) == n })
-	first := e.get(command.CommandID("refund-0"))
+	// They run side by side, and are trimmed in the order in which they ended.
+	revisions := make([]uint64, n)
+	for i := range revisions {
+		var err error
+		if _, revisions[i], err = e.Get(t.Context(), command.CommandID(fmt.Sprintf("refund-%d", i))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	oldest, latest := slices.Index(revisions, slices.Min(revisions)), slices.Index(revisions, slices.Max(revisions))
+	first := e.get(command.CommandID(large(oldest).IdempotencyKey))
 
 	e.resize(1) // as an earlier release left it
 	full := e.used()
 	e.run("sweeper", command.Sweeper{Mesh: e.m, Interval: 10 * time.Millisecond, Logger: e.log}.Run)
 	meshtest.Await(t, "room", func() bool { return e.used() < full/2 })
-	left := e.get(first.ID)
-	if left.Digest == "" || left.Payload != nil || left.Attempts != nil {
+	left := e.await(first.ID, "trimmed", func(c *command.Command) bool { return c.Digest != "" }) // others of its page may be faster
+	if left.Payload != nil || left.Attempts != nil {
 		t.Fatalf("the oldest is whole: %+v", left)
 	}
 	var known struct{ ID, Status string } // to programs of the first release
@@ -102,22 +111,22 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	} else if len(msg.Data) > 200 {
 		t.Errorf("%d bytes are left: %s", len(msg.Data), msg.Data)
 	}
-	if last := e.get(command.CommandID(fmt.Sprintf("refund-%d", n-1))); len(last.Payload) != len(payload) || len(last.Attempts) != 1 {
+	if last := e.get(command.CommandID(fmt.Sprintf("refund-%d", latest))); len(last.Payload) != len(payload) || len(last.Attempts) != 1 {
 		t.Errorf("the latest is not whole any more: %+v", last)
 	}
 	if left.Status != first.Status || left.Consumer != first.Consumer || left.Type != first.Type || left.AggregateID != first.AggregateID ||
 		!left.CreatedAt.Equal(first.CreatedAt) || left.ExpiresAt.Sub(first.ExpiresAt).Abs() > 2*time.Second {
 		t.Errorf("%+v\nis left of %+v", left, first)
 	}
-	again, err := e.Enqueue(t.Context(), large(0))
-	other := large(0)
+	again, err := e.Enqueue(t.Context(), large(oldest))
+	other := large(oldest)
 	other.Payload = []byte("1")
 	differs, otherErr := e.Enqueue(t.Context(), other)
 	if err != nil || otherErr != nil || !again.Existed || again.Differs || !differs.Existed || !differs.Differs {
 		t.Errorf("a repeat: %+v, %v; another one under its key: %+v, %v", again, err, differs, otherErr)
 	}
 	meshtest.Await(t, "the view to know the oldest by its key alone", func() bool {
-		page, next, _, err := v.List(command.Filter{IdempotencyKey: "refund-0"}, 1, "")
+		page, next, _, err := v.List(command.Filter{IdempotencyKey: first.IdempotencyKey}, 1, "")
 		listed := succeeded()
 		return err == nil && len(page) == 1 && next == "" && page[0].ID == first.ID && page[0].Status == first.Status && page[0].CreatedAt.Equal(first.CreatedAt) &&
 			!slices.Contains(listed, first.ID) && len(listed) > 0 && len(listed) < n

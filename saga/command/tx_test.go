@@ -156,9 +156,9 @@ func TestBridgeIsIdempotent(t *testing.T) {
 	other.Payload = []byte(`{"cents": 1}`)
 	e.enqueueTx(db, other)
 	db.AwaitStatus(earlier.ID, outbox.StatusDispatched)
-	if !strings.Contains(p.logged(), "a command written in a transaction reuses another command's key") {
-		t.Errorf("nothing is said of a key with another payload: %s", p.logged())
-	}
+	meshtest.Await(t, "a warning of the key with another payload", func() bool { // it comes through a pipe
+		return strings.Contains(p.logged(), "a command written in a transaction reuses another command's key")
+	})
 	if _, now, err := e.Get(t.Context(), earlier.ID); err != nil || now != revision {
 		t.Errorf("the earlier command was written again: %v", err)
 	}

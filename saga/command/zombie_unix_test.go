@@ -18,16 +18,16 @@ func TestProcessThatWasStoppedOverItsLeaseWritesNothing(t *testing.T) {
 	e := start(t)
 	id := e.enqueue(doing("wait")).ID
 	p := e.child(childSpec{Lease: 2 * time.Second})
-	meshtest.Await(t, "the handler to run", func() bool { return p.noted("start", id) == 1 })
+	meshtest.Await(t, "the handler to run", func() bool { return p.noted("start", id) > 0 })
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	zombie := e.get(id)
+	zombie := e.get(id) // a stall may have cost it a lease before
 	_, stop := e.execute(quick(), command.OnRaw("payment", "payment.refund", nothing))
 	done := e.awaitStatus(id, command.StatusSucceeded)
 	stop()
 	_, revision, err := e.Get(t.Context(), id)
-	if err != nil || done.Epoch <= zombie.Epoch || done.RetryCount != 1 || done.Attempts[0].ErrorCode != command.CodeClaimExpired {
+	if err != nil || done.Epoch <= zombie.Epoch || done.RetryCount != zombie.RetryCount+1 || done.Attempts[zombie.RetryCount].ErrorCode != command.CodeClaimExpired {
 		t.Errorf("%+v, %v", done, err)
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
