@@ -270,8 +270,11 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 		return s.raw("GET", base+"/audit", "", []string{"Authorization: Bearer " + text}).status
 	}
 	token, text, err := tokens.Create(t.Context(), "short", []string{"outbox:audit:view"}, time.Hour)
-	if err != nil || works(text) != 200 {
-		t.Fatal(token, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.awaitToken(token.ID); works(text) != 200 {
+		t.Fatal(token)
 	}
 	parts := strings.Split(text, "_")
 	for _, wrong := range []string{"", "mesh", parts[0] + "_" + parts[1], "mesh_zzzzzzzzzz_" + parts[2], parts[0] + "_" + parts[1] + "_" + strings.Repeat("A", 26), text + "_", strings.ToLower(text)} {
@@ -288,8 +291,11 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 		return err == nil && slices.ContainsFunc(list, func(x admin.Token) bool { return x.ID == token.ID && !x.LastUsedAt.IsZero() })
 	})
 	other, kept, err := tokens.Create(t.Context(), "other", []string{"*"}, 0)
-	if err != nil || works(kept) != 200 {
-		t.Fatal(other, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.awaitToken(other.ID); works(kept) != 200 {
+		t.Fatal(other)
 	}
 	if _, err := tokens.Revoke(t.Context(), other.ID); err != nil {
 		t.Fatal(err)
@@ -395,7 +401,7 @@ func TestPostgresAwayIsNamedAndComesBack(t *testing.T) {
 	t.Cleanup(pool.Close)
 	s := serve(t, env, func(c *admin.Config) { c.DB, c.RequestTimeout = pool, 3*time.Second })
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	command, _ := s.enqueue("k")
+	command, _ := serve(t, env).enqueue("k") // by a server whose requests have time
 	works := func() bool {
 		return s.ask("GET", base+"/events", "").status == 200 && s.ask("GET", base+"/events/"+id, "").status == 200
 	}

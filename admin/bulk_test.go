@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
@@ -56,8 +57,13 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 		ids = append(ids, uuid.NewString())
 	}
 	list, _ := json.Marshal(append(ids, ids...))
+	began := time.Now()
 	p := as[client.BatchPreview](s, token, "POST", "/events/skip-batch", `{"dryRun":true,"ids":`+string(list)+`}`, 200)
-	if p.Total != 2500 || p.Examined != 2500 || p.RefusedCount != 2500 || p.Count != 0 || len(p.Refused) != 1000 {
+	examined := 2500
+	if time.Since(began) >= admin.PreviewLookFor { // it may have run out of time, and says how far it got
+		examined = min(p.Examined, examined)
+	}
+	if p.Total != 2500 || p.Examined != examined || p.RefusedCount != examined || p.Count != 2500-examined || len(p.Refused) != min(examined, 1000) {
 		t.Errorf("of 2,500 unknown ids, each given twice: total %d, examined %d, refused %d, count %d", p.Total, p.Examined, p.RefusedCount, p.Count)
 	}
 
@@ -104,6 +110,7 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 
 	slow := as[client.Job](s, token, "POST", "/events/dispatch-batch", `{}`, 403)
 	_ = slow
+	release := s.admin.Service.Jobs.HoldPaced() // or it ends within a second, perhaps before the pause
 	slow = as[client.Job](s, token, "POST", "/events/skip-batch", `{"filter":{"consumer":"orders"},"perSecond":1}`, 202)
 	if j := as[client.Job](s, token, "POST", "/jobs/"+slow.Id+"/pause", `{}`, 200); j.State != client.JobStatePaused {
 		t.Errorf("job %+v", j)
@@ -111,6 +118,7 @@ func TestJobTakesThePreviewedSet(t *testing.T) {
 	if j := as[client.Job](s, token, "POST", "/jobs/"+slow.Id+"/resume", `{}`, 200); j.State != client.JobStateRunning {
 		t.Errorf("job %+v", j)
 	}
+	release()
 	s.awaitJob(token, slow.Id, ended)
 }
 
@@ -231,7 +239,7 @@ func TestEventIsShownAsItsSubscriptionHasIt(t *testing.T) {
 	sub := panicking("orders")
 	sub.MaxRetries = 300
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-	env.Handle(sub)
+	_, stop := env.Handle(sub)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
 	meshtest.Await(t, "the event to be shown with 300 retries", func() bool {
@@ -242,6 +250,7 @@ func TestEventIsShownAsItsSubscriptionHasIt(t *testing.T) {
 	if d.MaxRetries != 300 || len(d.Attempts) != 1 || d.Attempts[0].ErrorMessage != "panic: no such order" || !strings.HasPrefix(d.Attempts[0].Stack, "goroutine ") {
 		t.Errorf("event %+v", d)
 	}
+	stop() // the retry after an operator's word may come at once, and count too
 	// An operator's word counts as one failure of 300.
 	failed := as[client.EventDetail](s, s.token, "POST", "/events/"+id+"/fail", `{}`, 200)
 	if !slices.ContainsFunc(failed.Records, func(r client.FailureRecord) bool { return r.MaxRetries == 300 && !r.Exhausted && r.RetryCount == 2 }) {

@@ -113,7 +113,15 @@ func TestOverview(t *testing.T) {
 	env = meshtest.On(t, env.Pool, nc)
 	s := serve(t, env, func(c *admin.Config) { c.ConsoleURL = "https://shop.example.com" })
 	overview := func() client.Overview { return answer[client.Overview](t, s.ask("GET", base+"/overview", "")) }
-	if o := overview(); o.State != "ok" || o.Verdict != "Everything works." || len(o.Causes) != 0 || len(o.Servers) != 2 {
+	// A server that is slow counts as away until the next look.
+	answered := func(headers ...string) (o client.Overview) {
+		meshtest.Await(t, "both servers to answer", func() bool {
+			o = answer[client.Overview](t, s.ask("GET", base+"/overview", "", headers...))
+			return o.State != "away"
+		})
+		return o
+	}
+	if o := answered(); o.State != "ok" || o.Verdict != "Everything works." || len(o.Causes) != 0 || len(o.Servers) != 2 {
 		t.Errorf("of an empty mesh: %+v", o)
 	}
 	meshtest.Await(t, "the outbox to be registered", func() bool {
@@ -128,12 +136,16 @@ func TestOverview(t *testing.T) {
 		o := overview()
 		return o.State == "attention" && o.Verdict == "One thing needs a person." && o.Causes[0].Count == 2 && o.Causes[0].NeedsPerson && o.Causes[0].Consumer == "orders"
 	})
-	sub := answer[client.Subscription](t, s.ask("GET", base+"/subscriptions/orders", ""))
+	var sub client.Subscription
+	meshtest.Await(t, "the process to have registered", func() bool {
+		sub = answer[client.Subscription](t, s.ask("GET", base+"/subscriptions/orders", ""))
+		return sub.Processes > 0
+	})
 	if sub.Processes != 1 || sub.EventTypes[0] != mesh.AnyType || len(sub.Versions) != 1 {
 		t.Errorf("the subscription is %+v", sub)
 	}
 	viewer := s.newToken("viewer", "outbox:saga:view")
-	if o := answer[client.Overview](t, s.ask("GET", base+"/overview", "", "Authorization: Bearer "+viewer)); len(o.Causes) != 0 || len(o.Withheld) != 5 {
+	if o := answered("Authorization: Bearer " + viewer); len(o.Causes) != 0 || len(o.Withheld) != 5 {
 		t.Errorf("who may see sagas alone sees %+v", o)
 	}
 
@@ -206,7 +218,7 @@ func TestCausesAreFailureGroups(t *testing.T) {
 				found++
 			}
 			g, known := groups[c.Error]
-			if c.Code != client.EventsFailing || !known {
+			if c.Code != client.EventsFailing || !known || c.Count < g.Total { // the overview may be older than the groups
 				continue
 			}
 			found++

@@ -53,3 +53,26 @@ func (a *Admin) NoteRefusal(ctx context.Context, e client.AuditEntry) (addresses
 
 // LookAtEndpoints does now what an admin server does every 15 seconds.
 func (a *Admin) LookAtEndpoints(ctx context.Context) { _ = (&endpointTaps{a.service, a.log}).look(ctx) }
+
+// Knows reports whether the watch has brought a token.
+func (t *Tokens) Knows(id string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.known[id] != nil
+}
+
+// HoldPaced keeps jobs that have a pace from their next step until release is called. Call it before there is such a job.
+func (j *Jobs) HoldPaced() (release func()) {
+	held, sleep := make(chan struct{}), j.sleep
+	j.sleep = func(ctx context.Context, d time.Duration) {
+		select {
+		case <-held:
+		case <-ctx.Done():
+		}
+		sleep(ctx, d)
+	}
+	return func() { close(held) }
+}
+
+// PreviewLookFor is how long a preview examines its targets.
+const PreviewLookFor = previewLookFor

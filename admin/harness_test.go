@@ -65,11 +65,18 @@ func serve(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *serv
 
 func (s *server) newToken(name string, permissions ...string) string {
 	s.t.Helper()
-	_, text, err := s.admin.Service.Tokens.Create(s.t.Context(), name, permissions, 0)
+	token, text, err := s.admin.Service.Tokens.Create(s.t.Context(), name, permissions, 0)
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	s.awaitToken(token.ID)
 	return text
+}
+
+// awaitToken waits until the server has a token in memory. Before that it is looked up, and refused if the lookup is slow or one of many.
+func (s *server) awaitToken(id string) {
+	s.t.Helper()
+	meshtest.Await(s.t, "the token to be known", func() bool { return s.admin.Service.Tokens.Knows(id) })
 }
 
 type reply struct {

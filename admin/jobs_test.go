@@ -49,6 +49,14 @@ func init() {
 		if err != nil {
 			return err
 		}
+		// It never gets to the end of its job, however late it is killed.
+		steps, sleep := 0, a.Service.Jobs.sleep
+		a.Service.Jobs.sleep = func(ctx context.Context, d time.Duration) {
+			if steps++; steps > 6 {
+				<-ctx.Done()
+			}
+			sleep(ctx, d)
+		}
 		return a.Service.Jobs.Run(context.Background())
 	}()
 	fmt.Fprintln(os.Stderr, err)
@@ -306,12 +314,13 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	if j, err := cancel(replayEvents(t, s, all).Id); err != nil || j.State != api.JobStateCancelled || j.FinishedAt.IsZero() || j.Done != 0 {
 		t.Errorf("a job that waits: %+v, %v", j, err)
 	}
-	// Time stands still where the job would sleep: it is asked for how long.
+	// The job does not sleep: it is asked until when it would.
+	began := time.Now()
 	var longest atomic.Int64
 	halt, halted := make(chan struct{}), make(chan struct{})
 	steps := 0
 	s.Jobs.sleep = func(_ context.Context, d time.Duration) {
-		longest.Store(max(longest.Load(), int64(d)))
+		longest.Store(max(longest.Load(), int64(time.Since(began)+d)))
 		if steps++; steps == 40 {
 			close(halted)
 			<-halt
@@ -332,7 +341,7 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	if rest := env.Count(outbox.StatusFailed); rest != 60-got.Done {
 		t.Errorf("%d are left, %d were done", rest, got.Done)
 	}
-	if d := time.Duration(longest.Load()); d < 10*time.Second {
+	if d := time.Duration(longest.Load()); d < 38*time.Second {
 		t.Errorf("39 events at 1 per second had waited for %s", d)
 	}
 	if _, err := cancel(job.Id); problemOf(err).Status != 409 || problemOf(err).CurrentStatus != "cancelled" {

@@ -289,9 +289,10 @@ func TestIfMatchRefusesWhatHasChanged(t *testing.T) {
 	d := openDesk(t, env)
 	env.Relay(outbox.RelayConfig{})
 	w := newWorker()
-	env.Handle(w.on("orders"))
+	_, stop := env.Handle(w.on("orders"))
 	id := env.Write(about("orders", "down"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
+	stop() // or the retry that follows the operator's word moves the row on
 	_, before := d.event(id)
 	if status, _, body := d.ask("POST", base+"/events/"+id+"/fail", `{}`, "If-Match", before); status != 200 {
 		t.Fatalf("fail at the version seen: %d %s", status, body)

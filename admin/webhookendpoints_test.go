@@ -109,11 +109,15 @@ func TestWebhookEndpoints(t *testing.T) {
 	order := about("orders", "O-1")
 	order.Type = "order.created"
 	id := env.Write(order)[0].Row.ID
-	meshtest.Await(t, "the customer to have the event", func() bool { return c.count(id) == 1 })
+	// A request is logged after its answer, and the next one must not overtake it.
+	delivered := func(times int) bool {
+		return c.count(id) == times && len(decode[client.WebhookAttemptPage](t, ask("GET", path+"/deliveries", "").body).Items) == times
+	}
+	meshtest.Await(t, "the customer to have the event", func() bool { return delivered(1) })
 	if r := ask("POST", path+"/redeliver", `{"eventId":"`+id+`","reason":"they lost it"}`); r.status != 200 {
 		t.Errorf("redeliver: %s", r)
 	}
-	meshtest.Await(t, "the customer to have it again", func() bool { return c.count(id) == 2 })
+	meshtest.Await(t, "the customer to have it again", func() bool { return delivered(2) })
 	if r := ask("POST", path+"/redeliver", `{"eventId":"0198f0a0-0000-7000-8000-000000000000"}`); !r.is(404, "not_found") {
 		t.Errorf("redeliver of nothing: %s", r)
 	}

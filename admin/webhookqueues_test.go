@@ -149,10 +149,11 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	acme, globex, m := newCustomer(t), newCustomer(t), s.admin.Service.Mesh
 	runQueues(t, env, m, 0)
-	_, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
+	stored, token, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.awaitToken(stored.ID)
 	const hooks = "/webhook-endpoints"
 	bearer, from := "Authorization: Bearer "+token, `"from":"2020-01-01T00:00:00Z"`
 	own := as[client.WebhookEndpoint](s, s.token, "POST", hooks, acme.endpoint(`,"tenant":"acme","maxRetries":1,"headers":{"X-Key":"s3cr3t"}`), 201)

@@ -199,11 +199,12 @@ func TestStoreThatWasSetBack(t *testing.T) {
 	f := on(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	spoil := func(change func() error) {
 		t.Helper()
+		before := nc.Stats().Reconnects // the client may notice the loss late
 		server.Kill()
 		if err := errors.Join(change(), server.Restart(t.Context())); err != nil {
 			t.Fatal(err)
 		}
-		meshtest.Await(t, "the connection to be back", nc.IsConnected)
+		meshtest.Await(t, "the connection to be back", func() bool { return nc.Stats().Reconnects > before && nc.IsConnected() })
 	}
 	leaked, kept := f.token("leaked"), f.endpoint("kept")
 	earlier := filepath.Join(t.TempDir(), "earlier")

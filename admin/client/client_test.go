@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/freeport"
 )
 
 // wire is a network and what stands in it, as they go wrong: it gives the n-th request the n-th answer, and the last from then on.
@@ -132,8 +133,7 @@ func TestNoAnswerOfTheAPIIsSaidAsSuch(t *testing.T) {
 	html := newWire(t, says(http.StatusOK, "text/html", "<html>\x1b[2J"))
 	elsewhere := newWire(t, says(http.StatusOK, "application/json", record))
 	redirects := newWire(t, http.RedirectHandler(elsewhere.url, http.StatusTemporaryRedirect).ServeHTTP)
-	dead := httptest.NewServer(nil)
-	dead.Close()
+	dead := fmt.Sprint("http://127.0.0.1:", freeport.Take()) // the port of a closed server may go to another one
 	hangs := newWire(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	for name, tc := range map[string]struct {
 		url, code string
@@ -142,7 +142,7 @@ func TestNoAnswerOfTheAPIIsSaidAsSuch(t *testing.T) {
 	}{
 		"html":     {html.url, "", client.ErrForeign, time.Minute},
 		"redirect": {redirects.url, "", client.ErrForeign, time.Minute},
-		"nothing":  {dead.URL, client.CodeUnavailable, nil, time.Minute},
+		"nothing":  {dead, client.CodeUnavailable, nil, time.Minute},
 		"silence":  {hangs.url, client.CodeTimeout, context.DeadlineExceeded, 300 * time.Millisecond},
 	} {
 		_, err := skip(t, client.Config{URL: tc.url, Token: "s3cret", Timeout: tc.timeout})

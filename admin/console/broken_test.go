@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -26,12 +27,16 @@ func TestServerFailsAndComesBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	var gate sync.RWMutex // holds requests back
 	var mood atomic.Value
 	mood.Store("")
 	calm := make(chan struct{}, 1000)
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch mood.Load() {
+		gate.RLock()
+		now := mood.Load()
+		gate.RUnlock()
+		switch now {
 		case "broken":
 			http.Error(w, "<h1>Bad gateway</h1>", http.StatusBadGateway)
 			return
@@ -55,8 +60,12 @@ func TestServerFailsAndComesBack(t *testing.T) {
 		mood.Store(m)
 		b.sees("What you see is")
 		b.sees("O-70001")
-		mood.Store("")
-		b.press("Try again")
+		func() {
+			gate.Lock() // an answer to the page's own next question would take the button away
+			defer gate.Unlock()
+			mood.Store("")
+			b.press("Try again")
+		}()
 		b.gone("What you see is")
 	}
 

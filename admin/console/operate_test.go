@@ -106,6 +106,7 @@ func TestTwoPeopleActOnOneEvent(t *testing.T) {
 	for _, b := range []*tab{ann, bob} {
 		b.open("/events/" + id)
 		b.press("Skip…")
+		b.await("the dialog to take the focus", func() bool { return eval[bool](b, `document.activeElement.id === 'act-why'`) })
 		b.keys("the customer has left")
 	}
 	ann.confirm("Skip")

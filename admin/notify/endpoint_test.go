@@ -39,6 +39,7 @@ func TestDisabledEndpointIsToldOfOnce(t *testing.T) {
 	for range 3 {
 		env.Write(meshtest.Event("webhook"))
 	}
+	env.AwaitCount(outbox.StatusFailed, 3) // a late 410 would disable it again once it is enabled
 	told := func(n int) {
 		t.Helper()
 		meshtest.Await(t, "the notifications", func() bool { return len(hook.of("default")) >= n })

@@ -71,6 +71,10 @@ func TestDiscardingATapsDeadLettersEndsItsIncident(t *testing.T) {
 	env.Handle(mesh.Tap("audit", mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("disk full"))
 	})))
+	meshtest.Await(t, "the tap", func() bool { // what was published before it began is not its own
+		list, err := m.Durables(ctx)
+		return err == nil && len(list) == 1
+	})
 	env.Relay(outbox.RelayConfig{})
 	env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 	meshtest.Await(t, "two dead letters", func() bool { return must(m.DeadLetterDepths(ctx))["audit"] == 2 })
