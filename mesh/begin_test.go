@@ -93,24 +93,26 @@ func TestRequestsForMessagesLiveLong(t *testing.T) {
 func TestDurableAtRestIsLookedAtMoreRarely(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	looks, err := e.js.Conn().SubscribeSync("$JS.API.CONSUMER.INFO." + e.EventsStream() + ".*")
-	if err != nil {
-		t.Fatal(err)
-	}
 	g := newGate()
 	defer close(g.open)
 	e.handleOn(e.mesh(often), orders(g.handle), mesh.OnRaw("stock", ordered, nothing))
 	e.publish(e.event("orders"))
 	receive(t, "the handler", g.started)
+	e.awaitPull("stock")
+	// Looks count only from here, where one durable works and the other rests.
+	looks, err := e.js.Conn().SubscribeSync("$JS.API.CONSUMER.INFO." + e.EventsStream() + ".*")
+	if err != nil {
+		t.Fatal(err)
+	}
 	n := map[string]int{}
-	for busy := "own_orders"; n[busy] < 40; {
+	for deadline := time.Now().Add(patience); (n["own_orders"] < 40 || n["own_stock"] < 2) && time.Now().Before(deadline); {
 		msg, err := looks.NextMsg(patience)
 		if err != nil {
 			t.Fatal(err)
 		}
 		n[strings.TrimPrefix(msg.Subject, "$JS.API.CONSUMER.INFO."+e.EventsStream()+".")]++
 	}
-	if rests := n["own_stock"]; rests < 2 || rests > 20 {
-		t.Errorf("%d looks at a durable at rest, while one that works had 40", rests)
+	if rests, busy := n["own_stock"], n["own_orders"]; rests < 2 || rests > busy/2 {
+		t.Errorf("%d looks at a durable at rest, while one that works had %d", rests, busy)
 	}
 }

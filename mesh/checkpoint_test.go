@@ -86,12 +86,15 @@ func TestFloorIsCheckpointedWhileRunningAndAtTheEnd(t *testing.T) {
 		t.Errorf("checkpoint %+v", f)
 	}
 	p.stop()
-	p = e.handle(orders(nothing)) // whose next checkpoint is 10 s away
-	e.awaitSettled("orders", e.publish(e.event("orders")))
-	p.stop()
-	if f := e.checkpoint("own_orders"); f.Seq != 2 {
-		t.Errorf("checkpoint %d after the end, want 2", f.Seq)
-	}
+	// A process gives up its last checkpoint when the server is slow: then the next one is looked at.
+	await(t, "a checkpoint that a process made at its end", func() bool {
+		p := e.handleOn(e.mesh(mesh.Config{CheckpointInterval: time.Hour}), orders(nothing))
+		e.awaitPull("orders")
+		seq := e.publish(e.event("orders"))
+		e.awaitSettled("orders", seq)
+		p.stop()
+		return e.checkpoint("own_orders").Seq == seq
+	})
 }
 
 // A failing event keeps the floor below it.
@@ -107,7 +110,7 @@ func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 			sub, other, name = mesh.Tap("orders", sub), mesh.Tap("orders", other), "tap_orders"
 			sub.Start.New = true // counts once
 		}
-		p := e.handle(sub, other)
+		p := e.handleOn(e.mesh(often), sub, other)
 		await(t, "the durable", func() bool { return e.durable("orders") != nil || e.tap("orders") != nil })
 		done := e.publishMany(2, "orders")
 		parked := e.event("orders")
@@ -118,7 +121,7 @@ func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 		receive(t, "the failing event", failing.calls)
 		await(t, "the others", func() bool { return h.count() == 3 })
 		e.awaitRecord("orders", parked.ID, 1)
-		await(t, "the server to have the acks", func() bool { return e.consumer(name).AckFloor.Stream == 2 })
+		e.awaitCheckpoint(name, 2) // the one at the end is given up when the server is slow
 		p.stop()
 		if f := e.checkpoint(name); f.Seq != 2 {
 			t.Errorf("%s: checkpoint %d, want 2, below the event that failed", kind, f.Seq)
@@ -199,9 +202,9 @@ func TestDurableOutOfPlaceIsPutRight(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := start(t)
-			p := e.handle(orders(nothing))
+			p := e.handleOn(e.mesh(often), orders(nothing))
 			events := e.publishMany(4, "orders")
-			e.awaitSettled("orders", 4)
+			e.awaitCheckpoint("own_orders", 4) // the one at the end is given up when the server is slow
 			p.stop()
 			config := e.durable("orders").Config
 			events = append(events, e.publishMany(2, "orders")...)

@@ -58,7 +58,8 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 			got[`jetmesh_subscription_ack_pending_messages{subscription="orders"}`] == 1 && got[`jetmesh_handlers_running{subscription="orders"}`] == 1 &&
 			got[`jetmesh_dead_letter_depth{subscription="orders"}`] == 1 && got[`jetmesh_dead_letter_oldest_age_seconds{subscription="orders"}`] > 0
 	})
-	promtest.Check(t, got, map[string]float64{
+	// A scrape is no snapshot: it may have read a counter before what it has awaited.
+	promtest.Await(t, p.Collector(), map[string]float64{
 		outcome(ordered, "failed"):      1,
 		outcome(ordered, "uncounted"):   0,
 		outcome(mesh.AnyType, "failed"): 0,
@@ -152,7 +153,9 @@ func TestScrapeGoesWithoutAServerThatIsAway(t *testing.T) {
 	p := e.handle(mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	e.publish(e.event("orders"))
 	const handled = `jetmesh_handler_outcomes_total{event_type="order.created",outcome="succeeded",subscription="orders"}`
-	await(t, "the event to be handled", func() bool { return promtest.Gather(t, p.Collector())[handled] == 1 })
+	promtest.Await(t, p.Collector(), map[string]float64{handled: 1})
+	// The slot is freed after the outcome is counted.
+	promtest.Await(t, p.Collector(), map[string]float64{`jetmesh_handlers_running{subscription="orders"}`: 0})
 	for _, c := range []struct {
 		name      string
 		away, end func() error
@@ -192,17 +195,20 @@ func TestDeadLettersThatMayNotBeReadAreCounted(t *testing.T) {
 	for range 3 {
 		e.publish(e.event("orders"))
 	}
-	await(t, "three dead letters", func() bool {
-		return promtest.Gather(t, p.Collector())[`jetmesh_dead_letter_depth{subscription="orders"}`] == 3
-	})
-	c := p.Collector()
-	for range 2 {
-		got := promtest.Gather(t, c)
-		promtest.Check(t, got, map[string]float64{`jetmesh_dead_letter_depth{subscription="orders"}`: 3, "jetmesh_mesh_up": 1})
-		if _, told := got[`jetmesh_dead_letter_oldest_age_seconds{subscription="orders"}`]; told {
-			t.Error("an age that nobody told")
+	// A scrape goes without what a slow server tells too late, and its collector remembers that.
+	await(t, "three dead letters in two scrapes of one collector", func() bool {
+		c := p.Collector()
+		for range 2 {
+			got := promtest.Gather(t, c)
+			if got[`jetmesh_dead_letter_depth{subscription="orders"}`] != 3 || got["jetmesh_mesh_up"] != 1 {
+				return false
+			}
+			if _, told := got[`jetmesh_dead_letter_oldest_age_seconds{subscription="orders"}`]; told {
+				t.Error("an age that nobody told")
+			}
 		}
-	}
+		return true
+	})
 }
 
 func TestThousandEventTypesMakeFewSeries(t *testing.T) {

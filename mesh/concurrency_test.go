@@ -130,31 +130,32 @@ func TestSingleHandlerKeepsTheOrderOfTheStream(t *testing.T) {
 //
 //test:race
 func TestHandlersLongerThanAckWaitRunOnce(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	g := newGate()
-	sub := orders(g.handle)
-	sub.Concurrency, sub.AckWait = 2, ackWait
-	e.handle(sub)
-	events := e.publishMany(8, "orders")
-	began := time.Now()
-	for range 2 {
-		receive(t, "the first handlers", g.started)
-	}
-	await(t, "three times AckWait to pass", func() bool { return time.Since(began) > 3*ackWait })
-	if len(g.started) > 0 {
-		t.Errorf("started again: %s", (<-g.started).ID)
-	}
-	close(g.open)
-	for _, ev := range events {
-		if o := e.awaitOutcome(ev.ID, 1); !o.Succeeded() || o.Attempt != 1 {
-			t.Errorf("outcome %+v", o)
+	// On fake time, since a stall of AckWait would bring a message again.
+	bubble(t, func(t *testing.T, e *env) {
+		g := newGate()
+		sub := orders(g.handle)
+		sub.Concurrency, sub.AckWait = 2, ackWait
+		e.handle(sub)
+		events := e.publishMany(8, "orders")
+		began := time.Now()
+		for range 2 {
+			receive(t, "the first handlers", g.started)
 		}
-	}
-	e.awaitSettled("orders", 8)
-	if n := len(g.started); n != 6 || len(e.allOutcomes()) != 8 {
-		t.Errorf("%d more calls and %d outcomes, want 6 and 8", n, len(e.allOutcomes()))
-	}
+		await(t, "three times AckWait to pass", func() bool { return time.Since(began) > 3*ackWait })
+		if len(g.started) > 0 {
+			t.Errorf("started again: %s", (<-g.started).ID)
+		}
+		close(g.open)
+		for _, ev := range events {
+			if o := e.awaitOutcome(ev.ID, 1); !o.Succeeded() || o.Attempt != 1 {
+				t.Errorf("outcome %+v", o)
+			}
+		}
+		e.awaitSettled("orders", 8)
+		if n := len(g.started); n != 6 || len(e.allOutcomes()) != 8 {
+			t.Errorf("%d more calls and %d outcomes, want 6 and 8", n, len(e.allOutcomes()))
+		}
+	})
 }
 
 // Nothing waits behind a failing event: it comes back when it is due.

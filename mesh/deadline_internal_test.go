@@ -40,7 +40,7 @@ func TestDeadlineIsAContextWithATimeout(t *testing.T) {
 					var cancel context.CancelFunc
 					child, cancel = context.WithCancel(d)
 					defer cancel()
-					if d.Err() != nil || child.Err() != nil || runtime.NumGoroutine() != before {
+					if d.Err() != nil || child.Err() != nil || runtime.NumGoroutine() > before { // those of earlier tests may still end
 						t.Errorf("%v, %v, %d goroutines more", d.Err(), child.Err(), runtime.NumGoroutine()-before)
 					}
 				}

@@ -23,10 +23,10 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	h, fn := script(errBoom, errors.New("bang"), nil)
+	began := time.Now() // before the process reads the server's clock, which it follows with a lag
 	p := e.handle(orders(fn))
 	ev := e.event("orders")
 	ev.IdempotencyKey = "orders:order:create:O-1"
-	began := time.Now()
 	seq := e.publish(ev)
 	e.awaitSettled("orders", seq)
 
@@ -343,8 +343,8 @@ func TestForeignMessageIsDeadLetteredAsMalformed(t *testing.T) {
 			t.Errorf("%s: the next event was not handled", c.name)
 		}
 	}
-	if all := e.messages(e.OutcomesStream(), 1); len(all) != h.count() {
-		t.Errorf("%d outcome messages, want %d", len(all), h.count())
+	if all := e.allOutcomes(); len(all) != h.count() {
+		t.Errorf("%d outcomes, want %d", len(all), h.count())
 	}
 }
 

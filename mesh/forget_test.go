@@ -71,7 +71,9 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 		if c.want.Records > 0 {
 			view.Forget(c.name)
 		}
-		if n := known(); n != c.left {
+		var n int
+		await(t, "the view to be fresh", func() bool { n = known(); return n >= 0 })
+		if n != c.left {
 			t.Errorf("%d: the view knows %d failures, want %d", i, n, c.left)
 		}
 		failures, err := e.js.Stream(t.Context(), "KV_"+e.FailuresBucket())

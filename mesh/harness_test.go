@@ -83,8 +83,9 @@ type env struct {
 
 	mu       sync.Mutex
 	outcomes []instanceOutcome
-	working  map[string]int // how often an event was said to be worked on
-	read     uint64         // messages of the outcomes stream
+	working  map[string]int  // how often an event was said to be worked on
+	read     uint64          // messages of the outcomes stream
+	batches  map[string]bool // that were read
 }
 
 type instanceOutcome struct {
@@ -369,6 +370,13 @@ func (e *env) allOutcomes() []instanceOutcome {
 	defer e.mu.Unlock()
 	for _, msg := range e.messages(e.OutcomesStream(), e.read+1) {
 		e.read = msg.Sequence
+		if e.batches[string(msg.Data)] {
+			continue // a process stores a batch again when the server's answer is late
+		}
+		if e.batches == nil {
+			e.batches = map[string]bool{}
+		}
+		e.batches[string(msg.Data)] = true
 		b, err := mesh.ParseOutcomes(msg.Data)
 		if err != nil {
 			e.t.Fatal(err)
@@ -455,24 +463,26 @@ func (e *env) takeAndHandBack(subscription string, n int) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	taken := 0
+	var taken []jetstream.Msg
 	await(e.t, fmt.Sprintf("%d messages", n), func() bool {
-		batch, err := c.Fetch(n-taken, jetstream.FetchMaxWait(patience))
+		batch, err := c.Fetch(n-len(taken), jetstream.FetchMaxWait(patience))
 		if err != nil {
 			e.t.Fatal(err)
 		}
 		for msg := range batch.Messages() {
-			if err := msg.Nak(); err != nil {
-				e.t.Fatal(err)
-			}
-			taken++
+			taken = append(taken, msg)
 		}
 		// A durable that was made a moment ago may not listen yet.
 		if err := batch.Error(); err != nil && !errors.Is(err, nats.ErrNoResponders) {
-			e.t.Fatalf("took %d messages of %d: %v", taken, n, err)
+			e.t.Fatalf("took %d messages of %d: %v", len(taken), n, err)
 		}
-		return taken == n
+		return len(taken) == n
 	})
+	for _, msg := range taken { // only now, or one could come again in the place of another
+		if err := msg.Nak(); err != nil {
+			e.t.Fatal(err)
+		}
+	}
 	if err := e.js.Conn().Flush(); err != nil {
 		e.t.Fatal(err)
 	}

@@ -80,60 +80,62 @@ func TestHandlerThatIgnoresItsTimeoutIsGivenUpAndOthersGoOn(t *testing.T) {
 // Only so many goroutines are lost to handlers that never return; then the subscription stands
 // still here, and other processes take its events.
 func TestMoreHungHandlersThanAreTolerated(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	_, succeed := script()
-	fn, started, release := hung(t, succeed)
-	short := func(s *mesh.Subscription) { s.AckWait = ackWait }
-	sub := with(orders(fn), short)
-	sub.Concurrency, sub.Timeout, sub.Backoff = 1, time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-	sick := e.handle(sub)
-	left := map[string]bool{}
-	for _, ev := range e.publishBad(3) {
-		left[ev.ID] = true
-	}
-	for range 2 {
-		d := receive(t, "a hung handler", started)
-		if o := e.awaitOutcome(d.ID, 1); o.Code != mesh.CodeTimeout {
-			t.Errorf("outcome %+v", o)
+	// On fake time, since a stall of AckWait would bring a message again.
+	bubble(t, func(t *testing.T, e *env) {
+		_, succeed := script()
+		fn, started, release := hung(t, succeed)
+		short := func(s *mesh.Subscription) { s.AckWait = ackWait }
+		sub := with(orders(fn), short)
+		sub.Concurrency, sub.Timeout, sub.Backoff = 1, time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+		sick := e.handle(sub)
+		left := map[string]bool{}
+		for _, ev := range e.publishBad(3) {
+			left[ev.ID] = true
 		}
-		delete(left, d.ID)
-	}
-	h, fine := script()
-	well := e.handle(with(orders(fine), short))
-	if d := receive(t, "the third event", h.calls); !left[d.ID] || d.Attempt != 1 {
-		t.Errorf("event %s, attempt %d", d.ID, d.Attempt)
-	}
-	if len(started) > 0 {
-		t.Error("a third handler was started here")
-	}
-	well.stop()
-	sick.stop() // does not wait for handlers that were given up
-	release()
+		for range 2 {
+			d := receive(t, "a hung handler", started)
+			if o := e.awaitOutcome(d.ID, 1); o.Code != mesh.CodeTimeout {
+				t.Errorf("outcome %+v", o)
+			}
+			delete(left, d.ID)
+		}
+		h, fine := script()
+		well := e.handle(with(orders(fine), short))
+		if d := receive(t, "the third event", h.calls); !left[d.ID] || d.Attempt != 1 {
+			t.Errorf("event %s, attempt %d", d.ID, d.Attempt)
+		}
+		if len(started) > 0 {
+			t.Error("a third handler was started here")
+		}
+		well.stop()
+		sick.stop() // does not wait for handlers that were given up
+		release()
+	})
 }
 
 // A process whose handlers are stuck, but not yet over their timeout, keeps nothing from
 // others that it only fetched ahead.
 func TestMessageThatWaitsForASlotGoesToAnotherProcess(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	_, succeed := script()
-	fn, started, release := hung(t, succeed)
-	sub := orders(fn)
-	sub.Concurrency, sub.AckWait = 1, ackWait
-	e.handle(sub)
-	e.publishBad(1)
-	receive(t, "the hung handler", started)
-	ev := e.event("orders")
-	e.publish(ev)
-	await(t, "the next event to be fetched ahead", func() bool { return e.durable("orders").NumAckPending == 2 })
-	h, fine := script()
-	other := orders(fine)
-	other.Concurrency, other.AckWait = 1, ackWait
-	e.handle(other)
-	if d := receive(t, "the event at the other process", h.calls); d.ID != ev.ID || d.Attempt != 1 {
-		t.Errorf("event %s, attempt %d", d.ID, d.Attempt)
-	}
-	e.awaitOutcome(ev.ID, 1)
-	release()
+	// On fake time, since a stall of AckWait would bring a message again.
+	bubble(t, func(t *testing.T, e *env) {
+		_, succeed := script()
+		fn, started, release := hung(t, succeed)
+		sub := orders(fn)
+		sub.Concurrency, sub.AckWait = 1, ackWait
+		e.handle(sub)
+		e.publishBad(1)
+		receive(t, "the hung handler", started)
+		ev := e.event("orders")
+		e.publish(ev)
+		await(t, "the next event to be fetched ahead", func() bool { return e.durable("orders").NumAckPending == 2 })
+		h, fine := script()
+		other := orders(fine)
+		other.Concurrency, other.AckWait = 1, ackWait
+		e.handle(other)
+		if d := receive(t, "the event at the other process", h.calls); d.ID != ev.ID || d.Attempt != 1 {
+			t.Errorf("event %s, attempt %d", d.ID, d.Attempt)
+		}
+		e.awaitOutcome(ev.ID, 1)
+		release()
+	})
 }

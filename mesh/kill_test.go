@@ -32,6 +32,7 @@ func TestKillsInTheHandlerAreNoAttempts(t *testing.T) {
 	if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount != 0 || r.Starts != 0 || len(r.Attempts) != 1 {
 		t.Errorf("record %+v", r)
 	}
+	p.awaitCalls(ev, 4) // they are read from a pipe
 	if n := p.callsOf(ev); n != 4 || len(e.outcomesOf(ev.ID)) != 1 {
 		t.Errorf("%d calls and %d outcomes, want 4 and 1", n, len(e.outcomesOf(ev.ID)))
 	}
@@ -160,6 +161,7 @@ func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 				r.Exhausted != c.dead || r.Status == mesh.RecordDispatched == c.dead {
 				t.Errorf("record %+v", r)
 			}
+			p.awaitCalls(ev, c.calls) // they are read from a pipe
 			if n := p.callsOf(ev); n != c.calls {
 				t.Errorf("%d calls, want %d", n, c.calls)
 			}
@@ -174,14 +176,14 @@ func TestKillBetweenTheStepsOfADelivery(t *testing.T) {
 func TestStopInARedeliveredEventsHandlerCountsNothing(t *testing.T) {
 	t.Parallel()
 	e := start(t)
-	quick := func(s *mesh.Subscription) { s.AckWait = ackWait }
-	e.bind(with(orders(nothing), quick))
+	patiently := func(s *mesh.Subscription) { s.AckWait = time.Hour } // what comes back in this test was handed back
+	e.bind(with(orders(nothing), patiently))
 	events := []mesh.Event{e.doing("wait"), e.doing("succeed late"), e.doing("hang")}
 	for _, ev := range events {
 		e.publish(ev)
 	}
 	e.takeAndHandBack("orders", len(events))
-	p := e.service(settings{Concurrency: len(events), Drain: time.Millisecond})
+	p := e.service(settings{Concurrency: len(events), Drain: time.Millisecond, AckWait: time.Hour})
 	for _, ev := range events {
 		p.awaitCalls(ev, 1)
 		if r := e.record("orders", ev.ID); r == nil || r.Starts != 1 {
@@ -198,7 +200,7 @@ func TestStopInARedeliveredEventsHandlerCountsNothing(t *testing.T) {
 		}
 	}
 	h, fn := script()
-	e.handle(with(orders(fn), quick))
+	e.handle(with(orders(fn), patiently))
 	e.awaitSettled("orders", uint64(len(events)))
 	for _, ev := range events {
 		if o := e.awaitFinal(ev.ID); !o.Succeeded() || o.Attempt != 1 || o.RetryCount != 0 || len(h.of(ev.ID)) != 1 {

@@ -213,6 +213,7 @@ func TestExhaustedHeadLetsItsFollowersGoOn(t *testing.T) {
 		return nil
 	}))
 	sub.MaxRetries, sub.Backoff = 4, mesh.Backoff{Base: soon, Cap: soon}
+	sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
 	e.bind(sub)
 	head = e.eventOf("o")
 	follower := e.eventOf("o")
@@ -233,6 +234,7 @@ func TestNoFollowerRunsBesideAHandlerThatWasGivenUp(t *testing.T) {
 	fn, started, release := hung(t, succeed)
 	sub := inOrder(r.around(fn))
 	sub.Timeout, sub.MaxRetries = 100*time.Millisecond, mesh.NoRetries
+	sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
 	e.handle(sub)
 	bad := e.publishBad(2)
 	if o := e.awaitOutcome(bad[0].ID, 1); o.Code != mesh.CodeTimeout || !o.Exhausted {
@@ -267,6 +269,7 @@ func TestOrderedSubscriptionIsHandedOverInGoodOrder(t *testing.T) {
 		return nil
 	}))
 	sub.AckWait, sub.Backoff = time.Hour, mesh.Backoff{Base: 100 * time.Millisecond, Cap: 100 * time.Millisecond}
+	sub.MaxRetries = 1000 // the head would use up the default in half a second
 	one := e.handle(sub)
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
 	var events []mesh.Event
@@ -289,54 +292,55 @@ func TestOrderedSubscriptionIsHandedOverInGoodOrder(t *testing.T) {
 
 // What somebody else took from the durable comes before its followers all the same.
 func TestFollowersOfAMessageThatWentElsewhereWaitForIt(t *testing.T) {
-	t.Parallel()
-	e := start(t)
-	r := newRuns()
-	sub := inOrder(r.around(succeed))
-	e.bind(sub)
-	first := e.eventOf("o")
-	e.publish(first)
-	c, err := e.js.Consumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Next(); err != nil { // and says nothing about it any more
-		t.Fatal(err)
-	}
-	second := e.eventOf("o")
-	e.publish(second)
-	e.handle(sub)
-	await(t, "both", func() bool { return len(r.of("o")) == 2 })
-	third := e.eventOf("o")
-	e.publish(third)
-	await(t, "the third", func() bool { return len(r.of("o")) == 3 })
-	if want := ids([]mesh.Event{first, second, third}); !slices.Equal(r.of("o"), want) {
-		t.Errorf("handled %v, want %v", r.of("o"), want)
-	}
-	// The same while the process works.
-	stolen := make(chan int, 1)
-	go func() {
-		n := 0
-		if batch, err := c.Fetch(3, jetstream.FetchMaxWait(patience)); err == nil {
-			for range batch.Messages() {
-				n++
-			}
+	// On fake time, since a stall of AckWait would bring a message again.
+	bubble(t, func(t *testing.T, e *env) {
+		r := newRuns()
+		sub := inOrder(r.around(succeed))
+		e.bind(sub)
+		first := e.eventOf("o")
+		e.publish(first)
+		c, err := e.js.Consumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"))
+		if err != nil {
+			t.Fatal(err)
 		}
-		stolen <- n
-	}()
-	await(t, "the thief to wait", func() bool { return e.durable("orders").NumWaiting == 2 })
-	var more []mesh.Event
-	for range 100 {
-		more = append(more, e.eventOf("stolen"))
-		e.publish(more[len(more)-1])
-	}
-	if n := receive(t, "three messages to be stolen", stolen); n != 3 {
-		t.Fatalf("%d messages were stolen, want 3", n)
-	}
-	await(t, "all of them", func() bool { return len(r.of("stolen")) == len(more) })
-	if !slices.Equal(r.of("stolen"), ids(more)) {
-		t.Errorf("handled %v, want %v", r.of("stolen"), ids(more))
-	}
+		if _, err := c.Next(); err != nil { // and says nothing about it any more
+			t.Fatal(err)
+		}
+		second := e.eventOf("o")
+		e.publish(second)
+		e.handle(sub)
+		await(t, "both", func() bool { return len(r.of("o")) == 2 })
+		third := e.eventOf("o")
+		e.publish(third)
+		await(t, "the third", func() bool { return len(r.of("o")) == 3 })
+		if want := ids([]mesh.Event{first, second, third}); !slices.Equal(r.of("o"), want) {
+			t.Errorf("handled %v, want %v", r.of("o"), want)
+		}
+		// The same while the process works.
+		stolen := make(chan int, 1)
+		go func() {
+			n := 0
+			if batch, err := c.Fetch(3, jetstream.FetchMaxWait(patience)); err == nil {
+				for range batch.Messages() {
+					n++
+				}
+			}
+			stolen <- n
+		}()
+		await(t, "the thief to wait", func() bool { return e.durable("orders").NumWaiting == 2 })
+		var more []mesh.Event
+		for range 100 {
+			more = append(more, e.eventOf("stolen"))
+			e.publish(more[len(more)-1])
+		}
+		if n := receive(t, "three messages to be stolen", stolen); n != 3 {
+			t.Fatalf("%d messages were stolen, want 3", n)
+		}
+		await(t, "all of them", func() bool { return len(r.of("stolen")) == len(more) })
+		if !slices.Equal(r.of("stolen"), ids(more)) {
+			t.Errorf("handled %v, want %v", r.of("stolen"), ids(more))
+		}
+	})
 }
 
 func TestSettingAndDurableMustAgreeAboutOrder(t *testing.T) {
@@ -437,6 +441,7 @@ func TestHeadThatIsLostWithItsStreamDoesNotFreeItsFollowers(t *testing.T) {
 		return nil
 	}))
 	sub.AckWait, sub.Backoff = ackWait, mesh.Backoff{Base: 300 * time.Millisecond, Cap: 300 * time.Millisecond}
+	sub.MaxRetries = 1000 // the head would use up the default in a second or two
 	e.handle(sub)
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
 	head, follower, other := e.eventOf("o"), e.eventOf("o"), e.eventOf("other")

@@ -78,36 +78,37 @@ func TestEventWithoutASourceIsAckedWithoutAnOutcome(t *testing.T) {
 
 //test:race
 func TestNothingIsAnsweredBeforeItsOutcomeIsStored(t *testing.T) {
-	t.Parallel()
-	e := startWith(t, natsd.Config{}, mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 64 << 10})
-	e.fill(e.OutcomeSubject("junk"))
-	h, succeed := script()
-	_, fail := script(mesh.Permanent(errBoom))
-	sub := orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		if d.AggregateID == "bad" {
-			return fail(ctx, d)
+	// On fake time, since a stall of AckWait would bring a message again.
+	bubbleWith(t, natsd.Config{}, mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 64 << 10}, func(t *testing.T, e *env) {
+		e.fill(e.OutcomeSubject("junk"))
+		h, succeed := script()
+		_, fail := script(mesh.Permanent(errBoom))
+		sub := orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+			if d.AggregateID == "bad" {
+				return fail(ctx, d)
+			}
+			return succeed(ctx, d)
+		})
+		sub.AckWait = ackWait
+		e.handle(sub)
+		events := append(e.publishMany(10, "orders"), e.publishBad(2)...)
+		began := time.Now()
+		await(t, "the handlers, and twice AckWait", func() bool { return h.count() == 10 && time.Since(began) > 2*ackWait })
+		if c := e.durable("orders"); c.AckFloor.Stream != 0 || c.NumAckPending != 12 {
+			t.Errorf("answered up to %d, %d unanswered", c.AckFloor.Stream, c.NumAckPending)
 		}
-		return succeed(ctx, d)
+		e.empty(e.OutcomesStream())
+		e.mu.Lock()
+		e.read = 0
+		e.mu.Unlock()
+		for _, ev := range events {
+			e.awaitFinal(ev.ID)
+		}
+		e.awaitSettled("orders", 12)
+		if n := h.count(); n != 10 || len(e.allOutcomes()) != 12 {
+			t.Errorf("%d calls and %d outcomes, want 10 and 12", n, len(e.allOutcomes()))
+		}
 	})
-	sub.AckWait = ackWait
-	e.handle(sub)
-	events := append(e.publishMany(10, "orders"), e.publishBad(2)...)
-	began := time.Now()
-	await(t, "the handlers, and twice AckWait", func() bool { return h.count() == 10 && time.Since(began) > 2*ackWait })
-	if c := e.durable("orders"); c.AckFloor.Stream != 0 || c.NumAckPending != 12 {
-		t.Errorf("answered up to %d, %d unanswered", c.AckFloor.Stream, c.NumAckPending)
-	}
-	e.empty(e.OutcomesStream())
-	e.mu.Lock()
-	e.read = 0
-	e.mu.Unlock()
-	for _, ev := range events {
-		e.awaitFinal(ev.ID)
-	}
-	e.awaitSettled("orders", 12)
-	if n := h.count(); n != 10 || len(e.allOutcomes()) != 12 {
-		t.Errorf("%d calls and %d outcomes, want 10 and 12", n, len(e.allOutcomes()))
-	}
 }
 
 // While outcomes cannot be stored, a process can still end: what it could not report is

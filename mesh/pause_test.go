@@ -22,10 +22,11 @@ func TestPauseHoldsDeliveriesUntilResumed(t *testing.T) {
 	}
 	first := e.handle(sub())
 	before := e.event("orders")
-	e.publish(before)
+	seq := e.publish(before)
 	if id := receive(t, "a delivery", got); id != before.ID {
 		t.Fatalf("delivered %s", id)
 	}
+	e.awaitSettled("orders", seq) // so that the checkpoint of the pause has it
 	op := e.mesh(mesh.Config{})
 	until := time.Now().Add(time.Hour)
 	s, err := op.PauseSubscription(t.Context(), "orders", until)

@@ -17,8 +17,7 @@ import (
 )
 
 // lossy is a server on which the user "deaf" acks in vain.
-func lossy(t *testing.T) *env {
-	t.Helper()
+func lossy(t *testing.T, test func(*testing.T, *env)) {
 	const config = `
 		jetstream { max_file_store: 1GB }
 		no_auth_user: all
@@ -26,13 +25,13 @@ func lossy(t *testing.T) *env {
 			{ user: all, password: p }
 			{ user: deaf, password: p, permissions: { publish: { allow: ">", deny: "$JS.ACK.>" } } }
 		] }`
-	return startWith(t, natsd.Config{ConfigText: []byte(config)}, small)
+	// On fake time, since a stall of AckWait would bring a message again.
+	bubbleWith(t, natsd.Config{ConfigText: []byte(config)}, small, test)
 }
 
 // An ack that is lost after the outcome was stored: the message comes back, the handler does
 // not run again.
 func TestLostAckRunsNoHandlerAgain(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		results []error
 		calls   int
@@ -41,40 +40,40 @@ func TestLostAckRunsNoHandlerAgain(t *testing.T) {
 		"closed":    {[]error{errBoom, nil}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			e := lossy(t)
-			short := func(s *mesh.Subscription) { s.AckWait = ackWait }
-			h, fn := script(c.results...)
-			refusals := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // else the client prints them
-			deaf := e.handleOn(e.mesh(mesh.Config{}, userInfo("deaf"), refusals), with(orders(fn), short))
-			ev := e.event("orders")
-			seq := e.publish(ev)
-			final := e.awaitFinal(ev.ID)
-			deaf.stop()
-			if h.count() != c.calls || e.durable("orders").NumAckPending != 1 {
-				t.Fatalf("%d calls, %d unanswered", h.count(), e.durable("orders").NumAckPending)
-			}
-			before, letters := e.record("orders", ev.ID), len(e.deadLetters())
+			lossy(t, func(t *testing.T, e *env) {
+				short := func(s *mesh.Subscription) { s.AckWait = ackWait }
+				h, fn := script(c.results...)
+				refusals := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // else the client prints them
+				deaf := e.handleOn(e.mesh(mesh.Config{}, userInfo("deaf"), refusals), with(orders(fn), short))
+				ev := e.event("orders")
+				seq := e.publish(ev)
+				final := e.awaitFinal(ev.ID)
+				deaf.stop()
+				if h.count() != c.calls || e.durable("orders").NumAckPending != 1 {
+					t.Fatalf("%d calls, %d unanswered", h.count(), e.durable("orders").NumAckPending)
+				}
+				before, letters := e.record("orders", ev.ID), len(e.deadLetters())
 
-			h, fn = script(errBoom)
-			e.handle(with(orders(fn), short))
-			e.awaitSettled("orders", seq)
-			if h.count() != 0 {
-				t.Errorf("%d calls after the outcome was stored", h.count())
-			}
-			if after := e.record("orders", ev.ID); after.RetryCount != before.RetryCount || after.Status != before.Status || !after.UpdatedAt.Equal(before.UpdatedAt) {
-				t.Errorf("record %+v, was %+v", after, before)
-			}
-			if n := len(e.deadLetters()); n != letters {
-				t.Errorf("%d dead letters, were %d", n, letters)
-			}
-			// The outcome is told again, since it may be what was lost.
-			all := e.outcomesOf(ev.ID)
-			last := all[len(all)-1]
-			if len(all) <= c.calls || last.Attempt != final.Attempt || last.Code != final.Code || last.Exhausted != final.Exhausted ||
-				last.RetryCount != final.RetryCount || !last.StartedAt.Equal(final.StartedAt) || last.Duration != final.Duration || last.Instance == final.Instance {
-				t.Errorf("outcome %+v, want that of %+v from another instance", last, final)
-			}
+				h, fn = script(errBoom)
+				e.handle(with(orders(fn), short))
+				e.awaitSettled("orders", seq)
+				if h.count() != 0 {
+					t.Errorf("%d calls after the outcome was stored", h.count())
+				}
+				if after := e.record("orders", ev.ID); after.RetryCount != before.RetryCount || after.Status != before.Status || !after.UpdatedAt.Equal(before.UpdatedAt) {
+					t.Errorf("record %+v, was %+v", after, before)
+				}
+				if n := len(e.deadLetters()); n != letters {
+					t.Errorf("%d dead letters, were %d", n, letters)
+				}
+				// The outcome is told again, since it may be what was lost.
+				all := e.outcomesOf(ev.ID)
+				last := all[len(all)-1]
+				if len(all) <= c.calls || last.Attempt != final.Attempt || last.Code != final.Code || last.Exhausted != final.Exhausted ||
+					last.RetryCount != final.RetryCount || !last.StartedAt.Equal(final.StartedAt) || last.Duration != final.Duration || last.Instance == final.Instance {
+					t.Errorf("outcome %+v, want that of %+v from another instance", last, final)
+				}
+			})
 		})
 	}
 }

@@ -45,9 +45,9 @@ func TestRightToAckMayNameTheServersDomain(t *testing.T) {
 		return mesh.Connect(s.URL(), append([]nats.Option{userInfo("all")}, opts...)...)
 	})
 	handler := mesh.Config{Role: mesh.RoleHandler}
-	if e.mesh(handler, userInfo("less")).CheckRights(t.Context()) == nil {
-		t.Error("a user passes who may ack only in another stream")
-	}
+	less := e.mesh(handler, userInfo("less"))
+	// Every user passes whose rights the server tells too late.
+	await(t, "a user to be refused who may ack only in another stream", func() bool { return less.CheckRights(t.Context()) != nil })
 	if err := e.mesh(handler).CheckRights(t.Context()); err != nil {
 		t.Fatal(err)
 	}

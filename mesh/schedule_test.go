@@ -15,11 +15,16 @@ import (
 // bubble runs a test on fake time, with a server of its own inside. Such tests are not
 // parallel: one bubble at a time, and no other server beside it.
 func bubble(t *testing.T, test func(*testing.T, *env)) {
+	bubbleWith(t, natsd.Config{}, small, test)
+}
+
+func bubbleWith(t *testing.T, cfg natsd.Config, topology mesh.Topology, test func(*testing.T, *env)) {
+	cfg.DontListen = true
 	emptyPools()
 	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
-		s := natstest.Run(t, natsd.Config{DontListen: true})
-		test(t, on(t, small, s.Conn))
+		s := natstest.Run(t, cfg)
+		test(t, on(t, topology, s.Conn))
 	})
 }
 

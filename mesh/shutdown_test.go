@@ -75,19 +75,17 @@ func TestHandlerThatIsCutOffCountsNoAttempt(t *testing.T) {
 	e := start(t)
 	honours := newGate()
 	_, never := script()
-	ignores, _, release := hung(t, never)
+	ignores, ignoring, release := hung(t, never)
 	patiently := func(s *mesh.Subscription) { s.AckWait = time.Hour }
 	p := e.handleOn(e.mesh(mesh.Config{DrainTimeout: soon}), with(orders(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		honours.started <- d
 		if d.AggregateID == "bad" {
 			return ignores(ctx, d)
 		}
 		return honours.handle(ctx, d)
 	}), patiently))
 	events := append(e.publishMany(1, "orders"), e.publishBad(1)...)
-	for range events {
-		receive(t, "the handlers", honours.started)
-	}
+	receive(t, "the handler that honours its context", honours.started)
+	receive(t, "the handler that ignores it", ignoring)
 	p.cancel()
 	receive(t, "Run to end", p.done)
 	h, fn := script()

@@ -183,7 +183,10 @@ func TestSubscriptionGetsOtherConsumers(t *testing.T) {
 				}
 				p := e.handle(taking("orders")...)
 				e.awaitRecord("audit", events[2].ID, 1)
-				await(t, "the others", func() bool { return h.count() == 2 })
+				await(t, "the server to have the acks of the others", func() bool {
+					s, err := m.Subscription(t.Context(), "audit")
+					return h.count() == 2 && err == nil && s.Durable != nil && s.Durable.Pending == 0 && s.Durable.AckPending == 1
+				})
 				p.stop()
 				if name[:8] == "the same" {
 				} else if err := e.runError(taking(c.consumers...)...); !strings.Contains(err.Error(), "jetmesh subs filter audit --consumers "+strings.Join(slices.Sorted(slices.Values(c.consumers)), ",")) {

@@ -141,6 +141,7 @@ func TestTapsRecordComesBeforeItsAnswer(t *testing.T) {
 			s := steps[i]
 			s.t = t
 			s.awaitTap("hooks", s.seq)
+			s.p.awaitCalls(s.ev, c.calls) // they are read from a pipe
 			r := s.record("hooks", s.ev.ID)
 			if r == nil || r.Exhausted != c.dead || (r.Status == mesh.RecordDispatched) == c.dead || s.p.callsOf(s.ev) != c.calls {
 				t.Errorf("%d calls, record %+v", s.p.callsOf(s.ev), r)

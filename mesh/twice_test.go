@@ -14,7 +14,6 @@ import (
 //
 //test:race
 func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
-	t.Parallel()
 	for name, c := range map[string]struct {
 		first, second error
 		retryCount    int
@@ -25,59 +24,60 @@ func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
 		"the second run gives up": {nil, mesh.Permanent(errBoom), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			e := start(t)
-			run := func(result error) (started, end chan struct{}, p *process) {
-				started, end = make(chan struct{}, 10), make(chan struct{})
-				sub := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error {
-					started <- struct{}{}
-					<-end
-					return result
-				})
-				sub.Concurrency, sub.AckWait, sub.Backoff = 1, ackWait, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-				return started, end, e.handle(sub)
-			}
-			signs, err := e.js.Conn().SubscribeSync("$JS.ACK.>")
-			if err != nil {
-				t.Fatal(err)
-			}
-			started, end, first := run(c.first)
-			ev := e.event("orders")
-			seq := e.publish(ev)
-			receive(t, "the first run", started)
-			sign, err := signs.NextMsg(patience)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := first.Conn().ForceReconnect(); err != nil {
-				t.Fatal(err)
-			}
-			await(t, "the first process to be back", func() bool { return first.Conn().IsConnected() && first.Conn().Stats().Reconnects == 1 })
-			startedAgain, endAgain, _ := run(c.second)
-			if err := e.js.Conn().Publish(sign.Subject, []byte("-NAK")); err != nil {
-				t.Fatal(err)
-			}
-			receive(t, "the second run", startedAgain)
+			// On fake time, since a stall of AckWait would bring a message again.
+			bubble(t, func(t *testing.T, e *env) {
+				run := func(result error) (started, end chan struct{}, p *process) {
+					started, end = make(chan struct{}, 10), make(chan struct{})
+					sub := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error {
+						started <- struct{}{}
+						<-end
+						return result
+					})
+					sub.Concurrency, sub.AckWait, sub.Backoff = 1, ackWait, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+					return started, end, e.handle(sub)
+				}
+				signs, err := e.js.Conn().SubscribeSync("$JS.ACK.>")
+				if err != nil {
+					t.Fatal(err)
+				}
+				started, end, first := run(c.first)
+				ev := e.event("orders")
+				seq := e.publish(ev)
+				receive(t, "the first run", started)
+				sign, err := signs.NextMsg(patience)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if err := first.Conn().ForceReconnect(); err != nil {
+					t.Fatal(err)
+				}
+				await(t, "the first process to be back", func() bool { return first.Conn().IsConnected() && first.Conn().Stats().Reconnects == 1 })
+				startedAgain, endAgain, _ := run(c.second)
+				if err := e.js.Conn().Publish(sign.Subject, []byte("-NAK")); err != nil {
+					t.Fatal(err)
+				}
+				receive(t, "the second run", startedAgain)
 
-			close(endAgain)
-			e.awaitOutcome(ev.ID, 1)
-			close(end)
-			var success instanceOutcome
-			await(t, "a success", func() bool {
-				all := e.outcomesOf(ev.ID)
-				success = all[len(all)-1]
-				return success.Succeeded()
+				close(endAgain)
+				e.awaitOutcome(ev.ID, 1)
+				close(end)
+				var success instanceOutcome
+				await(t, "a success", func() bool {
+					all := e.outcomesOf(ev.ID)
+					success = all[len(all)-1]
+					return success.Succeeded()
+				})
+				if success.RetryCount != c.retryCount || success.Attempt != c.retryCount+1 {
+					t.Errorf("outcome %+v", success)
+				}
+				e.awaitSettled("orders", seq)
+				if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount != c.retryCount {
+					t.Errorf("record %+v", r)
+				}
+				if len(started)+len(startedAgain) > 0 {
+					t.Error("a third run")
+				}
 			})
-			if success.RetryCount != c.retryCount || success.Attempt != c.retryCount+1 {
-				t.Errorf("outcome %+v", success)
-			}
-			e.awaitSettled("orders", seq)
-			if r := e.record("orders", ev.ID); r.Status != mesh.RecordDispatched || r.RetryCount != c.retryCount {
-				t.Errorf("record %+v", r)
-			}
-			if len(started)+len(startedAgain) > 0 {
-				t.Error("a third run")
-			}
 		})
 	}
 }

@@ -46,13 +46,13 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 	t.Cleanup(func() { cancel(); <-ended })
 	await(t, "the view to be fresh", func() bool { _, fresh := view.Summarize(mesh.RecordFilter{}); return !fresh.Stale })
 	publish(4, "dead")
-	await(t, "the summary", func() bool {
-		groups, _ := view.Summarize(mesh.RecordFilter{})
-		return len(groups) == 1 && groups[0].Total == 7
+	await(t, "a fresh summary", func() bool {
+		groups, fresh := view.Summarize(mesh.RecordFilter{})
+		return len(groups) == 1 && groups[0].Total == 7 && !fresh.Stale
 	})
-	groups, fresh := view.Summarize(mesh.RecordFilter{})
-	if g := groups[0]; g.Retryable != 3 || g.Exhausted != 4 || g.Consumer != "orders" || g.Status != mesh.RecordFailed || g.LastUpdatedAt.IsZero() || fresh.Stale {
-		t.Errorf("%+v %+v", g, fresh)
+	groups, _ := view.Summarize(mesh.RecordFilter{})
+	if g := groups[0]; g.Retryable != 3 || g.Exhausted != 4 || g.Consumer != "orders" || g.Status != mesh.RecordFailed || g.LastUpdatedAt.IsZero() {
+		t.Errorf("%+v", g)
 	}
 	if groups, _ := view.Summarize(mesh.RecordFilter{AggregateID: "alive"}); len(groups) != 1 || groups[0].Total != 3 {
 		t.Errorf("%+v", groups)

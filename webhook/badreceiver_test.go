@@ -42,28 +42,24 @@ func rawServer(t *testing.T, http bool, serve func(net.Conn)) string {
 }
 
 func serveOn(t *testing.T, l net.Listener, serve func(net.Conn)) string {
-	var wg sync.WaitGroup
-	var mu sync.Mutex
+	var accepting, wg sync.WaitGroup
 	var open []net.Conn
-	wg.Go(func() {
+	accepting.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			mu.Lock()
 			open = append(open, conn)
-			mu.Unlock()
 			wg.Go(func() { defer conn.Close(); serve(conn) })
 		}
 	})
 	t.Cleanup(func() {
 		l.Close()
-		mu.Lock()
+		accepting.Wait() // a connection that is accepted just now must be closed too
 		for _, conn := range open {
 			conn.Close()
 		}
-		mu.Unlock()
 		wg.Wait()
 	})
 	return l.Addr().String()

@@ -39,7 +39,8 @@ func TestReceiverIsLeftAloneWhenItAsks(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(webhook.Subscription(webhook.Config{Endpoint: endpoint(r.URL), Backoff: quick}))
 	first := env.Write(meshtest.Event("webhook"))[0].Row.ID
-	env.AwaitStatus(first, outbox.StatusFailed)
+	// Its status is failed only during the pause.
+	meshtest.Await(t, "the first event to fail", func() bool { row, _ := env.Row(first); return row.RetryCount > 0 })
 	var others []string
 	for range 5 {
 		others = append(others, env.Write(meshtest.Event("webhook"))[0].Row.ID)

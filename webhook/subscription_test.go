@@ -297,6 +297,7 @@ func TestEndpointThatHangsDelaysNoOther(t *testing.T) {
 	for _, id := range ids {
 		env.AwaitStatus(id, outbox.StatusDispatched)
 	}
+	meshtest.Await(t, "requests to hang", func() bool { return len(hanging.all()) >= 2 })
 	if n := len(hanging.all()); n != 2 {
 		t.Errorf("%d requests hang, want 2", n)
 	}

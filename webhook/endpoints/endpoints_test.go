@@ -194,14 +194,18 @@ func TestGoneEndpointIsDisabledAndItsAttemptsAreListed(t *testing.T) {
 	e := f.create(endpoints.Endpoint{Name: "gone", Settings: settings(r.URL + "/hooks?token=s3cr3t-t0ken")})
 	stop := f.run()
 	sent := f.write("order.created")
-	meshtest.Await(t, "the first event", func() bool { return r.has(sent) })
+	log := endpoints.Attempts{Mesh: f.m}
+	// An attempt is noted after its answer, so the next one could overtake it.
+	meshtest.Await(t, "the first attempt to be listed", func() bool {
+		list, err := log.List(t.Context(), e.ID, 10, 0)
+		return err == nil && len(list) > 0 && r.has(sent)
+	})
 	r.set(http.StatusGone, secret)
 	refused := f.write("order.created")
 	meshtest.Await(t, "the endpoint to be disabled", func() bool {
 		st, err := f.states.Get(t.Context(), endpoints.SubscriptionOf(e.ID), endpoints.StateKey)
 		return err == nil && st.Disabled && strings.Contains(st.Reason, "410")
 	})
-	log := endpoints.Attempts{Mesh: f.m}
 	var list []endpoints.Attempt
 	meshtest.Await(t, "two attempts to be listed", func() (ok bool) {
 		var err error

@@ -3,6 +3,7 @@ package endpoints
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"jetmesh/mesh"
 )
@@ -26,7 +27,8 @@ func TestTransformations(t *testing.T) {
 		var body []byte
 		transform, err := compile(expression)
 		if err == nil {
-			body, err = transform(t.Context(), &event)
+			// On fake time, since a transformation has only a second.
+			synctest.Test(t, func(t *testing.T) { body, err = transform(t.Context(), &event) })
 		}
 		got := string(body)
 		if err != nil {

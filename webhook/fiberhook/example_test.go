@@ -19,7 +19,7 @@ func Example() {
 		fmt.Printf("%s: %s\n", c.Get("Webhook-Event-Type"), c.Body())
 		return nil
 	})
-	answer, err := app.Test(httptest.NewRequest("POST", "/hooks", strings.NewReader(`{"total":12}`)))
+	answer, err := app.Test(httptest.NewRequest("POST", "/hooks", strings.NewReader(`{"total":12}`)), -1) // no timeout
 	if err != nil {
 		log.Fatal(err)
 	}
