@@ -23,7 +23,7 @@ type answer struct {
 func TestEachPublishIsAnsweredOnce(t *testing.T) {
 	t.Parallel()
 	server, nc := natstest.Start(t)
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 	if err := nc.FlushTimeout(time.Minute); err != nil { // the publishes use another connection
 		t.Fatal(err)
 	}
-	own, err := nats.Connect(server.URL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1))
+	own, err := nats.Connect(server.URL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1), nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,9 +54,17 @@ func began(t *testing.T, env *meshtest.Env) (stop func()) {
 	if _, err := outbox.DefaultSchema.AdoptCopy(t.Context(), env.Pool); err != nil {
 		t.Fatal(err)
 	}
-	r, stop := env.Relay(outbox.RelayConfig{})
+	r, stopRelay := env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to work", func() bool { return r.Stats().Active })
-	return stop
+	js, durable := relayJetStream(t, env.NC), mesh.Names{}.OutcomesDurable(scan[string](t, env, sourceID))
+	meshtest.Await(t, "it to pull outcomes, by which an adoption knows of it", func() bool {
+		info, err := js.ConsumerInfo("MESH_OUTCOMES", durable)
+		return err == nil && info.NumWaiting > 0
+	})
+	return func() {
+		stopRelay()
+		gaveBack(t, env) // a copy with a lease in it counts as incomplete
+	}
 }
 
 // runOut ends the lease of a relay that has lost it.
@@ -91,8 +99,9 @@ func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 			awaitAcked(t, original, "orders", 4)
 			stopHandler()
 			former := scan[string](t, original, sourceID)
-			if n := waiting(t, m, former); n != 1 {
-				t.Fatalf("%d outcomes wait", n)
+			stored := waiting(t, m, former) // an outcome whose ack is slow is stored again
+			if stored == 0 {
+				t.Fatal("no outcome waits")
 			}
 
 			env := original.Copy()
@@ -102,7 +111,7 @@ func TestAdoptedOutboxGoesOnAsItsOriginal(t *testing.T) {
 			if relayFirst {
 				began(t, env)
 				env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
-				if row, _ := env.Row(flying); row.Status != outbox.StatusDispatching || waiting(t, m, former) != 1 {
+				if row, _ := env.Row(flying); row.Status != outbox.StatusDispatching || waiting(t, m, former) != stored {
 					t.Errorf("a copy took the outcomes of its original: %+v", row)
 				}
 				if row := env.AwaitStatus(env.Write(keyed("first"))[0].Row.ID, outbox.StatusSkipped); row.DuplicateOf != purged {

@@ -42,10 +42,7 @@ func byBatches(t *testing.T, env *meshtest.Env) *outbox.Relay {
 // checkPlaces makes sure that rows name the place of their message, and every event has one.
 func checkPlaces(t *testing.T, env *meshtest.Env, want int) (inBatches int) {
 	t.Helper()
-	js, err := jetstream.New(env.NC)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := patientJetStream(t, env.NC)
 	rows, err := env.Pool.Query(t.Context(), `select id::text, stream_seq from mesh.outbox`)
 	if err != nil {
 		t.Fatal(err)
@@ -95,10 +92,7 @@ func TestBacklogGoesByAtomicBatches(t *testing.T) {
 	away()
 	stop()
 	written := env.Write(all[1:]...)
-	js, err := jetstream.New(env.NC)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := patientJetStream(t, env.NC)
 	known := written[700].Row
 	var source string
 	if err := env.Pool.QueryRow(t.Context(), `select source_id::text from mesh.meta`).Scan(&source); err != nil {

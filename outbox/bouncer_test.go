@@ -81,7 +81,7 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 		if _, err := outbox.Write(ctx, tx, meshtest.Event("bills")); err != nil {
 			return err
 		}
-		if runs.Add(1)%10 == 0 {
+		if runs.Add(1)%10 == 0 && d.Attempt == 1 { // or one event may be the tenth until it is exhausted
 			return errors.New("the tenth")
 		}
 		return nil

@@ -197,10 +197,7 @@ func (c *clusterChain) check(t *testing.T) {
 // each reads a whole stream.
 func (c *clusterChain) each(t *testing.T, stream string, do func(jetstream.Msg)) {
 	t.Helper()
-	js, err := jetstream.New(c.NC)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := patientJetStream(t, c.NC)
 	s, err := js.Stream(t.Context(), stream)
 	if err != nil {
 		t.Fatal(err)

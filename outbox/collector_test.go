@@ -33,7 +33,7 @@ func labelled(name, label, value string) string {
 func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	r, _ := env.Relay(outbox.RelayConfig{})
+	r, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
 	s := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch d.AggregateID {
 		case "fails":
@@ -56,13 +56,10 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 		labelled("tracked_rows", "state", "pending"): 3, labelled("tracked_rows", "state", "failed"): 2,
 		metric("up"): 1, metric("lease_held"): 1, metric("lease_epoch"): 1,
 		metric("pending_events"): 3, metric("published_total"): 6, metric("publish_errors_total"): 0,
-		metric("settled_rows_total"): 6, metric("ignored_outcomes_total"): 0, metric("parked_total"): 0,
-		labelled("outcomes_total", "outcome", "dispatched"): 4,
-		labelled("outcomes_total", "outcome", "failed"):     1,
-		labelled("outcomes_total", "outcome", "exhausted"):  1,
-		labelled("tracked_rows", "state", "skipped"):        0,
-		labelled("duplicates_total", "kind", "own"):         0,
-		metric("exhausted_events"):                          1,
+		metric("settled_rows_total"): 6, metric("parked_total"): 0,
+		labelled("tracked_rows", "state", "skipped"): 0,
+		labelled("duplicates_total", "kind", "own"):  0,
+		metric("exhausted_events"):                   1,
 	})
 	for _, name := range []string{metric("oldest_unpublished_age_seconds"), metric("oldest_unsettled_age_seconds"), labelled("oldest_waiting_age_seconds", "waits_for", "owner")} {
 		if age := got[name]; age <= 0 || age > 600 {
@@ -70,6 +67,14 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 		}
 	}
 	promtest.Check(t, got, map[string]float64{labelled("oldest_waiting_age_seconds", "waits_for", "relay"): 0, labelled("oldest_waiting_age_seconds", "waits_for", "outcome"): 0})
+	// Outcomes whose ack is slow are stored again. Then they are counted again, and as ignored.
+	meshtest.Await(t, "the outcomes to be counted", func() bool {
+		got := promtest.Gather(t, r.Collector())
+		outcomes := func(kind string) float64 { return got[labelled("outcomes_total", "outcome", kind)] }
+		dispatched, failed, exhausted := outcomes("dispatched"), outcomes("failed"), outcomes("exhausted")
+		ignored, told := got[metric("ignored_outcomes_total")]
+		return told && dispatched >= 4 && failed >= 1 && exhausted >= 1 && dispatched+failed+exhausted == 6+ignored
+	})
 	problems, err := testutil.CollectAndLint(r.Collector())
 	if err != nil || len(problems) > 0 {
 		t.Errorf("lint: %v, %v", problems, err)
@@ -137,7 +142,16 @@ func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 	}
 	env.Write(events("orders", 100)...)
 	env.AwaitCount(outbox.StatusDispatched, 100)
-	got := promtest.Await(t, r.Collector(), map[string]float64{`jetmesh_stream_messages{schema="mesh",stream="MESH_EVENTS"}`: 100})
+	var got map[string]float64
+	meshtest.Await(t, "a scrape with all streams", func() bool { // one that runs out of time lacks the later ones
+		got = promtest.Gather(t, r.Collector())
+		for _, stream := range []string{"MESH_AUDIT", "MESH_DEAD", "KV_mesh-floors"} {
+			if _, told := got[`jetmesh_stream_messages{schema="mesh",stream="`+stream+`"}`]; !told {
+				return false
+			}
+		}
+		return got[`jetmesh_stream_messages{schema="mesh",stream="MESH_EVENTS"}`] == 100
+	})
 	stored := got[`jetmesh_stream_bytes{schema="mesh",stream="MESH_EVENTS"}`]
 	if stored < 100*100 {
 		t.Errorf("%v bytes", stored)
@@ -251,7 +265,7 @@ func TestMetricsTellWhoseDuplicatesWere(t *testing.T) {
 	if err := stream.DeleteMsg(t.Context(), byHand("gone")); err != nil {
 		t.Fatal(err)
 	}
-	r, _ := other.Relay(outbox.RelayConfig{})
+	r, _ := other.Relay(outbox.RelayConfig{Grace: longGrace})
 	var h sink
 	env.Handle(h.on("orders"))
 	env.Handle(h.on("mails"))
@@ -277,7 +291,7 @@ func TestScrapeGoesWithoutAPostgresThatIsAway(t *testing.T) {
 	pg := meshtest.NewPostgres(t)
 	_, nc := natstest.Start(t)
 	env := meshtest.On(t, pg.Pool, nc)
-	r, _ := env.Relay(outbox.RelayConfig{})
+	r, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
 	var h sink
 	env.Handle(h.on("orders"))
 	env.AwaitStatus(env.Write(keyed("a"))[0].Row.ID, outbox.StatusDispatched)

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"io/fs"
+	"sync"
 	"testing"
 	"testing/fstest"
 	"time"
@@ -162,6 +163,23 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 	}
 	l.release()
 	return l.before, nil
+}
+
+// Succeed applies a success to each event as a relay does, and does nothing else of its work.
+func Succeed(ctx context.Context, r *Relay, events []Written) error {
+	l, err := r.takeLease(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	batch, now := mesh.OutcomeBatch{Instance: r.m.Instance()}, time.Now()
+	for i, w := range events {
+		batch.Outcomes = append(batch.Outcomes, mesh.Outcome{EventID: w.Row.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
+	}
+	s := &session{Relay: r, lease: l}
+	p := &publisher{s: s}
+	p.room = sync.NewCond(&p.mu)
+	return (&settler{session: s, publisher: p, recovery: &recovery{session: s}}).applyOutcomes(ctx, []arrived{{batch: batch}}, settleRows)
 }
 
 // OpenReadConn takes the lease in one relay's database, and opens the read connection in the other's.

@@ -157,10 +157,10 @@ func TestEffectsThatAPromotedStandbyLacksAreHadAgain(t *testing.T) {
 			}
 			open()
 			if test.stopped {
-				meshtest.Await(t, "the handlers", func() bool {
-					return scan[int](t, p.Env, `select count(*) from effect`) == 15 && ran.count(ids["mail"][4]) > 0 && ran.count(ids["stock"][4]) > 0
-				})
-				awaitAcked(t, p.Env, "orders", 0)
+				meshtest.Await(t, "the handlers", func() bool { return scan[int](t, p.Env, `select count(*) from effect`) == 15 })
+				for _, consumer := range []string{"orders", "mail", "stock"} { // a failure without its record yet would be delivered again
+					awaitAcked(t, p.Env, consumer, 0)
+				}
 			} else {
 				p.AwaitCount(outbox.StatusDispatched, 20)
 				p.AwaitCount(outbox.StatusFailed, 5)

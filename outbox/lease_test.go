@@ -24,7 +24,8 @@ import (
 // takeOver is what another relay does, until the lease is given back.
 func takeOver(t *testing.T, env *meshtest.Env) (giveBack func()) {
 	t.Helper()
-	exec(t, env, `update mesh.meta set lease_holder = 'another', lease_epoch = lease_epoch + 1, lease_until = clock_timestamp() + interval '5 s'`)
+	lasts := (2 * leaseTime).Seconds() // the longest lease that is not void
+	exec(t, env, `update mesh.meta set lease_holder = 'another', lease_epoch = lease_epoch + 1, lease_until = clock_timestamp() + $1 * interval '1 s'`, lasts)
 	ctx := t.Context()
 	stop := make(chan struct{})
 	done := make(chan struct{})
@@ -38,7 +39,7 @@ func takeOver(t *testing.T, env *meshtest.Env) (giveBack func()) {
 				return
 			case <-time.After(time.Second):
 			}
-			_, _ = env.Pool.Exec(ctx, `update mesh.meta set lease_until = clock_timestamp() + interval '5 s' where lease_holder = 'another'`) // fails at the end of a failed test
+			_, _ = env.Pool.Exec(ctx, `update mesh.meta set lease_until = clock_timestamp() + $1 * interval '1 s' where lease_holder = 'another'`, lasts) // fails at the end of a failed test
 		}
 	}()
 	return func() {
@@ -46,6 +47,16 @@ func takeOver(t *testing.T, env *meshtest.Env) (giveBack func()) {
 		<-done
 		exec(t, env, `update mesh.meta set lease_holder = null, lease_until = null`)
 	}
+}
+
+// gaveBack reports whether a relay that has ended gave its lease back. It tries for a second only; if it has not, that is done here.
+func gaveBack(t *testing.T, env *meshtest.Env) bool {
+	t.Helper()
+	tag, err := env.Pool.Exec(t.Context(), `update mesh.meta set lease_holder = null, lease_until = null, relay_asleep = false where lease_holder is not null`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tag.RowsAffected() == 0
 }
 
 // A relay that was overtaken while it stood still changes no row, whatever it still has in its hands.

@@ -15,6 +15,9 @@ import (
 // leaseTime is longer than a relay stands still on a machine that is busy with other tests.
 const leaseTime = 15 * time.Second
 
+// longGrace is for tests that count publishes: with the default, a server that stands still gets some of them twice.
+const longGrace = time.Minute
+
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
 	onceChildMain()

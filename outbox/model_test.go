@@ -89,7 +89,7 @@ type history struct {
 
 func (h *history) startMesh() {
 	var err error
-	if h.runnerNC, err = nats.Connect(h.url, nats.SetCustomDialer(&h.losses)); err != nil {
+	if h.runnerNC, err = nats.Connect(h.url, nats.SetCustomDialer(&h.losses), nats.Timeout(meshtest.Patience)); err != nil {
 		h.t.Fatal(err)
 	}
 	m, err := mesh.New(h.runnerNC, mesh.Config{DrainTimeout: 20 * time.Millisecond, Logger: h.env.Log})

@@ -172,7 +172,7 @@ func TestStrandedEventsAreFoundAndCounted(t *testing.T) {
 	if s.count() != 7 {
 		t.Errorf("%d events were handled", s.count())
 	}
-	promtest.Check(t, promtest.Gather(t, relay.Collector()), map[string]float64{`jetmesh_outbox_stranded_total{schema="mesh"}`: 7})
+	promtest.Await(t, relay.Collector(), map[string]float64{`jetmesh_outbox_stranded_total{schema="mesh"}`: 7}) // counted after the rows' change
 }
 
 // Events that nobody owns wait where they were found, and doctor and metrics see them.

@@ -237,10 +237,10 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 				return nil
 			}))
 			if c.code == mesh.CodeTimeout {
-				sub.Timeout = 8 * time.Second // in which the replay must succeed
+				sub.Timeout = 8 * time.Second // in which it leaves its traces
 			}
 			sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour} // to look at it in peace
-			m, _ := env.Handle(sub)
+			m, stop := env.Handle(sub)
 			order := meshtest.Event(consumer)
 			order.IdempotencyKey = consumer
 			id := env.Write(order)[0].Row.ID
@@ -251,6 +251,12 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 			const traces = `select (select count(*) from effect where event = $1) + (select count(*) from mesh.inbox where event_id::text = $1) + (select count(*) from mesh.outbox where consumer = $2)`
 			if n := scan[int](t, env, traces, id, bills); n != 0 {
 				t.Errorf("%d traces of a run that failed", n)
+			}
+			if sub.Timeout != 0 { // the replay must succeed, however long it takes
+				stop()
+				failed.Store(true)
+				sub.Timeout = 0
+				env.Handle(sub)
 			}
 			if _, err := operator(env, m).Replay(t.Context(), id, outbox.Action{}); err != nil {
 				t.Fatal(err)

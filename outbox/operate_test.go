@@ -155,9 +155,10 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	env := meshtest.New(t)
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
 	var h switchable
-	release := make(chan struct{})
+	started, release := make(chan struct{}, 1), make(chan struct{})
 	sub := mesh.OnRaw("orders", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Generation == 0 {
+			started <- struct{}{}
 			<-release // still at it when the operator gives up on it
 		}
 		return h.handle(ctx, d)
@@ -165,6 +166,7 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	m, _ := env.Handle(sub)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatching)
+	<-started   // else the operator's word keeps it from running
 	stopRelay() // which may find it due at once
 	row, err := operator(env, m).Fail(t.Context(), id, outbox.Action{ErrorCode: "stuck", ErrorMessage: "it hangs"})
 	if err != nil || row.Status != outbox.StatusFailed || row.RetryCount != 1 || row.NextRetryAt == nil || row.ErrorCode != "stuck" {

@@ -88,7 +88,7 @@ func (w *serialWriter) writeAll(t *testing.T, n int64) {
 // stored are the numbers of each aggregate as they stand in the stream, each event's first message.
 func stored(t *testing.T, m *mesh.Mesh) map[string][]int64 {
 	t.Helper()
-	stream, err := m.JetStream().Stream(t.Context(), m.Names.EventsStream())
+	stream, err := patientJetStream(t, m.Conn()).Stream(t.Context(), m.Names.EventsStream())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,10 +33,7 @@ func fill(t *testing.T, env *meshtest.Env) (empty func()) {
 
 func eventsInfo(t *testing.T, nc *nats.Conn) *jetstream.StreamInfo {
 	t.Helper()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := patientJetStream(t, nc)
 	stream, err := js.Stream(t.Context(), "MESH_EVENTS")
 	if err != nil {
 		t.Fatal(err)
@@ -49,10 +46,7 @@ func limitEvents(t *testing.T, nc *nats.Conn, maxBytes int64) {
 	t.Helper()
 	cfg := eventsInfo(t, nc).Config
 	cfg.MaxBytes = maxBytes
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := patientJetStream(t, nc)
 	if _, err := js.UpdateStream(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +113,7 @@ func TestRefusedEventFailsAfterItsAttempts(t *testing.T) {
 	env := meshtest.New(t)
 	var s sink
 	m, _ := env.Handle(s.on("orders"))
-	relay, _ := env.Relay(outbox.RelayConfig{MaxAttempts: 3})
+	relay, _ := env.Relay(outbox.RelayConfig{MaxAttempts: 3, Grace: longGrace})
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	empty := fill(t, env)
 	waited := env.Write(meshtest.Event("orders"))[0].Row.ID
@@ -196,18 +190,22 @@ func TestEventThatIsSettledUnackedIsNotPublishedAgain(t *testing.T) {
 	env := meshtest.New(t)
 	var s sink
 	env.Handle(s.on("orders"))
-	relay, _ := env.Relay(outbox.RelayConfig{})
+	relay, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	empty := fill(t, env)
 	// As if the ack had been lost, and the outcome not.
-	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	row := env.Write(meshtest.Event("orders"))[0].Row
+	id := row.ID
 	meshtest.Await(t, "the publish to be refused", func() bool { return relay.Stats().Retried > 0 })
 	settle(t, env, "x", mesh.Outcome{EventID: id, Attempt: 1})
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	settle(t, env, "x", mesh.Outcome{EventID: id, Attempt: 1}) // after which the first has been dealt with
 	meshtest.Await(t, "the outcome to be ignored", func() bool { return relay.Stats().Ignored > 0 })
+	// A repetition that began before the outcome may still be on its way. The sweep passes the row when the relay has dropped it.
+	meshtest.Await(t, "the relay to drop the event", func() bool { return scan[bool](t, env, `select relay_low > $1 from mesh.meta`, row.Seq) })
 	empty()
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	meshtest.Await(t, "the ack, which its outcome may overtake", func() bool { return relay.Stats().Published >= 2 })
 	if s.has(id) || relay.Stats().Published != 2 {
 		t.Errorf("published again: %+v", relay.Stats())
 	}
@@ -254,6 +252,12 @@ func TestStopDoesNotWaitForNATSThatHangs(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatching, 1000)
 }
 
+// acked counts a relay's publishes. One that was acked too late is repeated, and is a duplicate then.
+func acked(relay *outbox.Relay) int64 {
+	s := relay.Stats()
+	return s.Published + s.Duplicates
+}
+
 //test:race
 func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
 	t.Parallel()
@@ -280,7 +284,7 @@ func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
 		own(t, env, "orders")
 		stranger := lock(t, env, env.Write(events("orders", 300)...)[0].Row.ID)
 		relay, stop := env.Relay(outbox.RelayConfig{})
-		meshtest.Await(t, "the publishes", func() bool { return relay.Stats().Published == 300 })
+		meshtest.Await(t, "the publishes", func() bool { return acked(relay) >= 300 })
 		stop()
 		rollback(t, stranger)
 		if n := env.Count(outbox.StatusDispatching); n != 299 {
@@ -399,7 +403,7 @@ func TestLateBulkTransactionIsReadInPortions(t *testing.T) {
 	if err := late.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "the late rows to be published", func() bool { return relay.Stats().Published == 81 })
+	meshtest.Await(t, "the late rows to be published", func() bool { return acked(relay) >= 81 })
 	if n := growth(); n > mostGrowth {
 		t.Errorf("the heap grew by %d MB", n>>20)
 	}

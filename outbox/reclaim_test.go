@@ -53,7 +53,7 @@ func (s *store) spoil(t *testing.T, change func() error) {
 	}
 }
 
-// claimTimeout is short, and longer than an outcome is on its way on a busy machine.
+// claimTimeout is short. A relay that has it is replaced before handlers run: it would take a slow outcome for a lost one.
 const claimTimeout = 5 * time.Second
 
 func (s *store) wipe() error { return os.RemoveAll(s.dir) }
@@ -207,7 +207,7 @@ func TestLostEndOfTheStreamComesBackFromTheRows(t *testing.T) {
 func TestAckedWithoutAnOutcomeIsDeliveredToItsOwnerAgain(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	relay, _ := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
+	relay, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
 	published(t, env, "orders", 5)
 	js := relayJetStream(t, env.NC)
 	sub, err := js.PullSubscribe("", "own_orders", nats.Bind("MESH_EVENTS", "own_orders"))
@@ -226,6 +226,9 @@ func TestAckedWithoutAnOutcomeIsDeliveredToItsOwnerAgain(t *testing.T) {
 	if err := sub.Unsubscribe(); err != nil {
 		t.Fatal(err)
 	}
+	meshtest.Await(t, "them to be published again", func() bool { return streamCount(t, js, "mesh.replay.orders.>") >= 5 })
+	stopRelay()
+	env.Relay(outbox.RelayConfig{})
 	var s sink
 	env.Handle(s.on("orders"))
 	env.AwaitCount(outbox.StatusDispatched, 5)
@@ -268,7 +271,7 @@ func TestLateFailureOfALostMessageDoesNotStopItsRepublication(t *testing.T) {
 func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
+	_, stopRelay := env.Relay(outbox.RelayConfig{ClaimTimeout: claimTimeout})
 	sub := mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("down") })
 	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	_, stop := env.Handle(sub)
@@ -284,6 +287,9 @@ func TestOverdueRetryIsDeliveredAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	exec(t, env, `update mesh.outbox set next_retry_at = now() where id = $1`, id)
+	meshtest.Await(t, "it to be published again", func() bool { return streamCount(t, js, ">") > 0 })
+	stopRelay()
+	env.Relay(outbox.RelayConfig{})
 	var s sink
 	env.Handle(s.on("orders"))
 	row = env.AwaitStatus(id, outbox.StatusDispatched)

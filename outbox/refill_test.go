@@ -142,10 +142,7 @@ func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
 	if want := (outbox.Refilled{Published: 4}); err != nil || done != want {
 		t.Errorf("%+v, want %+v: %v", done, want, err)
 	}
-	meshtest.Await(t, "the owner", func() bool {
-		s, err := m.Subscription(t.Context(), "orders")
-		return err == nil && s.Lag() == 0
-	})
+	awaitAcked(t, env, "orders", eventsInfo(t, env.NC).State.LastSeq) // its lag is counted a moment after a message is stored
 	for id, want := range map[string][2]int{first: {1, 2}, late: {1, 3}, kept: {1, 1}, never: {0, 1}, marked: {0, 1}} {
 		if got := [2]int{effectsOf(t, env, id), ran.count(id)}; got != want {
 			t.Errorf("event %s has effects and runs %v, want %v", id, got, want)

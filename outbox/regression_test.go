@@ -297,9 +297,12 @@ func TestRelayThatEndsTellsWritersThatNobodyListens(t *testing.T) {
 	env := meshtest.New(t)
 	asleep := func() bool { return scan[bool](t, env, `select relay_asleep from mesh.meta`) }
 	for range 5 {
-		_, stop := env.Relay(outbox.RelayConfig{})
-		meshtest.Await(t, "the relay to sleep", asleep)
-		stop()
+		meshtest.Await(t, "a relay to give its lease back", func() bool {
+			_, stop := env.Relay(outbox.RelayConfig{})
+			meshtest.Await(t, "the relay to sleep", asleep)
+			stop()
+			return gaveBack(t, env)
+		})
 		if asleep() {
 			t.Fatal("relay_asleep stays")
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
@@ -520,6 +521,16 @@ func relayJetStream(t *testing.T, nc *nats.Conn) nats.JetStreamContext {
 	return js
 }
 
+// patientJetStream waits for a server that stands still; by default a request ends after 5 s.
+func patientJetStream(t *testing.T, nc *nats.Conn) jetstream.JetStream {
+	t.Helper()
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(meshtest.Patience))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return js
+}
+
 //test:race
 func TestNATSAwayAndBack(t *testing.T) {
 	t.Parallel()
@@ -567,8 +578,10 @@ func TestPostgresRestarted(t *testing.T) {
 			restart(t, pg)
 			more := events("orders", 250)[200:]
 			meshtest.Await(t, "Postgres to take writes", func() bool { return write(t.Context(), pg.Pool, more...) == nil })
-			env.AwaitCount(outbox.StatusDispatched, 250)
-			if s.count() != 250 || !relay.Stats().Active {
+			// The relay's pool may still hold dead connections, and each of them may end another session.
+			meshtest.WithPool(t, pgtest.Reopen(t, pg.Pool, func(*pgx.ConnConfig) {})).AwaitCount(outbox.StatusDispatched, 250)
+			meshtest.Await(t, "the relay to work", func() bool { return relay.Stats().Active })
+			if s.count() != 250 {
 				t.Errorf("handled %d, %+v", s.count(), relay.Stats())
 			}
 		})

@@ -111,10 +111,11 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	if err != nil || rec == nil || rec.Status != mesh.RecordDispatched || rec.DecidedBy != "ada" || rec.Reason != "it is back" || rec.DecisionID != "job-1" {
 		t.Errorf("record %+v, %v", rec, err)
 	}
-	// Nothing of an older generation can come: nobody has to remember these.
-	if open, err := m.OpenDecisions(t.Context()); err != nil || len(open) != 2 {
-		t.Errorf("%d open decisions, %v", len(open), err)
-	}
+	// Nothing of an older generation can come: nobody has to remember these. What a repeated call left open, the relay closes.
+	meshtest.Await(t, "only the two single decisions to be open", func() bool {
+		open, err := m.OpenDecisions(t.Context())
+		return err == nil && len(open) == 2
+	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
 	if r := op.ReplayMany(t.Context(), []outbox.Target{{ID: skipped, Generation: outbox.AnyGeneration}}, a); r[0].Err != nil || r[0].Generation != 2 {
 		t.Errorf("skipped: %+v", r)

@@ -27,7 +27,7 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 	t.Cleanup(func() { provider.Shutdown(context.Background()) })
 	env := meshtest.New(t)
 	env.Mesh.TracerProvider = provider
-	env.Relay(outbox.RelayConfig{})
+	env.Relay(outbox.RelayConfig{Grace: longGrace})
 	var h switchable
 	h.set(mesh.Permanent(errors.New("down")))
 	m, _ := env.Handle(h.on("orders"))

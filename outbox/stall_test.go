@@ -76,7 +76,7 @@ func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	js := relayJetStream(t, env.NC)
-	relay, _ := env.Relay(outbox.RelayConfig{BatchSize: 50})
+	relay, _ := env.Relay(outbox.RelayConfig{BatchSize: 50, Grace: longGrace})
 	m, stop := env.Handle(refuse("orders"))
 	failed := env.Write(events("orders", 8)...)
 	env.AwaitCount(outbox.StatusFailed, len(failed))
@@ -116,7 +116,7 @@ func TestReplaysOfATappedConsumerWithoutOwnerDoNotStallTheRelay(t *testing.T) {
 func TestBacklogOfAnAggregateGoesOnAfterAReconnect(t *testing.T) {
 	t.Parallel()
 	server := natstest.Child(t)
-	nc, err := nats.Connect(server.URL(), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond)) // as a caller may, with the client's own buffer
+	nc, err := nats.Connect(server.URL(), nats.Timeout(meshtest.Patience), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond)) // as a caller may, with the client's own buffer
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,14 +205,15 @@ func TestReplaysToATapAreTrimmed(t *testing.T) {
 	env.Handle(s.on("orders"), mesh.Tap("archive", listener.on("orders")))
 	env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	const id = "01890000-0000-7000-8000-000000000002"
 	for _, subscription := range []string{"archive", "orders"} {
 		ev := meshtest.Event("orders")
-		ev.ID, ev.Source = "01890000-0000-7000-8000-000000000002", "other"
+		ev.ID, ev.Source = id, "other"
 		if _, err := js.PublishMsg(ev.Message("mesh.replay."+subscription+".orders."+ev.Type, "replay-"+subscription)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	meshtest.Await(t, "both to be handled", func() bool { return s.count() == 2 && listener.count() == 2 })
+	meshtest.Await(t, "both to be handled", func() bool { return s.has(id) && listener.has(id) }) // the first event is not kept for a slow tap
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	meshtest.Await(t, "the owner's to be trimmed", func() bool { return streamCount(t, js, "mesh.replay.orders.>") == 0 })
 	meshtest.Await(t, "the tap's to be trimmed", func() bool { return streamCount(t, js, "mesh.replay.archive.>") == 0 })

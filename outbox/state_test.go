@@ -88,13 +88,18 @@ func TestStateShowsWhoHoldsTheLease(t *testing.T) {
 	if st := read(env.Pool); st.Lease.Held() || st.Lease.Holder != "" || st.Lease.Epoch != 0 || !st.Copied { // tests copy a database
 		t.Errorf("before the first relay: %+v", st)
 	}
-	_, stop := env.Relay(outbox.RelayConfig{})
-	meshtest.Await(t, "the relay to hold the lease", func() bool { st := read(env.Pool); return st.Lease.Held() && !st.Copied })
-	if st := read(env.Pool); st.Lease.Holder == "" || st.Lease.Epoch != 1 || st.Lease.Void() || len(st.Source) != 36 {
-		t.Errorf("at work: %+v", st)
-	}
-	stop()
-	if st := read(env.Pool); st.Lease.Held() || st.Lease.Holder != "" || st.Lease.Epoch != 1 {
+	var epoch int64
+	meshtest.Await(t, "a relay to give its lease back", func() bool {
+		epoch++
+		_, stop := env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the relay to hold the lease", func() bool { st := read(env.Pool); return st.Lease.Held() && !st.Copied })
+		if st := read(env.Pool); st.Lease.Holder == "" || st.Lease.Epoch != epoch || st.Lease.Void() || len(st.Source) != 36 {
+			t.Errorf("at work: %+v", st)
+		}
+		stop()
+		return gaveBack(t, env)
+	})
+	if st := read(env.Pool); st.Lease.Held() || st.Lease.Holder != "" || st.Lease.Epoch != epoch {
 		t.Errorf("ended: %+v", st)
 	}
 	for set, void := range map[string]bool{"- interval '1 min'": false, "+ interval '1 h'": true} {

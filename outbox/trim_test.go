@@ -43,7 +43,7 @@ func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	js := relayJetStream(t, env.NC)
-	relay, _ := env.Relay(outbox.RelayConfig{})
+	_, stop := env.Relay(outbox.RelayConfig{})
 	var s sink
 	env.Handle(s.on("orders"))
 	big := events("orders", 20)
@@ -59,7 +59,10 @@ func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
 	if info.State.Msgs != 20 {
 		t.Errorf("%d messages left", info.State.Msgs)
 	}
+	// A relay that has not seen the new size fills the stream for a slow handler, and then cuts and repeats what that holds.
+	stop()
 	limitEvents(t, env.NC, int64(info.State.Bytes)+100) // no room for another
+	relay, _ := env.Relay(outbox.RelayConfig{})
 	more := events("orders", 40)[20:]
 	for i := range more {
 		more[i].Payload = big[0].Payload

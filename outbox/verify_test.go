@@ -14,7 +14,7 @@ func TestKeyOfARowThatIsGoneMakesANewEvent(t *testing.T) {
 	env := meshtest.New(t)
 	var orders, bills sink
 	env.Handle(orders.on("orders"), bills.on("bills"))
-	relay, _ := env.Relay(outbox.RelayConfig{})
+	relay, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
 	handled := func(s *sink, consumer string) string {
 		t.Helper()
 		event := meshtest.Event(consumer)

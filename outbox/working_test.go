@@ -16,14 +16,8 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	end := make(chan struct{})
-	m, _ := env.Handle(mesh.OnRaw("slow", mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		select {
-		case <-end:
-		case <-ctx.Done():
-		}
-		return nil
-	}), mesh.OnRaw("fast", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	own(t, env, "slow") // a handler that ran for long would tell of its work itself
+	m, _ := env.Handle(mesh.OnRaw("fast", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	id := env.Write(meshtest.Event("slow"))[0].Row.ID
 	before := env.AwaitStatus(id, outbox.StatusDispatching)
 
@@ -55,6 +49,6 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	if row.Status != before.Status || row.RetryCount != 0 || row.Attempt != 0 || row.ErrorCode != "" || row.LockedBy != "" || len(attempts) != 0 {
 		t.Errorf("row %+v, attempts %+v", row, attempts)
 	}
-	close(end)
+	env.Handle(new(sink).on("slow"))
 	env.AwaitStatus(id, outbox.StatusDispatched)
 }
