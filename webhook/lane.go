@@ -35,6 +35,7 @@ type lane struct {
 	quiet    time.Time     // until then the endpoint has asked for a pause
 	pace     time.Duration // between answers, by the latest ones
 	answered time.Time     // when the latest one ended
+	open     int           // requests that hold a slot
 	next     time.Time     // when the event comes again that was put off last
 	failing  time.Time     // nothing but failures in this process since then
 	failures int           // since then
@@ -119,11 +120,7 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if len(l.slots) == 1 {
-		l.mu.Lock()
-		l.answered = time.Now() // until now nobody asked
-		l.mu.Unlock()
-	}
+	defer l.ask()()
 	if err := l.limit.Wait(ctx); ctx.Err() != nil {
 		return nil, ctx.Err()
 	} else if err != nil { // the handler's time would be over before its turn comes
@@ -143,6 +140,20 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 	}
 	l.note(ctx, a, err)
 	return a, nil
+}
+
+// ask counts a request as open, until end is called.
+func (l *lane) ask() (end func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.open++; l.open == 1 {
+		l.answered = time.Now() // until now nobody asked
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.open--
+	}
 }
 
 // enter waits a moment for room where the endpoint answers fast enough that there will be some. To wait for another one would take
@@ -192,7 +203,10 @@ func (l *lane) asked() time.Duration {
 func (l *lane) turn() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	pace := max(l.pace, time.Since(l.answered)/time.Duration(cap(l.slots)))
+	pace := l.pace
+	if l.open > 0 { // an endpoint that was asked nothing is not slow
+		pace = max(pace, time.Since(l.answered)/time.Duration(cap(l.slots)))
+	}
 	if per := l.limit.Limit(); per != rate.Inf {
 		pace = max(pace, time.Duration(float64(time.Second)/float64(per)))
 	}
