@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -191,7 +192,9 @@ func (c *collector) lookAtDead(ctx context.Context, m *Mesh, runners []*runner, 
 	c.dead.by = nil
 	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
 	if err != nil {
-		c.dead.next = now.Add(refusedEvery)
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			c.dead.next = now.Add(refusedEvery)
+		}
 		return fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
 	}
 	depths, err := m.deadDepths(ctx, stream)

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -46,5 +47,11 @@ func TestAgesOfManyDeadLettersTakeFewQuestions(t *testing.T) {
 		if d := c.dead.by[r.sub.Name]; d.oldest.IsZero() != (i == many) || (d.depth == 0) != (i == many) {
 			t.Fatalf("%s: %+v", r.sub.Name, d)
 		}
+	}
+
+	late, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if err := c.lookAtDead(late, m, runners, time.Now()); err == nil || !c.dead.next.IsZero() {
+		t.Errorf("after a timeout (%v) the next look waits until %s, as after a denial", err, c.dead.next)
 	}
 }
