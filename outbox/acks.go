@@ -34,7 +34,7 @@ type acks struct {
 	oldest  uint64 // none below waits
 	waiting map[uint64]unanswered
 
-	reached   uint64 // the highest number that was answered
+	reached   uint64 // the highest number that was acked
 	reachedAt time.Time
 }
 
@@ -85,20 +85,20 @@ func (a *acks) answered(answer *nats.Msg) {
 	if err != nil {
 		return
 	}
-	a.reach(n, time.Now())
-	msg, ok := a.take(n)
-	if !ok {
-		return // given up before
-	}
 	ack, err := a.parse(answer)
-	if err != nil {
-		a.failed(msg, err)
-		return
+	if err == nil {
+		a.reach(n, time.Now())
 	}
-	a.stored(msg, ack)
+	switch msg, waits := a.take(n); {
+	case !waits: // given up before
+	case err != nil:
+		a.failed(msg, err)
+	default:
+		a.stored(msg, ack)
+	}
 }
 
-// reach notes how far the server has come. It answers in the order of the publishes.
+// reach notes how far the server has come. It stores in the order of the publishes; only refusals overtake.
 func (a *acks) reach(n uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -116,16 +116,17 @@ func TestEachPublishIsAnsweredOnce(t *testing.T) {
 func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
 	t.Parallel()
 	var failed []string
-	a := &acks{oldest: 1, last: 4, waiting: map[uint64]unanswered{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
+	a := &acks{oldest: 1, last: 5, waiting: map[uint64]unanswered{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
 		failed: func(msg *nats.Msg, _ error) { failed = append(failed, msg.Subject) }}
-	for i, subject := range []string{"lost", "stored", "queued", "last"} {
+	for i, subject := range []string{"lost", "stored", "queued", "refused", "last"} {
 		a.waiting[uint64(i+1)] = unanswered{&nats.Msg{Subject: subject}, time.Now().Add(-time.Hour)}
 	}
 	a.answered(&nats.Msg{Subject: "2", Data: []byte(`{"stream":"EVENTS","seq":1}`)})
-	if a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"lost"}) {
+	a.answered(&nats.Msg{Subject: "4", Data: []byte(`{"error":{"code":429,"err_code":10167},"stream":"EVENTS"}`)})
+	if a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost"}) {
 		t.Errorf("while the server answers, %v failed", failed)
 	}
-	if a.fail(time.Now().Add(time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"lost", "queued", "last"}) {
+	if a.fail(time.Now().Add(time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost", "queued", "last"}) {
 		t.Errorf("after its silence, %v failed", failed)
 	}
 }
