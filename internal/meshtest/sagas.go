@@ -46,7 +46,8 @@ func (e *Env) Shop() *Shop {
 		Retry:      saga.Retry{Tries: 1},
 	})
 	var err error
-	relay := saga.RelayConfig{Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}
+	// One worker: two could each leave a due saga to the other, and end the pass early.
+	relay := saga.RelayConfig{Concurrency: 1, Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}
 	if s.x, err = saga.New(saga.Config{Pool: e.Pool, Registry: reg, Durable: true, Relay: relay, Logger: zerolog.Nop()}); err != nil {
 		e.tb.Fatal(err)
 	}
