@@ -164,7 +164,6 @@ func farPool(t *testing.T, env *meshtest.Env) (*toxiproxy.Proxy, *pgxpool.Pool) 
 	if err := proxy.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(proxy.Stop)
 	through := env.Pool.Config()
 	host, port, _ := net.SplitHostPort(proxy.Listen)
 	n, _ := strconv.Atoi(port)
@@ -173,7 +172,10 @@ func farPool(t *testing.T, env *meshtest.Env) (*toxiproxy.Proxy, *pgxpool.Pool) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(pool.Close)
+	t.Cleanup(func() {
+		proxy.Stop() // first: Close waits for connections that hang
+		pool.Close()
+	})
 	return proxy, pool
 }
 
