@@ -19,7 +19,7 @@ import (
 const (
 	lookOften = 2 * time.Second  // while somebody reads the overview,
 	lookRare  = 20 * time.Second // and else
-	lookTime  = 3 * time.Second  // that a server has for its answers
+	lookTime  = 3 * time.Second  // that a server has for each answer
 	askedFor  = 30 * time.Second // a recent reader is likely to return
 )
 
@@ -124,11 +124,9 @@ func (l *lookout) look(ctx context.Context) {
 	away := map[string]time.Time{}
 	var both sync.WaitGroup
 	var mu sync.Mutex
-	for server, ask := range map[string]func(context.Context, *sight) error{postgresServer: l.askPostgres, natsServer: l.askNATS} {
+	for server, questions := range map[string][]question{postgresServer: l.s.postgresQuestions(&seen), natsServer: l.s.natsQuestions(&seen)} {
 		both.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, lookTime)
-			defer cancel()
-			if err := ask(ctx, &seen); err != nil {
+			if err := askEach(ctx, questions); err != nil {
 				l.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
 				mu.Lock()
 				defer mu.Unlock()
@@ -154,41 +152,73 @@ func (l *lookout) look(ctx context.Context) {
 	l.next = make(chan struct{})
 }
 
-// askPostgres and askNATS write different fields.
-func (l *lookout) askPostgres(ctx context.Context, seen *sight) (err error) {
-	relays, err := l.s.listRelays(ctx, in[none, none]{})
-	if err != nil {
-		return err
+// A question fills in a part of a sight. Those to Postgres and those to NATS write different fields.
+type question func(context.Context) error
+
+// askEach gives each question its own time: a slow server that answers them all is not away.
+func askEach(ctx context.Context, questions []question) error {
+	for _, ask := range questions {
+		ctx, cancel := context.WithTimeout(ctx, lookTime)
+		err := ask(ctx)
+		cancel()
+		if err != nil {
+			return err
+		}
 	}
-	seen.relay = relays.Body.(client.RelayList).Items[0]
-	if seen.own, err = l.s.ownSources(ctx); err != nil {
-		return err
-	}
-	if seen.waiting, err = l.s.Schema.WaitingConsumers(ctx, l.s.DB); err != nil {
-		return err
-	}
-	if seen.failures, _, err = l.s.Schema.FailureGroups(ctx, l.s.DB, outbox.GroupFilter{}); err != nil {
-		return err
-	}
-	seen.dead, err = l.s.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, "")
-	return err
+	return nil
 }
 
-func (l *lookout) askNATS(ctx context.Context, seen *sight) (err error) {
-	if !l.s.Mesh.Conn().IsConnected() {
-		return errUnavailable
+func (s *service) postgresQuestions(seen *sight) []question {
+	return []question{
+		func(ctx context.Context) error {
+			relays, err := s.listRelays(ctx, in[none, none]{})
+			if err == nil {
+				seen.relay = relays.Body.(client.RelayList).Items[0]
+			}
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.own, err = s.ownSources(ctx)
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.waiting, err = s.Schema.WaitingConsumers(ctx, s.DB)
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.failures, _, err = s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{})
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.dead, err = s.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, "")
+			return err
+		},
 	}
-	if seen.subscriptions, err = l.s.Mesh.Subscriptions(ctx); err != nil {
-		return err
+}
+
+func (s *service) natsQuestions(seen *sight) []question {
+	return []question{
+		func(ctx context.Context) (err error) {
+			if !s.Mesh.Conn().IsConnected() {
+				return errUnavailable
+			}
+			seen.subscriptions, err = s.Mesh.Subscriptions(ctx)
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.processes, err = upkeep.Processes(ctx, s.Mesh)
+			return err
+		},
+		func(ctx context.Context) error {
+			list, err := s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})
+			if err == nil {
+				seen.endpoints = list.Body.(client.WebhookEndpointList).Items
+			}
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.outboxes, err = s.outboxes(ctx)
+			return err
+		},
 	}
-	if seen.processes, err = upkeep.Processes(ctx, l.s.Mesh); err != nil {
-		return err
-	}
-	list, err := l.s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})
-	if err != nil {
-		return err
-	}
-	seen.endpoints = list.Body.(client.WebhookEndpointList).Items
-	seen.outboxes, err = l.s.outboxes(ctx)
-	return err
 }

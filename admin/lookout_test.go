@@ -1,0 +1,27 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"jetmesh/internal/retry"
+)
+
+func TestSlowServerIsNotTakenForOneThatIsAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		takes := func(d time.Duration) []question {
+			return slices.Repeat([]question{func(ctx context.Context) error { return retry.Sleep(ctx, d) }}, 5)
+		}
+		if err := askEach(t.Context(), takes(lookTime/2)); err != nil {
+			t.Errorf("a slow server: %v", err)
+		}
+		began := time.Now()
+		if err := askEach(t.Context(), takes(time.Hour)); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != lookTime {
+			t.Errorf("a server that hangs: %v after %s", err, time.Since(began))
+		}
+	})
+}
