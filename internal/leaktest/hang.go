@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"regexp"
 	"runtime"
 	"strings"
@@ -17,7 +18,7 @@ const (
 	lookEvery = 10 * time.Second
 	// hangsAfter follows the first minute, which the runtime itself counts: a test that stands at one place for some 100 s hangs.
 	hangsAfter = 30 * time.Second
-	mostStacks = 40
+	mostStacks = 60
 )
 
 // watch ends the process when a test hangs, and says which and where. It returns when ended is closed.
@@ -112,15 +113,17 @@ func (g stack) waitsInTest() (test string) {
 	return test
 }
 
-// WriteStacks tells where this module's goroutines are, alike ones once.
+// WriteStacks tells where this module's goroutines are, alike ones once. It leaves out tests that wait for their turn, and shows only
+// this module's frames.
 func WriteStacks(w io.Writer) {
 	count := map[string]int{}
 	var order []string
 	for _, g := range stacks(anyState) {
-		if !strings.Contains(g.text, version.Module+"/") || strings.Contains(g.text, "leaktest.") {
+		own := g.ownFrames()
+		if own == "" || strings.Contains(g.text, "leaktest.") || strings.Contains(g.text, "testing.(*T).Parallel") {
 			continue
 		}
-		text := "[" + g.state + "]\n" + g.text
+		text := "[" + g.state + "]\n" + own
 		if count[text]++; count[text] == 1 {
 			order = append(order, text)
 		}
@@ -130,6 +133,24 @@ func WriteStacks(w io.Writer) {
 			fmt.Fprintf(w, "… and %d more kinds\n", len(order)-i)
 			return
 		}
-		fmt.Fprintf(w, "%d × %s\n\n", count[text], strings.TrimSpace(text))
+		fmt.Fprintf(w, "%d × %s", count[text], text)
 	}
+}
+
+// ownFrames has a line for each frame in this module, after the call that left it.
+func (g stack) ownFrames() string {
+	var b strings.Builder
+	lines, called := strings.Split(g.text, "\n"), ""
+	for i := 0; i+1 < len(lines); i += 2 {
+		name, place := lines[i], strings.TrimSpace(lines[i+1])
+		if !strings.HasPrefix(strings.TrimPrefix(name, "created by "), version.Module+"/") {
+			called = "\t" + name + "\n"
+			continue
+		}
+		if b.Len() == 0 {
+			b.WriteString(called)
+		}
+		fmt.Fprintf(&b, "\t%s %s\n", strings.TrimSpace(name), path.Base(place))
+	}
+	return b.String()
 }

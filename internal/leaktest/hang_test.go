@@ -46,3 +46,11 @@ func TestTestThatWaitsForItsTurnDoesNotHang(t *testing.T) {
 		}
 	}
 }
+
+func TestStacksShowThisModulesFrames(t *testing.T) {
+	frames := "sync.wait()\n\tsync/a.go:1\nsync.(*Once).Do()\n\tsync/b.go:2\nMODULE/mesh.run()\n\tMODULE/mesh/run.go:3\ntesting.tRunner()\n\ttesting/c.go:4"
+	got := stack{text: strings.ReplaceAll(frames, "MODULE", version.Module)}.ownFrames()
+	if want := "\tsync.(*Once).Do()\n\t" + version.Module + "/mesh.run() run.go:3\n"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
