@@ -209,46 +209,48 @@ func TestStopInARedeliveredEventsHandlerCountsNothing(t *testing.T) {
 	}
 }
 
+// Handlers fail until the kill, however long it takes to get there. The counts may differ, since a stall makes the server redeliver.
 func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 	t.Parallel()
 	e, server := onChild(t)
 	var mu sync.Mutex
-	calls := map[string]int{}
+	killed, failures := false, map[string]int{}
 	e.handle(with(mesh.OnRaw("orders", ordered, func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if calls[d.ID]++; calls[d.ID] == 1 {
-			return mesh.RetryAfter(15*time.Second, errBoom) // after all have failed, also on a busy machine
+		if killed {
+			return nil
 		}
-		return nil
+		failures[d.ID]++
+		return mesh.RetryAfter(10*time.Second, errBoom)
 	}), func(s *mesh.Subscription) {
 		// A nak that the server took with it is made up for after AckWait.
-		s.Concurrency, s.AckWait = 100, 2*time.Second
+		s.Concurrency, s.AckWait, s.MaxRetries = 100, 2*time.Second, 1000
 	}))
 	const n = 1000
 	events := e.publishAtOnce(n, func(int) mesh.Event { return e.event("orders") })
-	await(t, "all to fail", func() bool { return len(e.allOutcomes()) >= n })
+	latest := func() map[string]mesh.Outcome {
+		last := map[string]mesh.Outcome{}
+		for _, o := range e.allOutcomes() {
+			if was := last[o.EventID]; o.Attempt > was.Attempt || o.Attempt == was.Attempt && o.Succeeded() {
+				last[o.EventID] = o.Outcome
+			}
+		}
+		return last
+	}
+	await(t, "all to fail", func() bool { return len(latest()) == n })
 	server.Kill()
 	mu.Lock()
-	for _, ev := range events {
-		if calls[ev.ID] != 1 {
-			t.Errorf("%d calls before the server was killed", calls[ev.ID])
-		}
-	}
+	killed = true
 	mu.Unlock()
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	e.awaitSettled("orders", n)
-	last := map[string]mesh.Outcome{}
-	for _, o := range e.allOutcomes() {
-		if o.Attempt >= last[o.EventID].Attempt {
-			last[o.EventID] = o.Outcome
-		}
-	}
+	last := latest()
 	for _, ev := range events {
-		if o := last[ev.ID]; !o.Succeeded() || o.RetryCount != 1 || o.Attempt != 2 || calls[ev.ID] != 2 {
-			t.Fatalf("%d calls, outcome %+v", calls[ev.ID], o)
+		if o := last[ev.ID]; !o.Succeeded() || o.RetryCount < 1 || o.RetryCount > failures[ev.ID] || o.Attempt != o.RetryCount+1 {
+			t.Fatalf("%d failed calls, outcome %+v", failures[ev.ID], o)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -80,7 +81,11 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	var unpublishable string // the relay parks it, and goes on
 	c.check(c.Pool.QueryRow(t.Context(), `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'mail', 'a..b', 'order', 'O-1', '{}', 'application/json', 't') returning id::text`).Scan(&unpublishable))
-	c.AwaitStatus(unpublishable, outbox.StatusFailed)
+	// A relay that has seen the owner go reads no more of the consumer's rows: it sets them aside.
+	meshtest.Await(t, "the row to be parked or set aside", func() (done bool) {
+		c.check(c.Pool.QueryRow(t.Context(), `select status = 'failed' or tracked_status is not null from mesh.outbox where id = $1`, unpublishable).Scan(&done))
+		return done
+	})
 	_, err := c.Pool.Exec(t.Context(), `delete from mesh.outbox where id = $1`, unpublishable) // it can have no effect
 	c.check(err)
 	// Place ignores assignments, as a process of the first release does.
