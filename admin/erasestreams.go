@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -152,7 +153,7 @@ func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) erro
 		} else {
 			r.Generation++
 			r.Status, r.Exhausted, r.NextRetryAt, r.DecidedBy, r.UpdatedAt = mesh.RecordSkipped, false, time.Time{}, x.By, x.Mesh.Now()
-			err = x.Mesh.Decide(ctx, r, revision)
+			err = x.Mesh.Engine(sibling.Only).Decide(ctx, r, revision)
 		}
 		if !errors.Is(err, mesh.ErrConflict) {
 			return err

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/pgrights"
+	"jetmesh/internal/sibling"
 	"jetmesh/internal/version"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -96,7 +97,7 @@ func (h *Health) checkStreams() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	err := m.MissingStreams(ctx)
+	err := m.Engine(sibling.Only).MissingStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
 		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/sibling"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -35,7 +36,7 @@ func (s *service) listSubscriptions(ctx context.Context, _ in[none, none]) (out,
 
 // getSubscription answers the operation.
 func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, error) {
-	state, err := s.Mesh.Destination(ctx, r.Name)
+	state, err := s.Mesh.Engine(sibling.Only).Destination(ctx, r.Name)
 	if err != nil {
 		return out{}, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/hookstream"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -60,7 +61,7 @@ func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap m
 			err = hookqueue.Of(t.s.Mesh).AddGap(ctx, name, hookqueue.Gap{Consumer: consumer, Source: own[0], Since: gap.Since, Until: until})
 		}
 		if err == nil {
-			err = t.s.Mesh.MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
+			err = t.s.Mesh.Engine(sibling.Only).MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
 		}
 		if err != nil {
 			return err

@@ -26,7 +26,7 @@ type journal struct {
 	Command string               `json:"command"`
 	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's own pause, which goes on afterwards
 	Plan    *movePlan            `json:"plan,omitempty"`  // from the end of the first stage on
-	Inbox   string               `json:"inbox,omitempty"` // see [MoveStore.Target]
+	Inbox   string               `json:"inbox,omitempty"` // see [moveStore.Target]
 	Applied bool                 `json:"applied,omitempty"`
 }
 
@@ -53,7 +53,7 @@ func unfinished(command string) error {
 }
 
 // UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
-func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error) {
+func (m engine) UnfinishedChange(ctx context.Context) (command string, err error) {
 	var j journal
 	_, _, err = m.checkpoints.Load(ctx, journalKey, &j)
 	return j.Command, err
@@ -61,7 +61,7 @@ func (m *Mesh) UnfinishedChange(ctx context.Context) (command string, err error)
 
 // RefuseMoving returns a [ChangeError] while a move replaces the durable of a consumer's owner. The consumer seems to have no owner
 // then, but its messages will be delivered.
-func (m *Mesh) RefuseMoving(ctx context.Context, consumer string) error {
+func (m engine) RefuseMoving(ctx context.Context, consumer string) error {
 	var j journal
 	if _, _, err := m.checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
 		return err

@@ -131,7 +131,7 @@ func (m *Mesh) restoreClaims(ctx context.Context) error {
 
 // ClaimedBy is the name of the subscription that owns a consumer, or owned it and was not ended; "" if there is none.
 // Its durable may be away for the moment.
-func (m *Mesh) ClaimedBy(ctx context.Context, consumer string) (string, error) {
+func (m engine) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 	var c claim
 	if _, _, err := m.checkpoints.Load(ctx, ownerKey(consumer), &c); err != nil {
 		return "", err

@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -124,7 +125,7 @@ func TestOnACluster(t *testing.T) {
 			for i := range errs {
 				all.Go(func() {
 					rec := &mesh.Record{EventID: id, Subscription: "orders", Consumer: "orders", EventType: ordered, Generation: round + 1, Reason: fmt.Sprint(i), UpdatedAt: time.Now()}
-					errs[i] = m.Decide(ctx, rec, revision)
+					errs[i] = m.Engine(sibling.Only).Decide(ctx, rec, revision)
 				})
 			}
 			all.Wait()
@@ -162,7 +163,7 @@ func TestOnACluster(t *testing.T) {
 		var all []mesh.Decision
 		await(t, "all decisions to be listed", func() bool { // once the cluster has settled
 			var err error
-			all, err = m.OpenDecisions(t.Context())
+			all, err = m.Engine(sibling.Only).OpenDecisions(t.Context())
 			return err == nil && len(all) >= decisions
 		})
 		for _, durable := range []string{"own_mm", "own_zz"} {
@@ -192,7 +193,7 @@ func TestOnACluster(t *testing.T) {
 			})
 			looking.Go(func() {
 				for !stop.Load() {
-					switch got, err := m.OpenDecisions(t.Context()); {
+					switch got, err := m.Engine(sibling.Only).OpenDecisions(t.Context()); {
 					case err != nil:
 						interrupted.Add(1)
 					case len(got) != len(all):

@@ -68,7 +68,7 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 
 // UntilClosed is a context that ends with ctx, or when the connection is closed permanently. The
 // function must be called; it returns when nothing runs any more.
-func (m *Mesh) UntilClosed(ctx context.Context) (context.Context, func()) {
+func (m engine) UntilClosed(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	closed := m.nc.StatusChanged(nats.CLOSED)
 	done := make(chan struct{})

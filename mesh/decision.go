@@ -29,7 +29,7 @@ type Decision struct {
 }
 
 // Record reads the failure record of an event from the leader, with the revision that
-// [Mesh.Decide] wants. A record that does not exist is nil without error.
+// a change of it is compared with. A record that does not exist is nil without error.
 func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Record, uint64, error) {
 	return m.ledger.get(ctx, subscription, eventID)
 }
@@ -37,14 +37,14 @@ func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Recor
 // Decide opens a decision and stores the record that states it, if its revision is still the
 // given one, else [ErrConflict]. The decision is opened first: after a crash between the two it
 // speaks of a generation that no record has, and is closed without effect.
-func (m *Mesh) Decide(ctx context.Context, rec *Record, revision uint64) error {
+func (m engine) Decide(ctx context.Context, rec *Record, revision uint64) error {
 	_, errs := m.decide(ctx, rec.decision(), Recorded{Record: rec, Revision: revision})
 	return errs[0]
 }
 
 // CloseDecision ends a decision that the row has followed and no message can contradict any more, and with it those of
 // its batch.
-func (m *Mesh) CloseDecision(ctx context.Context, d Decision) error {
+func (m engine) CloseDecision(ctx context.Context, d Decision) error {
 	s, err := m.js.Stream(ctx, m.ledger.Stream)
 	if err != nil {
 		return fmt.Errorf("mesh: open failure records: %w", err)
@@ -56,7 +56,7 @@ func (m *Mesh) CloseDecision(ctx context.Context, d Decision) error {
 }
 
 // OpenDecisions lists the open decisions of all subscriptions.
-func (m *Mesh) OpenDecisions(ctx context.Context) ([]Decision, error) {
+func (m engine) OpenDecisions(ctx context.Context) ([]Decision, error) {
 	var list []Decision
 	err := m.ledger.each(ctx, m.ledger.decisionSubject("*", "*"), func(msg *read.Message) {
 		list = append(list, parseDecisions(msg.Data)...)

@@ -30,7 +30,7 @@ type Recorded struct {
 }
 
 // Records reads the failure records of events of one subscription, in the order of the ids, from the leader.
-func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
+func (m engine) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
 	list := make([]Recorded, len(eventIDs))
 	for from := 0; from < len(list); from += readMost {
 		to := min(from+readMost, len(list))
@@ -41,10 +41,10 @@ func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []stri
 	return list, nil
 }
 
-// DecideMany is [Mesh.Decide] for many records of one subscription, in fewer messages: errs has an error, or nil, for
+// DecideMany is [engine.Decide] for many records of one subscription, in fewer messages: errs has an error, or nil, for
 // each. passing says that none of the events can come as a first delivery of an older generation, as after a failed
-// attempt of its first one. The decisions that were opened are returned for [Mesh.CloseDecision], one of each batch.
-func (m *Mesh) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
+// attempt of its first one. The decisions that were opened are returned for [engine.CloseDecision], one of each batch.
+func (m engine) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
 	for part := range slices.Chunk(list, decisionsMost) {

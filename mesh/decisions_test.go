@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -24,7 +25,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 	}
 	decide := func(list []mesh.Recorded, conflict func(i int) bool) {
 		t.Helper()
-		opened, errs := m.DecideMany(t.Context(), list, false)
+		opened, errs := m.Engine(sibling.Only).DecideMany(t.Context(), list, false)
 		if len(opened) != 2 {
 			t.Errorf("%d messages of decisions", len(opened))
 		}
@@ -39,7 +40,7 @@ func TestManyRecordsAreReadAndDecided(t *testing.T) {
 
 	gone := n - 1
 	e.store(&nats.Msg{Subject: e.recordSubject("orders", ids[gone]), Header: nats.Header{"KV-Operation": {"DEL"}}})
-	read, err := m.Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
+	read, err := m.Engine(sibling.Only).Records(t.Context(), "orders", append([]string{"unknown"}, ids...))
 	if err != nil || read[0].Record != nil || read[0].Revision != 0 {
 		t.Fatalf("%+v, %v", read[0], err)
 	}

@@ -41,7 +41,7 @@ func (e *PermissionError) Unwrap() error { return nats.ErrPermissionViolation }
 // OnDenied calls fn, until stop is called, with every permission error on the mesh's
 // connection. fn reports whether it handles the error, and must return soon.
 // The errors may come from other users of the same connection.
-func (m *Mesh) OnDenied(fn func(*PermissionError) bool) (stop func()) {
+func (m engine) OnDenied(fn func(*PermissionError) bool) (stop func()) {
 	return m.js.OnDenied(func(d *natsconn.Denial) bool { return fn((*PermissionError)(d)) })
 }
 

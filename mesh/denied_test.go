@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/logtest"
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -41,10 +42,10 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 		{"$JS.API.STREAM.INFO.MESH_EVENTS", "", func(ctx context.Context, m *mesh.Mesh) error { _, err := m.Events(ctx); return err }},
 		{"$JS.API.CONSUMER.LIST.*", "$JS.API.CONSUMER.LIST.MESH_EVENTS", func(ctx context.Context, m *mesh.Mesh) error { _, err := m.Durables(ctx); return err }},
 		{"$KV.mesh-failures.>", "$KV.mesh-failures.orders.id.open", func(ctx context.Context, m *mesh.Mesh) error {
-			return m.Decide(ctx, &mesh.Record{Subscription: "orders", EventID: "id"}, 0)
+			return m.Engine(sibling.Only).Decide(ctx, &mesh.Record{Subscription: "orders", EventID: "id"}, 0)
 		}},
 		{"$KV.mesh-failures.orders.b", "", func(ctx context.Context, m *mesh.Mesh) error {
-			_, errs := m.DecideMany(ctx, []mesh.Recorded{
+			_, errs := m.Engine(sibling.Only).DecideMany(ctx, []mesh.Recorded{
 				{Record: &mesh.Record{Subscription: "orders", EventID: "a"}}, {Record: &mesh.Record{Subscription: "orders", EventID: "b"}},
 			}, false)
 			return errs[1]
@@ -60,7 +61,9 @@ func TestDeniedRequestsSaySo(t *testing.T) {
 			}
 			return s.DeleteMsg(ctx, 1)
 		}},
-		{"$JS.API.STREAM.PURGE.KV_mesh-failures", "", func(ctx context.Context, m *mesh.Mesh) error { return m.ForgetRecord(ctx, "orders", "id", 1) }},
+		{"$JS.API.STREAM.PURGE.KV_mesh-failures", "", func(ctx context.Context, m *mesh.Mesh) error {
+			return m.Engine(sibling.Only).ForgetRecord(ctx, "orders", "id", 1)
+		}},
 		{"$JS.API.CONSUMER.CREATE.MESH_EVENTS.>", "$JS.API.CONSUMER.CREATE.MESH_EVENTS.own_orders", func(ctx context.Context, m *mesh.Mesh) error {
 			m.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 			return m.Run(ctx)

@@ -5,7 +5,7 @@
 // publishes them; this package delivers them, at least once.
 //
 // A service needs [Event], a subscription ([On], [Tap]), [New] and [Mesh.Run]. [Record], [Outcome], [View], [Queue] and [Names]
-// are the engine's data: packages outbox, webhook and admin use them.
+// are the engine's data: packages outbox, webhook and admin use them, and take its steps through [Mesh.Engine].
 //
 // # The life of a delivery
 //
@@ -29,7 +29,7 @@
 //
 // An event that failed has a record: how often, why, when it is tried again. The record decides.
 // A redelivery looks at it before it runs the handler; an operator's decision raises its generation by
-// compare-and-set ([Mesh.Decide]), and a message of a lower generation is acked and not handled. From
+// compare-and-set, and a message of a lower generation is acked and not handled. From
 // the second delivery on a start is recorded before the handler runs: five starts without an
 // outcome mean that the handler kills its process, and the event is dead-lettered as crash_loop.
 // Of events with two such starts a process runs one at a time, so that none is blamed for another.
@@ -67,7 +67,7 @@
 // the checkpoint if the durable was deleted, was reset by its server, or is beyond the stream's end. In a recreated stream
 // the durable starts over. Events acked since the checkpoint run again. Names and consumers are claimed by compare-and-set,
 // so of two owners of one consumer that start in one instant one is refused. Before changing a name or the consumers in the
-// code, change them on the server: [Mesh.MoveConsumers], [Mesh.SetSubscription], [Mesh.RenameSubscription],
+// code, change them on the server: outbox's Operator.Move, [Mesh.SetSubscription], [Mesh.RenameSubscription],
 // [Mesh.RefilterSubscription], [Mesh.RemoveSubscription], or jetmesh subs.
 //
 // # Metrics and traces

@@ -137,7 +137,7 @@ type OutcomeReader struct {
 
 // OutcomeReaders lists the outboxes that have had a relay on this mesh, in no order. It is one round trip per 256
 // outboxes. With an [*UnansweredError] the list is valid and lacks those named there.
-func (m *Mesh) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
+func (m engine) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 	infos, unanswered, err := m.js.Durables(ctx, m.Names.OutcomesStream())
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 // A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had
 // handled it: nothing is held back for taps. It stays in the tap's checkpoint until it was refilled from the outbox.
 //
-// The relay announces each trim ([Mesh.NoteTrim]), whether the tap runs or not; the count is then an upper bound,
+// The relay announces each trim, whether the tap runs or not; the count is then an upper bound,
 // since the tap may still get some of the messages. A lagging tap detects other purges when it runs and when it
 // starts: of the messages that it last knew of, those neither delivered nor stored any more are lost. There a message
 // that was delivered twice, or was just being delivered when the tap last looked, hides a lost one, and a message that
@@ -87,7 +87,7 @@ func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 // NoteTrim is called before the events of consumers below a stream sequence are purged. It counts the
 // events that each tap will miss, and stores the count as the tap's [Gap]. Events counted for an
 // earlier purge that failed or is still pending are not counted again.
-func (m *Mesh) NoteTrim(ctx context.Context, before uint64, consumers ...string) error {
+func (m engine) NoteTrim(ctx context.Context, before uint64, consumers ...string) error {
 	if len(consumers) == 0 {
 		return nil
 	}
@@ -233,7 +233,7 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 
 // MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
 // that lie within it are closed for that consumer.
-func (m *Mesh) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
+func (m engine) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
 	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.TapDurable(subscription), func(f *Checkpoint, _ bool) (changed bool) {
 		for i := range f.Gaps {
 			g := &f.Gaps[i]

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"jetmesh/internal/sibling"
 )
 
 // heartbeat keeps unanswered messages alive on the server, settles those whose handler ignores
@@ -56,7 +58,7 @@ func (d *delivery) show(now time.Time) {
 	if d.over || d.source() == "" {
 		return
 	}
-	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &WorkingOn{d.event.Generation, d.attempt}, StartedAt: d.startedAt}
+	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
 	select {
 	case d.r.m.outcomes <- settled{source: d.source(), outcome: o}:
 		d.shown = true

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/natsconn"
+	"jetmesh/internal/sibling"
 )
 
 // Config of a [Mesh]. The zero value means the documented defaults.
@@ -220,9 +221,9 @@ func (m *Mesh) Run(ctx context.Context) error {
 	defer stopSettling()
 	var writer, running sync.WaitGroup
 	writer.Go(func() { m.writeOutcomes(settling) })
-	following, stopFollowing := m.UntilClosed(settling)
+	following, stopFollowing := m.Engine(sibling.Only).UntilClosed(settling)
 	writer.Go(func() { m.decided.follow(following, m) })
-	open, stopTaking := m.UntilClosed(ctx)
+	open, stopTaking := m.Engine(sibling.Only).UntilClosed(ctx)
 	taking, refuse := context.WithCancel(open)
 	defer refuse()
 	refused := make([]error, len(runners))

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/sibling"
 )
 
 // A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription exists; with some
@@ -37,15 +38,8 @@ type Moved struct {
 	Already   bool // an earlier call had done it
 }
 
-// A Delivered is a message that a subscription was given, and may have acked.
-type Delivered struct {
-	Source, EventID string
-	Generation      int
-	StreamSeq       uint64
-}
-
-// MoveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
-type MoveStore interface {
+// moveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
+type moveStore interface {
 	// Target names the inbox that gets the notes. A repeated move must have the same one.
 	Target() string
 	// Prepare is called while the subscriptions still run. An error refuses the move.
@@ -53,7 +47,7 @@ type MoveStore interface {
 	// Stopped is called when they have stopped.
 	Stopped(ctx context.Context, consumers []string) error
 	// Unsettled returns the stream sequences of the messages that are still to be handled.
-	Unsettled(ctx context.Context, messages []Delivered) ([]uint64, error)
+	Unsettled(ctx context.Context, messages []sibling.Delivered) ([]uint64, error)
 }
 
 // A movePlan is all that is needed to finish a move when the former durables are gone.
@@ -69,12 +63,8 @@ type plannedOwner struct {
 	AckWait    time.Duration `json:"ackWait"`
 }
 
-// MoveConsumers does a [Move] on a running mesh. Both subscriptions stop for some seconds. The new owner gets every event that the
-// former one has not settled, in the order of the stream and with its failure record, and no other. Processes go on with the
-// consumers that their subscription has now, whatever their code says. It needs the admin role.
-//
-// After an error either nothing was changed, or the error says that the same move must be run again.
-func (m *Mesh) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (done Moved, err error) {
+// MoveConsumers is the part of outbox's Operator.Move that lies in NATS.
+func (m engine) MoveConsumers(ctx context.Context, mv Move, store moveStore) (done Moved, err error) {
 	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
 	switch {
 	case !validName(mv.To, maxConsumer):
@@ -149,7 +139,7 @@ func (m *Mesh) checkMove(ctx context.Context, mv Move, done *Moved) (from, to Su
 }
 
 // planMove stops both subscriptions and finds out where they are to go on.
-func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to SubscriptionState, store MoveStore) (*movePlan, error) {
+func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to SubscriptionState, store moveStore) (*movePlan, error) {
 	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
 		return nil, err
 	}
@@ -201,7 +191,7 @@ func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to Subsc
 }
 
 // findHandled notes, for each consumer of a stopped durable, which messages it has answered.
-func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]handled) error {
+func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store moveStore, into map[string]handled) error {
 	d, _ := durableOf(info)
 	a, err := m.assignment(ctx, d.Subscription)
 	if err != nil {
@@ -237,14 +227,14 @@ func (m *Mesh) filtersFor(subscription, consumer string) []string {
 	return []string{m.Names.ConsumerFilter(consumer), m.Names.ReplaySubject(subscription, consumer, ">")}
 }
 
-func (m *Mesh) findUnsettled(ctx context.Context, d Durable, filter string, store MoveStore) (open []uint64, err error) {
+func (m *Mesh) findUnsettled(ctx context.Context, d Durable, filter string, store moveStore) (open []uint64, err error) {
 	const most = 5000 // messages in memory
 	source := read.Source{JS: m.js, Stream: m.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
-		var batch []Delivered
+		var batch []sibling.Delivered
 		err := source.Between(ctx, next, d.Delivered+1, func(msg *read.Message) bool {
 			if e, err := ParseMessage(msg.Header, msg.Data); err == nil {
-				batch = append(batch, Delivered{e.Source, e.ID, e.Generation, msg.Seq})
+				batch = append(batch, sibling.Delivered{Source: e.Source, EventID: e.ID, Generation: e.Generation, StreamSeq: msg.Seq})
 			}
 			next = msg.Seq + 1
 			return len(batch) < most

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"jetmesh/internal/sibling"
 )
 
 // An Outcome is what one attempt came to. It travels from the handler's process to the
@@ -26,8 +28,8 @@ type Outcome struct {
 
 	// Working says that the handler of an attempt has not ended yet, and is no outcome. A relay that does not know it sees a
 	// postponed attempt 0, which changes nothing.
-	Working *WorkingOn `json:"working,omitempty"`
-	// Command says how the compensation command stands that was made of the event: [CommandMade], [CommandOpen] or [CommandEnded].
+	Working *sibling.WorkingOn `json:"working,omitempty"`
+	// Command says how the compensation command stands that was made of the event: "made", "open" or "ended".
 	// It is no outcome either, and a relay that does not know it sees the same.
 	Command string `json:"command,omitempty"`
 
@@ -41,19 +43,6 @@ type Outcome struct {
 	// outcomes may come later than this one, or be lost on the way.
 	Earlier []Attempt `json:"earlier,omitempty"`
 }
-
-// WorkingOn names the attempt whose handler runs.
-type WorkingOn struct {
-	Generation int `json:"gen,omitempty"`
-	Attempt    int `json:"att"`
-}
-
-// Values of [Outcome].Command. Of two that differ the later one counts.
-const (
-	CommandMade  = "made"  // now, or earlier: then whatever was told since counts
-	CommandOpen  = "open"  // it is still to be done, or again
-	CommandEnded = "ended" // it succeeded or was skipped
-)
 
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }

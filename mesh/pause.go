@@ -20,7 +20,7 @@ const MaxPause = 366 * 24 * time.Hour
 // subscription, while its active process holds it). A new pause replaces the current one.
 //
 // The pause is kept in the checkpoint, and the durable follows it even after being recreated, or paused or resumed by another
-// client; see [Mesh.ReconcilePauses]. The error is [ErrNoSubscription] where no durable is there to pause.
+// client: the admin API sees to that. The error is [ErrNoSubscription] where no durable is there to pause.
 func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	switch left := until.Sub(m.Now()); {
 	case left <= 0:
@@ -97,7 +97,7 @@ func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 
 // ReconcilePauses lets every durable follow its checkpoint, which decides: a process may have ended between the two, and of two
 // that meet one may have been late.
-func (m *Mesh) ReconcilePauses(ctx context.Context) error {
+func (m engine) ReconcilePauses(ctx context.Context) error {
 	list, err := m.Subscriptions(ctx)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/natsconn"
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 )
 
 const (
@@ -57,7 +58,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 	if term != nil {
 		defer context.AfterFunc(term, func() { stop(nil) })()
 	}
-	defer r.m.OnDenied(func(e *PermissionError) bool {
+	defer r.m.Engine(sibling.Only).OnDenied(func(e *PermissionError) bool {
 		if !(*natsconn.Denial)(e).About(p.subject) {
 			return false
 		}

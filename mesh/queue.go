@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/kv"
+	"jetmesh/internal/sibling"
 )
 
 // A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream MESH_HOOKS, on a subject of
@@ -22,7 +23,7 @@ type Queue struct {
 }
 
 // Destination is [Mesh.Subscription] that also finds queues.
-func (m *Mesh) Destination(ctx context.Context, name string) (SubscriptionState, error) {
+func (m engine) Destination(ctx context.Context, name string) (SubscriptionState, error) {
 	if q, found, err := m.queueNamed(ctx, name); err != nil || found {
 		return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: &q}, err
 	}
@@ -52,8 +53,8 @@ func (m *Mesh) noSubscription(ctx context.Context, name string) error {
 // Exists reports whether the server keeps events for the subscription.
 func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
 
-// DecideAt is [Mesh.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
-func (m *Mesh) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, revision uint64) error {
+// DecideAt is [engine.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
+func (m engine) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, revision uint64) error {
 	if s.Queue == nil {
 		return m.Decide(ctx, rec, revision)
 	}
@@ -67,7 +68,7 @@ func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (Subs
 	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, ErrNoSubscription) {
 		return s, err
 	}
-	queue, queueErr := m.Destination(ctx, name)
+	queue, queueErr := m.Engine(sibling.Only).Destination(ctx, name)
 	if queueErr != nil {
 		return s, queueErr
 	}

@@ -8,7 +8,7 @@ import (
 // A tap becomes a [Queue] of the same name at a fixed time: the tap delivers the events published before, and the queue the rest.
 
 // Until makes a tap ack, unseen, the events that were published at or after a time: its queue takes over from there.
-func (s Subscription) Until(t time.Time) Subscription {
+func (engine) Until(s Subscription, t time.Time) Subscription {
 	s.until = t
 	return s
 }
@@ -23,7 +23,7 @@ func (d *delivery) publishedAt() time.Time {
 	return d.meta.Timestamp
 }
 
-// queued reports whether the event is the queue's to deliver, see [Subscription.Until].
+// queued reports whether the event is the queue's to deliver, see [engine.Until].
 func (d *delivery) queued() bool {
 	return !d.r.sub.until.IsZero() && !d.publishedAt().Before(d.r.sub.until)
 }

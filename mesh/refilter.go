@@ -23,7 +23,7 @@ type RefilterOptions struct {
 // back: so it is made again at its checkpoint or, where messages of an added consumer are stored below it, at
 // the first of those. The other consumers' handled events from there on are repeated; the result again is their number.
 // An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
-// [Mesh.MoveConsumers] hands them over without repeating anything.
+// outbox's Operator.Move hands them over without repeating anything.
 func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	consumers = union(consumers, nil)
 	if len(consumers) == 0 {

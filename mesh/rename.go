@@ -157,7 +157,7 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 
 // MoveReplays republishes a subscription's replay messages in a half-open range of
 // sequences at the stream's end. Call it before trimming that range.
-func (m *Mesh) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
+func (m engine) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
 	stream, err := m.Events(ctx)
 	if err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 func (r *Record) Closed() bool { return r.Status == RecordDispatched || r.Status == RecordSkipped }
 
 // EachRecord reads every failure record, in no order that counts, and calls fn with it and the revision
-// that [Mesh.ForgetRecord] wants. fn must return soon.
-func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
+// that [engine.ForgetRecord] wants. fn must return soon.
+func (m engine) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
 	return m.ledger.each(ctx, m.ledger.subject("*", "*"), func(msg *read.Message) {
 		if msg.Deleted() {
 			return
@@ -32,7 +32,7 @@ func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *Record, revision uin
 
 // ForgetRecord deletes a failure record and the decision it states, unless the record has changed since the given
 // revision.
-func (m *Mesh) ForgetRecord(ctx context.Context, subscription, eventID string, revision uint64) error {
+func (m engine) ForgetRecord(ctx context.Context, subscription, eventID string, revision uint64) error {
 	// A decision is stored before its record, so one that is newer than the record stays, too.
 	return kv.Purge(ctx, m.js, m.ledger.Stream, kv.Version{Subject: m.ledger.subject(subscription, eventID), Revision: revision},
 		kv.Version{Subject: m.ledger.decisionSubject(subscription, eventID), Revision: revision})
@@ -40,7 +40,7 @@ func (m *Mesh) ForgetRecord(ctx context.Context, subscription, eventID string, r
 
 // Outstanding is when the oldest message was published, of one consumer and type, that a subscription may not have
 // acked yet; the zero time if there is none. It errs on the side of too old.
-func (m *Mesh) Outstanding(ctx context.Context, subscription, consumer, eventType string) (oldest time.Time, err error) {
+func (m engine) Outstanding(ctx context.Context, subscription, consumer, eventType string) (oldest time.Time, err error) {
 	stream, err := m.js.Stream(ctx, m.Names.EventsStream())
 	if err != nil {
 		return oldest, fmt.Errorf("mesh: open stream %s: %w", m.Names.EventsStream(), err)
@@ -76,7 +76,7 @@ const deadWindow = 1000
 
 // DeadLettersFrom reads dead letters without their payloads, oldest first, from a number in their stream on: some
 // at once, and the number to go on from, which is 0 at the end.
-func (m *Mesh) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
+func (m engine) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
 	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
 	if err != nil {
 		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)

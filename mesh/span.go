@@ -42,13 +42,15 @@ func (m *Mesh) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subs
 func (d *delivery) ran() {
 	d.meterRun()
 	if d.span != nil {
-		d.failure.RecordOn(d.span)
+		d.failure.recordOn(d.span)
 		d.span.End()
 	}
 }
 
-// RecordOn marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
-func (f *Failure) RecordOn(span trace.Span) {
+// RecordFailure marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
+func (engine) RecordFailure(span trace.Span, f *Failure) { f.recordOn(span) }
+
+func (f *Failure) recordOn(span trace.Span) {
 	if f == nil {
 		return
 	}

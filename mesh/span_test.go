@@ -15,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -192,7 +193,7 @@ func TestSamplerDecidesAboutAnUntracedEvent(t *testing.T) {
 func TestPostponementIsNoErrorOfTheSpan(t *testing.T) {
 	spans, provider := recorder(t)
 	_, span := provider.Tracer("test").Start(t.Context(), "process")
-	(&mesh.Failure{Code: mesh.CodeError, Postponed: true}).RecordOn(span)
+	new(mesh.Mesh).Engine(sibling.Only).RecordFailure(span, &mesh.Failure{Code: mesh.CodeError, Postponed: true})
 	span.End()
 	if s := spans.Ended()[0]; s.Status().Code != codes.Unset || attributes(s)["jetmesh.postponed"] != "true" {
 		t.Errorf("status %v, attributes %v", s.Status(), attributes(s))

@@ -22,7 +22,7 @@ type SubscriptionState struct {
 	Consumers []string    `json:"consumers"`
 	Durable   *Durable    `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
 	Floor     *Checkpoint `json:"floor"`           // nil when nothing was checkpointed yet
-	Queue     *Queue      `json:"queue,omitempty"` // in place of a durable, see [Mesh.Destination]
+	Queue     *Queue      `json:"queue,omitempty"` // in place of a durable
 }
 
 // Lag is the number of messages that wait for the subscription, 0 without a durable.

@@ -205,7 +205,7 @@ func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 
 // MissingStreams returns an error that names the streams of the mesh that do not exist, and says who makes them; nil if all do. It
 // compares nothing. A stream that this user may not look up counts as there.
-func (m *Mesh) MissingStreams(ctx context.Context) error {
+func (m engine) MissingStreams(ctx context.Context) error {
 	var errs []error
 	for _, want := range (Topology{}).firstStreams(m.Names) {
 		_, err := m.js.Stream(ctx, want.Name)

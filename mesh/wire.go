@@ -9,6 +9,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/sibling"
 )
 
 // The wire form is a CloudEvents 1.0 message in binary mode. These names are read by
@@ -92,34 +94,22 @@ func (e *Event) each(fn func(key, value string)) {
 
 // Header is e's header on the wire, without the message id.
 func (e *Event) Header() nats.Header {
+	var b sibling.HeaderBuffer
+	e.fill(&b)
+	return b.Header
+}
+
+func (e *Event) fill(b *sibling.HeaderBuffer) {
 	const most = 14 // of one without a past, with its message id: a map of more takes twice the memory
-	b := HeaderBuffer{make(nats.Header, most+len(e.Headers)), make([]string, 0, most+len(e.Headers))}
-	e.each(b.set)
-	return b.header
+	b.Reset(most + len(e.Headers))
+	e.each(b.Set)
 }
 
-// A HeaderBuffer builds the headers of many messages in the same memory. The zero value is ready for use by one goroutine.
-type HeaderBuffer struct {
-	header nats.Header
-	values []string
-}
-
-// Fill returns the header that [Event.Message] would make. It is valid until the next call.
-func (b *HeaderBuffer) Fill(e *Event, msgID string) nats.Header {
-	if b.header == nil {
-		b.header = nats.Header{}
-	}
-	clear(b.header)
-	b.values = b.values[:0]
-	e.each(b.set)
-	b.set(nats.MsgIdHdr, msgID)
-	return b.header
-}
-
-func (b *HeaderBuffer) set(key, value string) {
-	n := len(b.values)
-	b.values = append(b.values, value)
-	b.header[key] = b.values[n : n+1 : n+1]
+// FillHeader returns the header that [Event.Message] would make, in the buffer's memory.
+func (engine) FillHeader(b *sibling.HeaderBuffer, e *Event, msgID string) nats.Header {
+	e.fill(b)
+	b.Set(nats.MsgIdHdr, msgID)
+	return b.Header
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source

@@ -20,6 +20,7 @@ import (
 
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -322,12 +323,12 @@ func nameOf(s string) error {
 }
 
 func TestHeaderBufferKeepsNothingOfTheEventBefore(t *testing.T) {
-	var buffer mesh.HeaderBuffer
+	var buffer sibling.HeaderBuffer
 	for _, e := range []mesh.Event{
 		{ID: "a", Consumer: "orders", Type: "order.created", IdempotencyKey: "k:1", Generation: 2, Headers: map[string]string{"x-shop": "7"}},
 		{ID: "b", Consumer: "mail", Type: "sent"},
 	} {
-		if got, want := buffer.Fill(&e, e.MsgID()), e.Message("s", e.MsgID()).Header; !cmp.Equal(got, want) {
+		if got, want := new(mesh.Mesh).Engine(sibling.Only).FillHeader(&buffer, &e, e.MsgID()), e.Message("s", e.MsgID()).Header; !cmp.Equal(got, want) {
 			t.Errorf("header %v, want %v", got, want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,7 +21,7 @@ const sourceID = `select source_id::text from mesh.meta`
 // waiting are the outcomes that wait to be read under a source id.
 func waiting(t *testing.T, m *mesh.Mesh, source string) int {
 	t.Helper()
-	readers, err := m.OutcomeReaders(t.Context())
+	readers, err := m.Engine(sibling.Only).OutcomeReaders(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

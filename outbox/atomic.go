@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/retry"
-	"jetmesh/mesh"
+	"jetmesh/internal/sibling"
 )
 
 // A backlog is published by single messages or by atomic batches, whichever this server takes faster. With
@@ -204,18 +204,18 @@ func (p *publisher) expect(list []outgoing, atomic bool) {
 	}
 }
 
-var headerBuffers = sync.Pool{New: func() any { return new(mesh.HeaderBuffer) }}
+var headerBuffers = sync.Pool{New: func() any { return new(sibling.HeaderBuffer) }}
 
 // startAll hands messages to the connection. They have their headers only during that call, so that one map serves them all.
 func (p *publisher) startAll(list []outgoing, atomic bool) error {
-	buffer := headerBuffers.Get().(*mesh.HeaderBuffer)
+	buffer := headerBuffers.Get().(*sibling.HeaderBuffer)
 	defer headerBuffers.Put(buffer)
 	var batchID []string
 	if atomic {
 		batchID = []string{uuid.NewString()}
 	}
 	for i, o := range list {
-		header := buffer.Fill(&o.it.event, o.it.msgID)
+		header := p.s.m.Engine(sibling.Only).FillHeader(buffer, &o.it.event, o.it.msgID)
 		publish, answered := p.acks.publish, o.msg
 		if atomic {
 			header["Nats-Batch-Id"], header["Nats-Batch-Sequence"] = batchID, []string{strconv.Itoa(i + 1)}

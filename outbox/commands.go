@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -51,8 +52,8 @@ func (c *commandColumns) add(o *mesh.Outcome) {
 		c.at[o.EventID] = at
 		c.ids, c.ended = append(c.ids, o.EventID), append(c.ended, nil)
 	}
-	if o.Command != mesh.CommandMade {
-		ended := o.Command == mesh.CommandEnded
+	if o.Command != sibling.CommandMade {
+		ended := o.Command == sibling.CommandEnded
 		c.ended[at] = &ended
 	}
 }

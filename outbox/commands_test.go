@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -137,15 +138,15 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 			return scan[string](t, env, `select coalesce(command_ended::text, 'nothing') from mesh.outbox where id = '`+id+`'`) == want
 		})
 	}
-	tell(mesh.CommandMade)
+	tell(sibling.CommandMade)
 	is("false")
-	tell(mesh.CommandEnded, mesh.CommandMade)
+	tell(sibling.CommandEnded, sibling.CommandMade)
 	is("true")
-	tell(mesh.CommandMade, mesh.CommandOpen)
+	tell(sibling.CommandMade, sibling.CommandOpen)
 	is("false")
 	const epoch = `select lease_epoch from mesh.meta`
 	began, tx := scan[int64](t, env, epoch), lock(t, env, id)
-	tell(mesh.CommandEnded)
+	tell(sibling.CommandEnded)
 	other := env.Write(meshtest.Event("orders"))[0].Row.ID
 	settle(t, env, "orders", mesh.Outcome{EventID: other, Attempt: 1})
 	env.AwaitStatus(other, outbox.StatusDispatched)

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -56,7 +57,7 @@ const (
 )
 
 func (s *decisionSweeper) run(ctx context.Context) error {
-	open, err := s.m.OpenDecisions(ctx)
+	open, err := s.m.Engine(sibling.Only).OpenDecisions(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,7 +106,7 @@ func (s *decisionSweeper) look(ctx context.Context, decisions []mesh.Decision) e
 	if len(behind) == 0 {
 		return nil
 	}
-	records, err := s.m.Records(ctx, decisions[0].Subscription, behindIDs)
+	records, err := s.m.Engine(sibling.Only).Records(ctx, decisions[0].Subscription, behindIDs)
 	if err != nil {
 		return err
 	}
@@ -154,7 +155,7 @@ func (s *decisionSweeper) close(ctx context.Context, open []mesh.Decision) error
 		if keep[k] {
 			continue
 		}
-		if err := s.m.CloseDecision(ctx, d); err != nil {
+		if err := s.m.Engine(sibling.Only).CloseDecision(ctx, d); err != nil {
 			return err
 		}
 	}

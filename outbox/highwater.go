@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsconn"
+	"jetmesh/internal/sibling"
 )
 
 // aboveHighWater reports that the stream is filled so far that it keeps less for late taps.
@@ -62,7 +63,7 @@ func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, er
 		return until, err
 	}
 	for tap, replay := range replays {
-		switch err := t.s.m.MoveReplays(ctx, tap, replay, below); {
+		switch err := t.s.m.Engine(sibling.Only).MoveReplays(ctx, tap, replay, below); {
 		case natsconn.StreamFull(err):
 			return until, nil
 		case err != nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -92,7 +93,7 @@ func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (s
 	if err != nil {
 		return "", fmt.Errorf("outbox: identify the database: %w", err)
 	}
-	readers, err := m.OutcomeReaders(ctx)
+	readers, err := m.Engine(sibling.Only).OutcomeReaders(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -121,7 +122,7 @@ func (h *history) hurry(e *modelEvent) {
 			return ""
 		}
 		rec.NextRetryAt = time.Now()
-		if err := h.m.Decide(ctx, rec, revision); err != nil {
+		if err := h.m.Engine(sibling.Only).Decide(ctx, rec, revision); err != nil {
 			return err.Error()
 		}
 		return ""
@@ -261,7 +262,7 @@ func (h *history) crash() {
 	if task.reset {
 		rec.RetriesBefore = rec.RetryCount
 	}
-	if err := h.m.Decide(ctx, rec, revision); err != nil {
+	if err := h.m.Engine(sibling.Only).Decide(ctx, rec, revision); err != nil {
 		h.t.Fatal(err)
 	}
 	tasks, told := []modelTask{task}, []string{"ok"}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -23,14 +24,19 @@ type Moved struct {
 	Notes int64 // of the inbox, copied by this call
 }
 
-// Move gives consumers to another owner while the mesh runs, see [mesh.Mesh.MoveConsumers], and copies the notes of their [Once]
-// handlers. The notes under the former name stay until their retention ends. Databases and rights are checked before anything stops.
+// Move gives consumers to another owner while the mesh runs, and copies the notes of their [Once] handlers. Both subscriptions stop for
+// some seconds. The new owner gets every event that the former one has not settled, in the order of the stream and with its failure
+// record, and no other. Processes go on with the consumers that their subscription has now, whatever their code says. The notes under
+// the former name stay until their retention ends.
+//
+// It needs the admin role. Databases and rights are checked before anything stops. After an error either nothing was changed, or the
+// error says that the same move must be run again.
 func (o Operator) Move(ctx context.Context, mv mesh.Move, opts MoveOptions) (Moved, error) {
 	opts.Inbox = opts.Inbox.or(o.database())
 	opts.ToInbox = opts.ToInbox.or(opts.Inbox)
 	mv.Wait = cmp.Or(mv.Wait, 2*time.Minute)
 	s := &moveStore{MoveOptions: opts, op: o, move: mv, sources: map[string]Database{}, current: map[string]bool{}}
-	done, err := o.Mesh.MoveConsumers(ctx, mv, s)
+	done, err := o.Mesh.Engine(sibling.Only).MoveConsumers(ctx, mv, s)
 	return Moved{done, s.notes}, err
 }
 
@@ -119,8 +125,8 @@ select array(
 		and (o.status in ('pending', 'dispatching') or o.status = 'failed' and o.next_retry_at is not null)
 		and u.stream_seq >= coalesce(o.stream_seq, 0) + (o.tracked_status is not distinct from 'redeliver')::int)`
 
-func (s *moveStore) Unsettled(ctx context.Context, messages []mesh.Delivered) (open []uint64, err error) {
-	bySource := map[string][]mesh.Delivered{}
+func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered) (open []uint64, err error) {
+	bySource := map[string][]sibling.Delivered{}
 	for _, m := range messages {
 		if m.Source == "" || checkUUID("id", m.EventID) != nil {
 			open = append(open, m.StreamSeq) // no row knows better

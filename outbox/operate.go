@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -156,7 +157,7 @@ func (o Operator) owner(ctx context.Context, consumer string) (string, error) {
 func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string, error) {
 	owner, err := o.owner(ctx, consumer)
 	if err == nil && owner == "" && op != opPark {
-		err = o.Mesh.RefuseMoving(ctx, consumer)
+		err = o.Mesh.Engine(sibling.Only).RefuseMoving(ctx, consumer)
 	}
 	return owner, err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -201,7 +202,7 @@ func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
 // the database knows of no publish.
 func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	var ids []string
-	err = r.m.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+	err = r.m.Engine(sibling.Only).EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
 		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
 			ids = append(ids, rec.EventID)
 		}
@@ -279,7 +280,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 		for i, d := range rows {
 			wanted[i] = d.id
 		}
-		records, err := r.m.Records(ctx, owner, wanted)
+		records, err := r.m.Engine(sibling.Only).Records(ctx, owner, wanted)
 		if err != nil {
 			return again, err
 		}
@@ -339,7 +340,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 	case succeeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
 		next := nextRecord(OpReplay, *rec, d.generation, Action{By: "relay", Reason: "the database lost the handler's committed transaction", ResetRetries: true}, r.m.Now())
-		err := r.m.Decide(ctx, next, known.Revision)
+		err := r.m.Engine(sibling.Only).Decide(ctx, next, known.Revision)
 		if errors.Is(err, mesh.ErrConflict) {
 			return -1, false, nil // somebody else decides
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -70,7 +71,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if !from.Before(to) {
 		return done, fmt.Errorf("outbox: refill from %s to %s: the span is empty", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	s, err := o.Mesh.Destination(ctx, subscription)
+	s, err := o.Mesh.Engine(sibling.Only).Destination(ctx, subscription)
 	switch {
 	case err != nil:
 		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
@@ -101,7 +102,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		if len(batch) == 0 {
 			if tap && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
-				err = o.Mesh.MarkRefilled(ctx, subscription, consumer, from, to)
+				err = o.Mesh.Engine(sibling.Only).MarkRefilled(ctx, subscription, consumer, from, to)
 			}
 			return done, err
 		}
@@ -161,7 +162,7 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 	for i := range batch {
 		ids[i] = batch[i].ID
 	}
-	records, err := o.Mesh.Records(ctx, owner, ids)
+	records, err := o.Mesh.Engine(sibling.Only).Records(ctx, owner, ids)
 	if err != nil {
 		return nil, err
 	}

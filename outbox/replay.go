@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/kv"
 	"jetmesh/internal/natsconn"
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -67,7 +68,7 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 			return cmp.Or(err, hookqueue.ErrFull)
 		}
 	}
-	return o.Mesh.DecideAt(ctx, to, rec, revision)
+	return o.Mesh.Engine(sibling.Only).DecideAt(ctx, to, rec, revision)
 }
 
 // replayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one message.
@@ -202,7 +203,7 @@ func concede(ctx context.Context, m *mesh.Mesh, row Row, decided *mesh.Record) e
 	}
 	rec.Status, rec.RetryCount, rec.Exhausted, rec.NextRetryAt = mesh.RecordDispatched, row.RetryCount, false, time.Time{}
 	rec.ErrorCode, rec.ErrorMessage = "", ""
-	if err := m.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
+	if err := m.Engine(sibling.Only).Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err
 	}
 	return nil // somebody else sees that the row is dispatched

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -163,7 +164,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*deciding, a Action) (agai
 	overtaken, all := o.followMany(ctx, append(following, decided...))
 	for _, d := range opened {
 		// Otherwise a relay lets the rows follow, and closes it.
-		if !all || o.Mesh.CloseDecision(ctx, d) != nil {
+		if !all || o.Mesh.Engine(sibling.Only).CloseDecision(ctx, d) != nil {
 			break
 		}
 	}
@@ -209,7 +210,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*deciding) error {
 		for i, r := range all {
 			ids[i] = r.ID
 		}
-		records, err := o.Mesh.Records(ctx, owner, ids)
+		records, err := o.Mesh.Engine(sibling.Only).Records(ctx, owner, ids)
 		if err != nil {
 			return err
 		}
@@ -264,7 +265,7 @@ func (o Operator) admit(ctx context.Context, r *deciding, a Action, claims map[s
 	err, known := claims[r.row.Consumer]
 	if !known {
 		var name string
-		if name, err = o.Mesh.ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
+		if name, err = o.Mesh.Engine(sibling.Only).ClaimedBy(ctx, r.row.Consumer); err == nil && name == "" {
 			err = errUnowned
 		}
 		claims[r.row.Consumer] = err
@@ -315,13 +316,13 @@ func (o Operator) decideOwned(ctx context.Context, todo []*deciding) (decided, a
 // the event's id, and the relay closes it.
 func (o Operator) storeRecords(ctx context.Context, todo []*deciding, passing bool) ([]mesh.Decision, []error) {
 	if r := todo[0]; r.single {
-		return nil, []error{o.Mesh.Decide(ctx, r.next, r.revision)}
+		return nil, []error{o.Mesh.Engine(sibling.Only).Decide(ctx, r.next, r.revision)}
 	}
 	list := make([]mesh.Recorded, len(todo))
 	for i, r := range todo {
 		list[i] = mesh.Recorded{Record: r.next, Revision: r.revision}
 	}
-	return o.Mesh.DecideMany(ctx, list, passing)
+	return o.Mesh.Engine(sibling.Only).DecideMany(ctx, list, passing)
 }
 
 // followMany lets the rows follow the records, in one statement. It reports whether they all have; of those

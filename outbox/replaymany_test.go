@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -113,7 +114,7 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	}
 	// Nothing of an older generation can come: nobody has to remember these. What a repeated call left open, the relay closes.
 	meshtest.Await(t, "only the two single decisions to be open", func() bool {
-		open, err := m.OpenDecisions(t.Context())
+		open, err := m.Engine(sibling.Only).OpenDecisions(t.Context())
 		return err == nil && len(open) == 2
 	})
 	// An event that was skipped is replayed where that is meant, and where it was not looked at before.
@@ -205,7 +206,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				rec.Generation, rec.Status, rec.DecisionID, rec.Exhausted = 1, mesh.RecordReplaying, "job-1", false
 				list = append(list, mesh.Recorded{Record: rec, Revision: revision})
 			}
-			if _, errs := m.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
+			if _, errs := m.Engine(sibling.Only).DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {
 				t.Fatal(errs)
 			}
 			if repeated {
@@ -224,7 +225,7 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				}
 			}
 			meshtest.Await(t, "the decisions to be closed", func() bool {
-				open, err := m.OpenDecisions(t.Context())
+				open, err := m.Engine(sibling.Only).OpenDecisions(t.Context())
 				return err == nil && len(open) == 0
 			})
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 )
 
 // trimEvery is the time between rounds of trimming: a stream above its high-water mark must not be full before the next one.
@@ -127,7 +128,7 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 			continue
 		}
 		if s.consumer != "" {
-			if err := t.s.m.NoteTrim(ctx, until, s.consumer); err != nil {
+			if err := t.s.m.Engine(sibling.Only).NoteTrim(ctx, until, s.consumer); err != nil {
 				return err
 			}
 		}
@@ -239,7 +240,7 @@ func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
 			return nil
 		}
 		first = min(first+trimSlice, below)
-		if err := t.s.m.NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
+		if err := t.s.m.Engine(sibling.Only).NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
 			return err
 		}
 		began := time.Now()

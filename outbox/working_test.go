@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -21,7 +22,7 @@ func TestNewsOfWorkChangeNothingForAnOlderRelay(t *testing.T) {
 	id := env.Write(meshtest.Event("slow"))[0].Row.ID
 	before := env.AwaitStatus(id, outbox.StatusDispatching)
 
-	o := mesh.Outcome{EventID: id, Code: "working", Postponed: true, Working: &mesh.WorkingOn{Attempt: 1}, StartedAt: time.Now()}
+	o := mesh.Outcome{EventID: id, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Attempt: 1}, StartedAt: time.Now()}
 	batch, err := mesh.OutcomeBatch{Instance: "slow-1", Outcomes: []mesh.Outcome{o}}.Encode()
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -19,7 +20,7 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	if consumer == defaultConsumer {
 		return nil
 	}
-	owner, err := m.ClaimedBy(ctx, consumer)
+	owner, err := m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
 	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run refuses an owner of another name
 		return err
 	}

@@ -6,13 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 )
 
 // A Sender delivers the events of one endpoint's [mesh.Queue]. It is cheap to make and to drop: it shares its connections with other
 // senders, unless the endpoint has TLS settings of its own.
 type Sender struct {
-	mesh.QueueHandler
+	hookqueue.Handler
 
 	route   *route
 	running atomic.Int64
@@ -32,7 +33,7 @@ func NewSender(cfg TapConfig, shared *Client, st State) (*Sender, error) {
 	s.route.lane.lookEvery = lookPushed
 	s.SetState(st)
 	s.used.Store(new(time.Now()))
-	s.QueueHandler = mesh.QueueHandler{
+	s.Handler = hookqueue.Handler{
 		MaxRetries: cmp.Or(cfg.MaxRetries, defaultMaxRetries), Backoff: cfg.Backoff, Concurrency: s.route.Concurrency, Batch: max(cfg.Batch, 1), Ordered: cfg.Ordered,
 		Handle: func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			s.running.Add(1)

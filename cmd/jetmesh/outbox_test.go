@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -30,7 +31,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 			t.Fatal(err)
 		}
 		meshtest.Await(t, "the relay to read outcomes", func() bool {
-			readers, _ := m.OutcomeReaders(t.Context())
+			readers, _ := m.Engine(sibling.Only).OutcomeReaders(t.Context())
 			return slices.ContainsFunc(readers, func(r mesh.OutcomeReader) bool { return r.Waiting > 0 })
 		})
 		return stop

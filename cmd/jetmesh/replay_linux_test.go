@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/sibling"
 )
 
 // A person at a terminal runs the program: what it shows there, and what it answers on stdout.
@@ -151,7 +152,7 @@ func TestManyAreReplayed(t *testing.T) {
 		t.Errorf("code %d, %q, %q", code, out, errs)
 	}
 	meshtest.Await(t, "the rows to follow the job's decisions", func() bool {
-		open, err := o.admin.Service.Mesh.OpenDecisions(t.Context())
+		open, err := o.admin.Service.Mesh.Engine(sibling.Only).OpenDecisions(t.Context())
 		return err == nil && len(open) == 0
 	})
 	for _, id := range ids { // those that were replayed have failed again

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -125,7 +126,7 @@ func (s *settings) administer(ctx context.Context, r *serveRoles, pool *pgxpool.
 
 // answerAdmin runs the API until ctx ends, its connection is closed for good, or it fails.
 func answerAdmin(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
-	ctx, stop := m.UntilClosed(ctx)
+	ctx, stop := m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	ctx, end := context.WithCancel(ctx)
 	defer end()

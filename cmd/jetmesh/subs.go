@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -139,7 +140,7 @@ func stateOf(s mesh.SubscriptionState) string {
 func newSubsShow(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
 	return s.subsRead(cmd, showAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
-		sub, err := m.Destination(ctx, args[0])
+		sub, err := m.Engine(sibling.Only).Destination(ctx, args[0])
 		if err != nil {
 			return err
 		}

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -178,7 +179,7 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 		env.Write(meshtest.Event("orders"))
 	}
 	env.AwaitCount(outbox.StatusDispatched, 3)
-	if err := m.NoteTrim(t.Context(), 4, "orders"); err != nil {
+	if err := m.Engine(sibling.Only).NoteTrim(t.Context(), 4, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	stream, err := m.JetStream().Stream(t.Context(), m.Names.EventsStream())

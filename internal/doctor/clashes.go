@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/roster"
+	"jetmesh/internal/sibling"
 	"jetmesh/internal/upkeep"
 )
 
@@ -35,7 +36,7 @@ var checkClashes = check{"subscription.programs", func(ctx context.Context, e *e
 
 // checkChange looks for a command that has left subscriptions stopped.
 var checkChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
-	command, err := e.m.UnfinishedChange(ctx)
+	command, err := e.m.Engine(sibling.Only).UnfinishedChange(ctx)
 	if command == "" {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/natstest"
 	"jetmesh/internal/pgtest"
 	"jetmesh/internal/roster"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -420,7 +421,7 @@ func TestOutcomesThatNobodyReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the relay's durable", func() bool {
-		readers, _ := m.OutcomeReaders(t.Context())
+		readers, _ := m.Engine(sibling.Only).OutcomeReaders(t.Context())
 		return len(readers) == 1
 	})
 	stop() // after a lost lease it would read the outcomes of the ids that this test gives it

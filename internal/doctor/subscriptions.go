@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -170,7 +171,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	readers := map[string]mesh.OutcomeReader{}
 	read := map[string]bool{}
 	for i := range looks {
-		list, err := e.m.OutcomeReaders(ctx)
+		list, err := e.m.Engine(sibling.Only).OutcomeReaders(ctx)
 		if unanswered := (*mesh.UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
 			return nil, err
 		}

@@ -7,15 +7,29 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
 // faultDelay is the longest pause after a fault of NATS.
 const faultDelay = 5 * time.Second
 
+// A Handler says how the events of one queue are handled.
+type Handler struct {
+	// Handle must return when its context ends. [mesh.Postpone] holds back the whole queue, not just the event.
+	Handle      mesh.Handler
+	MaxRetries  int
+	Backoff     mesh.Backoff
+	Concurrency int  // requests at once; at least 1
+	Batch       int  // calls of Handle that share one request; at least 1
+	Ordered     bool // the events of an aggregate run one at a time, and a failed one blocks its followers
+}
+
 // A delivery is one look at one event of a queue.
 type delivery struct {
-	mesh.Queued
+	sibling.Queued
+	Event      mesh.Event
+	handler    *Handler
 	r          *Runner
 	msg        *jetstream.RawStreamMsg
 	readAt     time.Time
@@ -23,13 +37,13 @@ type delivery struct {
 }
 
 // run deletes the copy after its record and dead letter are stored: a crash in between repeats a step and loses nothing.
-func (d *delivery) run(taking, ctx context.Context) mesh.QueueResult {
+func (d *delivery) run(taking, ctx context.Context) sibling.QueueResult {
 	d.Seq, d.Stopping, d.Persist, d.Log = d.msg.Sequence, taking.Done(), d.r.persist, d.r.log
 	d.MayStart = func() bool {
 		_, wait := d.r.standing(d.Queue)
 		return wait <= 0 && taking.Err() == nil
 	}
-	result, err := d.r.m.HandleQueued(ctx, &d.Queued)
+	result, err := d.r.m.Engine(sibling.Only).HandleQueued(ctx, &d.Queued, d.Event, d.handler.Handle, d.handler.Backoff)
 	if err != nil {
 		d.r.failed(err)
 		result.Delay = max(result.Delay, faultDelay)

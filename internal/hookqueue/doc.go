@@ -1,5 +1,5 @@
 // Package hookqueue keeps the queues of webhook endpoints, see [mesh.Queue].
 //
 // A [Writer] stores copies of events, or a [Gap] when a queue is full. A [Runner] leases a share of the queues and decides which
-// event runs next. The attempt itself, with its failure record and dead letter, is [mesh.Mesh.HandleQueued].
+// event runs next. The attempt itself, with its failure record and dead letter, is the mesh's: see mesh/queuedelivery.go.
 package hookqueue

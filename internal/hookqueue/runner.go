@@ -25,7 +25,7 @@ type Runner struct {
 	store   Store
 	m       *mesh.Mesh
 	drain   time.Duration
-	handler func(name string) *mesh.QueueHandler
+	handler func(name string) *Handler
 	stream  read.Handle
 	memory  *semaphore.Weighted // bytes of deliveries under way
 	log     zerolog.Logger      // sampled: thousands of queues may meet the same fault
@@ -45,7 +45,7 @@ const queueMemory, requestMemory = 128 << 20, 64 << 10
 
 // NewRunner starts nothing. handler is asked before each delivery; if it returns nil, the queue rests until [Runner.Wake].
 // drain is the DrainTimeout of the mesh's settings.
-func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *mesh.QueueHandler) *Runner {
+func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *Handler) *Runner {
 	return &Runner{
 		store: Of(m), m: m, drain: cmp.Or(drain, 30*time.Second),
 		handler: handler, stream: read.Handle{JS: m.JetStream(), Stream: hookstream.Of(m.Names).Queues()},

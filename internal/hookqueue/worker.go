@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -47,8 +48,8 @@ type queueEntry struct {
 
 type queueResult struct {
 	queueEntry
-	mesh.QueueResult
-	by    *mesh.QueueHandler
+	sibling.QueueResult
+	by    *Handler
 	bytes int
 }
 
@@ -102,12 +103,12 @@ func (w *worker) run(taking, handlers context.Context) (empty bool) {
 }
 
 // start reads the retry that is due, or else the next new event, and starts its delivery.
-func (w *worker) start(taking, handlers context.Context, h *mesh.QueueHandler, retry bool, last uint64) error {
+func (w *worker) start(taking, handlers context.Context, h *Handler, retry bool, last uint64) error {
 	entry := queueEntry{seq: w.next}
 	if retry {
 		entry = w.waiting[0]
 	}
-	d := &delivery{r: w.r, Queued: mesh.Queued{Queue: w.name, Handler: h}, readAt: time.Now(), reconnects: w.r.m.Conn().Stats().Reconnects}
+	d := &delivery{r: w.r, Queued: sibling.Queued{Queue: w.name, MaxRetries: h.MaxRetries}, handler: h, readAt: time.Now(), reconnects: w.r.m.Conn().Stats().Reconnects}
 	msg, memory, err := w.read(taking, entry.seq, requestMemory/int64(h.Batch))
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/internal/spans"
 	"jetmesh/mesh"
 )
@@ -93,7 +94,7 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 		var span trace.Span
 		ctx, span = spans.Origin{Writer: writer, TraceID: cmd.TraceID, ID: cmd.ID}.Start(ctx, tracer, "execute "+cmd.Consumer, options...)
 		defer func() {
-			e.failed.RecordOn(span)
+			e.s.x.m.Engine(sibling.Only).RecordFailure(span, e.failed)
 			span.End()
 		}()
 	}

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -95,13 +96,13 @@ func (x *Executor) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := x.m.UntilClosed(ctx)
+	ctx, stop := x.m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	if err := x.start(ctx, served); err != nil || ctx.Err() != nil {
 		return errors.Join(err, closedError(x.m.Conn()))
 	}
 	defer x.flood.Flush()
-	defer x.m.OnDenied(x.logDenied())()
+	defer x.m.Engine(sibling.Only).OnDenied(x.logDenied())()
 	// Handlers outlive ctx, and the sweep them, since it tells them of decisions.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -135,7 +136,7 @@ func (s *served) pull(ctx, handling context.Context) error {
 	defer deny(nil)
 	names := s.x.m.Names
 	subject := jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + names.CommandsStream() + "." + names.ExecutorDurable(s.consumer)
-	defer s.x.m.OnDenied(func(e *mesh.PermissionError) bool {
+	defer s.x.m.Engine(sibling.Only).OnDenied(func(e *mesh.PermissionError) bool {
 		if e.Subject == subject {
 			deny(e)
 		}

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -35,7 +36,7 @@ func (s Sweeper) Run(ctx context.Context) error {
 	if s.Interval < 10*time.Millisecond {
 		return &mesh.FieldError{Field: "sweepInterval", Reason: fmt.Sprintf("must be at least 10ms, not %s", s.Interval)}
 	}
-	ctx, stop := s.Mesh.UntilClosed(ctx)
+	ctx, stop := s.Mesh.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	w := newSweep(s.Mesh, s.Interval, logging.Or(s.Logger, *s.Mesh.Logger()), func(string) bool { return true })
 	var trimming sync.WaitGroup
@@ -144,12 +145,12 @@ func (w *sweep) tell(id string, i *index, msg *read.Message) {
 	switch {
 	case i.settled():
 		if now(w.s.m).Sub(msg.Time) < toldAgain {
-			w.teller.add(id, mesh.CommandEnded, msg)
+			w.teller.add(id, sibling.CommandEnded, msg)
 		}
 	case !w.current: // a relay of the first release may have worked when the bridge told
-		w.teller.add(id, mesh.CommandMade, msg)
+		w.teller.add(id, sibling.CommandMade, msg)
 	case !known && i.epoch > 1: // it had ended, perhaps: to be skipped and replayed takes two decisions
-		w.teller.add(id, mesh.CommandOpen, msg)
+		w.teller.add(id, sibling.CommandOpen, msg)
 	}
 }
 

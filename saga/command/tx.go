@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -90,9 +91,9 @@ func Bridge(c Commands) mesh.Subscription {
 		if err != nil || outbox == "" {
 			return err
 		}
-		state := mesh.CommandMade
+		state := sibling.CommandMade
 		if e.Command.settled() {
-			state = mesh.CommandEnded
+			state = sibling.CommandEnded
 		}
 		return store{c.Mesh}.tell(ctx, outbox, []mesh.Outcome{standing(cmd.ID, state)})
 	})

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/read"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -65,7 +66,7 @@ func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 // Run keeps the view up to date until ctx ends. Faults it waits out with growing pauses, while the view says that it is stale.
 // It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
-	ctx, stop := v.s.m.UntilClosed(ctx)
+	ctx, stop := v.s.m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	v.s.source().Follow(ctx, read.Follower{
 		Begin: v.reset, Take: v.take, Current: v.current, Held: v.held, Every: fresh / 5,

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/hookstream"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -104,7 +105,7 @@ func notRun(context.Context, mesh.Delivery[[]byte]) error { return nil }
 
 // checkUnowned refuses an owner whose consumer has another one.
 func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
-	owner, err := r.documents.Mesh.ClaimedBy(ctx, e.Consumers[0])
+	owner, err := r.documents.Mesh.Engine(sibling.Only).ClaimedBy(ctx, e.Consumers[0])
 	if err != nil || owner == "" || owner == SubscriptionOf(e.ID) {
 		return err
 	}

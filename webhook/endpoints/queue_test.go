@@ -245,7 +245,7 @@ func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 	var hanging, delivered atomic.Int32
 	outage, end := context.WithCancel(t.Context())
 	defer end()
-	handler := &mesh.QueueHandler{Concurrency: 16, Batch: 100, Handle: func(_ context.Context, d mesh.Delivery[[]byte]) error {
+	handler := &hookqueue.Handler{Concurrency: 16, Batch: 100, Handle: func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Subscription == "hook_hangs" {
 			hanging.Add(1)
 			<-outage.Done()
@@ -253,7 +253,7 @@ func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 		delivered.Add(1)
 		return nil
 	}}
-	runner := hookqueue.NewRunner(f.m, 0, func(string) *mesh.QueueHandler { return handler })
+	runner := hookqueue.NewRunner(f.m, 0, func(string) *hookqueue.Handler { return handler })
 	f.Run("runner of queues", func(ctx context.Context) error { runner.Run(ctx); return nil })
 	meshtest.Await(t, "deliveries to hang", func() bool { return hanging.Load() >= share })
 	enqueue("hook_well", 1)

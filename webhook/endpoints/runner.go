@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -107,7 +108,7 @@ type work struct {
 // Run delivers until ctx ends, then lets requests end, as [mesh.Mesh.Run] does. It follows endpoints that are made, changed, enabled, disabled and
 // removed meanwhile. It waits out NATS outages; when the connection was closed permanently, it returns [nats.ErrConnectionClosed].
 func (r *Runner) Run(ctx context.Context) error {
-	ctx, stop := r.m.UntilClosed(ctx)
+	ctx, stop := r.m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	changed := make(chan struct{}, 1)
 	tell := func() {
@@ -251,7 +252,7 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	}
 	cfg.Match, cfg.Start.Since = e.Wants, e.CreatedAt
 	subs := webhook.Tap(cfg)
-	subs[0] = subs[0].Until(e.QueuedAt)
+	subs[0] = r.m.Engine(sibling.Only).Until(subs[0], e.QueuedAt)
 	return subs, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -25,7 +26,7 @@ func (r *Runner) configOf(e *Endpoint) (webhook.TapConfig, error) {
 }
 
 // handlerOf is the handler of a queue, or nil while its events must wait.
-func (r *Runner) handlerOf(queue string) *mesh.QueueHandler {
+func (r *Runner) handlerOf(queue string) *hookqueue.Handler {
 	id, _ := IDOf(queue)
 	e := r.registry.directory.get(id)
 	r.mu.Lock()
@@ -44,7 +45,7 @@ func (r *Runner) handlerOf(queue string) *mesh.QueueHandler {
 		}
 		r.senders[id] = sender{s, e}
 	}
-	return &r.senders[id].QueueHandler
+	return &r.senders[id].Handler
 }
 
 func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, error) {
