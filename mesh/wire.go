@@ -94,22 +94,20 @@ func (e *Event) each(fn func(key, value string)) {
 
 // Header is e's header on the wire, without the message id.
 func (e *Event) Header() nats.Header {
-	var b sibling.HeaderBuffer
-	e.fill(&b)
-	return b.Header
-}
-
-func (e *Event) fill(b *sibling.HeaderBuffer) {
 	const most = 14 // of one without a past, with its message id: a map of more takes twice the memory
-	b.Reset(most + len(e.Headers))
-	e.each(b.Set)
+	header, values := make(nats.Header, most+len(e.Headers)), make([]string, 0, most+len(e.Headers))
+	e.each(func(key, value string) {
+		n := len(values)
+		values = append(values, value)
+		header[key] = values[n : n+1 : n+1]
+	})
+	return header
 }
 
-// FillHeader returns the header that [Event.Message] would make, in the buffer's memory.
-func (engine) FillHeader(b *sibling.HeaderBuffer, e *Event, msgID string) nats.Header {
-	e.fill(b)
+// SetHeaders sets the headers that [Event.Message] would make.
+func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
-	return b.Header
+	e.each(b.Set)
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source

@@ -327,8 +327,13 @@ func TestHeaderBufferKeepsNothingOfTheEventBefore(t *testing.T) {
 	for _, e := range []mesh.Event{
 		{ID: "a", Consumer: "orders", Type: "order.created", IdempotencyKey: "k:1", Generation: 2, Headers: map[string]string{"x-shop": "7"}},
 		{ID: "b", Consumer: "mail", Type: "sent"},
+		{ID: "c", Consumer: "mail", Type: "bounced"},
+		{ID: "d", Consumer: "mail", Type: "sent", AggregateID: "7", Headers: map[string]string{"x-a": "1", "x-b": "2"}},
+		{ID: "e", Consumer: "mail", Type: "sent", AggregateID: "8", Headers: map[string]string{"x-b": "3"}},
+		{ID: "f", Consumer: "mail", Type: "sent", AggregateID: "9"},
 	} {
-		if got, want := new(mesh.Mesh).Engine(sibling.Only).FillHeader(&buffer, &e, e.MsgID()), e.Message("s", e.MsgID()).Header; !cmp.Equal(got, want) {
+		new(mesh.Mesh).Engine(sibling.Only).SetHeaders(&buffer, &e, e.MsgID())
+		if got, want := buffer.Header(), e.Message("s", e.MsgID()).Header; !cmp.Equal(got, want) {
 			t.Errorf("header %v, want %v", got, want)
 		}
 	}

@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"sync"
@@ -44,6 +45,7 @@ type pace struct {
 	n       int           // messages acked since
 	ways    [2]way        // single messages, batches
 	doubts  int           // measurements, one after the other, by which the other way is the better one
+	returns int           // to single messages for another measurement, since they were last fast
 	pause   time.Duration // from the last refused batch to the next trial
 	fastAt  time.Time     // when single messages last reached singleFast
 	never   bool          // the stream takes no batches
@@ -70,6 +72,13 @@ func (p *pace) window(most int, roundTrip time.Duration) int {
 
 // better reports whether batches are so much faster that they justify twice the work for the server.
 func (p *pace) better() bool { return p.ways[1].rate > 1.5*p.ways[0].rate }
+
+// staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them look slow, and
+// batches then cost a third of the throughput. So a small lead of batches is checked soon, and less often with each confirmation.
+func (p *pace) staleAfter() time.Duration {
+	lead := max(p.ways[1].rate/p.ways[0].rate, 1.5)
+	return time.Duration(min(float64(trialTime)*lead*lead*math.Pow(4, float64(p.returns)), float64(trialEvery)))
+}
 
 func (p *pace) index(batches bool) int {
 	if batches {
@@ -107,7 +116,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	present, other := &p.ways[p.index(batches)], p.ways[p.index(!batches)]
 	rate := float64(p.n) / took.Seconds()
 	if !batches && rate >= singleFast {
-		p.fastAt, p.ways[1] = now, way{}
+		p.fastAt, p.ways[1], p.returns = now, way{}, 0
 	}
 	if present.rate > 0 && now.Sub(present.at) < trialEvery {
 		rate = (rate + present.rate) / 2
@@ -117,6 +126,8 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	rest := trialEvery
 	if other.rate == 0 {
 		rest = p.pause
+	} else if batches {
+		rest = p.staleAfter()
 	}
 	if batches {
 		p.pause = 0
@@ -124,6 +135,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	switch {
 	case now.Sub(p.fastAt) < fastFor:
 	case now.Sub(other.at) > rest:
+		p.returns += p.index(batches)
 		p.change(!batches)
 	case p.better() == batches:
 		p.doubts = 0
@@ -210,23 +222,24 @@ var headerBuffers = sync.Pool{New: func() any { return new(sibling.HeaderBuffer)
 func (p *publisher) startAll(list []outgoing, atomic bool) error {
 	buffer := headerBuffers.Get().(*sibling.HeaderBuffer)
 	defer headerBuffers.Put(buffer)
-	var batchID []string
+	var batchID string
 	if atomic {
-		batchID = []string{uuid.NewString()}
+		batchID = uuid.NewString()
 	}
 	for i, o := range list {
-		header := p.s.m.Engine(sibling.Only).FillHeader(buffer, &o.it.event, o.it.msgID)
+		p.s.m.Engine(sibling.Only).SetHeaders(buffer, &o.it.event, o.it.msgID)
 		publish, answered := p.acks.publish, o.msg
 		if atomic {
-			header["Nats-Batch-Id"], header["Nats-Batch-Sequence"] = batchID, []string{strconv.Itoa(i + 1)}
+			buffer.Set("Nats-Batch-Id", batchID)
+			buffer.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
 			if answered = list[len(list)-1].msg; o.msg == answered {
-				header["Nats-Batch-Commit"] = []string{"1"}
+				buffer.Set("Nats-Batch-Commit", "1")
 			} else {
 				publish = p.s.m.Conn().PublishMsg
 			}
 		}
 		p.spans.start(p.s.m, o.it, o.msg)
-		o.msg.Header = header
+		o.msg.Header = buffer.Header()
 		err := publish(o.msg)
 		o.msg.Header, o.msg.Data = nil, nil
 		if err == nil {

@@ -89,6 +89,22 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 	}
 }
 
+func TestSlowStartDoesNotKeepTheRelayOnBatches(t *testing.T) {
+	r := newPaceRun(9000, 20_000)
+	if r.publish(1500); !r.batches {
+		t.Fatalf("batches are not tried: %+v", r.pace)
+	}
+	r.single = 30_000
+	if r.publish(15_000); r.batches {
+		t.Errorf("still batches: %+v", r.pace)
+	}
+
+	r = newPaceRun(6000, 13_000) // their lead is real
+	if r.publish(13_000 * 120); !r.batches || r.flips > 6 {
+		t.Errorf("%d flips in two minutes, %+v", r.flips, r.pace)
+	}
+}
+
 // Acks that were held up come together.
 func TestAcksAtOnceAreNoMeasurement(t *testing.T) {
 	r := newPaceRun(3000, 30_000)
@@ -105,6 +121,7 @@ func TestAcksAtOnceAreNoMeasurement(t *testing.T) {
 func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 	for _, before := range []int{0, 20_000} {
 		r := newPaceRun(3000, 12_000)
+		r.returns = 10 // no measurement of single messages is due
 		r.publish(600)
 		if !r.batches {
 			t.Fatalf("batches are not tried: %+v", r.pace)

@@ -2,24 +2,41 @@ package sibling
 
 import "github.com/nats-io/nats.go"
 
-// A HeaderBuffer builds the headers of many messages in the same memory. The zero value is ready for [HeaderBuffer.Reset].
+// A HeaderBuffer builds the headers of many messages in the same map. Most have the keys of the one before, in the same order:
+// then only the values change, and the map is not touched. The zero value is ready for use by one goroutine.
 type HeaderBuffer struct {
-	Header nats.Header // valid until the next Reset
-	values []string
+	header nats.Header
+	keys   []string
+	values [][]string // the map's, in the order of keys
+	n      int        // entries that were set since the last Header
 }
 
-// Reset begins a header of about n entries.
-func (b *HeaderBuffer) Reset(n int) {
-	if b.Header == nil {
-		b.Header, b.values = make(nats.Header, n), make([]string, 0, n)
-	}
-	clear(b.Header)
-	b.values = b.values[:0]
-}
-
-// Set adds an entry.
+// Set adds an entry to the next header. It must not repeat a key.
 func (b *HeaderBuffer) Set(key, value string) {
-	n := len(b.values)
-	b.values = append(b.values, value)
-	b.Header[key] = b.values[n : n+1 : n+1]
+	if b.n < len(b.keys) && b.keys[b.n] == key {
+		b.values[b.n][0] = value
+	} else {
+		b.cut()
+		b.keys, b.values = append(b.keys, key), append(b.values, []string{value})
+		b.header[key] = b.values[b.n]
+	}
+	b.n++
+}
+
+// Header returns the entries that were set since its last call. The result is valid until the next Set, and must not be changed.
+func (b *HeaderBuffer) Header() nats.Header {
+	b.cut()
+	b.n = 0
+	return b.header
+}
+
+// cut removes what is left of the header before.
+func (b *HeaderBuffer) cut() {
+	if b.header == nil {
+		b.header = nats.Header{}
+	}
+	for _, key := range b.keys[b.n:] {
+		delete(b.header, key)
+	}
+	b.keys, b.values = b.keys[:b.n], b.values[:b.n]
 }
