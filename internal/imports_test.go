@@ -12,7 +12,7 @@ import (
 // allowed lists, for each package of the product, the packages of this module it may import. The
 // order is the architecture: imports point downwards only.
 var allowed = map[string][]string{
-	"mesh":    {"internal/jsonfields", "internal/natsrights", "internal/errorgroup", "internal/version", "internal/read"},
+	"mesh":    {"internal/jsonfields", "internal/jsonscan", "internal/natsrights", "internal/errorgroup", "internal/version", "internal/read"},
 	"outbox":  {"mesh", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted", "internal/hookqueue", "internal/upkeep"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
 	"webhook": {"mesh", "outbox", "internal/read", "internal/hookqueue"},
