@@ -38,6 +38,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), float64(now.Sub(row.publishedAt))/float64(time.Millisecond)
 			generations[i], done[i], ids[i] = row.generation, row.done, row.id
 		}
+		s.marked.Store(max(s.marked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {
 			// A mark that a crash forgets is made again after the row was published again under the
 			// same message id, so the disk is not waited for.

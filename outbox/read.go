@@ -16,6 +16,7 @@ import (
 type frontier struct {
 	progress atomic.Int64 // up to here the rows that were read are with the publisher, or done
 	low      atomic.Int64 // every row below is settled, tracked, or in a gap
+	marked   atomic.Int64 // no untracked row above is dispatching
 	seqGaps  seqGaps
 	sweeping sync.Mutex // a look into the gaps and a sweep exclude each other
 	aside    chan int64 // rows that the reader passed, for the sweep to track early

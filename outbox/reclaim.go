@@ -67,7 +67,7 @@ type unsettled struct {
 func (u unsettled) intact() bool { return u.tracked == "" }
 
 // unsettledRows are those that wait for an outcome or a retry, as far as they were marked. Its parameter is
-// the seq from which on rows may not be tracked yet.
+// the first and the last seq of those that may not be tracked yet.
 const unsettledRows = `
 with u as (
 	select seq, id, consumer, stream_seq, published_at, next_retry_at from {{schema}}.outbox
@@ -77,7 +77,7 @@ with u as (
 	where tracked_status = 'failed' and next_retry_at is not null and stream_seq is not null
 	union all
 	select seq, id, consumer, stream_seq, published_at, next_retry_at from {{schema}}.outbox
-	where seq >= $1 and tracked_status is null and status = 'dispatching' and stream_seq is not null
+	where seq between ($1::bigint[])[1] and ($1::bigint[])[2] and tracked_status is null and status = 'dispatching' and stream_seq is not null
 )
 select seq, id::text, consumer, stream_seq from u `
 
@@ -85,7 +85,7 @@ func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([
 	scan := func(row pgx.CollectableRow) (u unsettled, err error) {
 		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq)
 	}
-	list, err := queryAll(ctx, r.db, scan, r.cfg.Schema.sql(unsettledRows+where), append([]any{r.low.Load()}, args...)...)
+	list, err := queryAll(ctx, r.db, scan, r.cfg.Schema.sql(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.marked.Load()}}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
@@ -97,6 +97,13 @@ func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([
 
 // reclaimAtStart finds messages that the stream lost between sessions, before anything is published to it.
 func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
+	var marked int64 // the only search through the whole backlog
+	const lastMarked = `select coalesce(max(seq) filter (where status = 'dispatching'), 0) from {{schema}}.outbox where seq >= $1`
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.sql(lastMarked), r.low.Load()).Scan(&marked); err != nil {
+		return fmt.Errorf("look for published rows: %w", err)
+	}
+	r.marked.Store(marked)
+
 	created := info.Created.Truncate(time.Microsecond) // as Postgres keeps it
 	renewed := known != nil && !known.Equal(created)
 	gone, err := r.unsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
