@@ -334,12 +334,10 @@ func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) 
 // CheckWire reports why a server with the given max_payload could never deliver or dead-letter the event. It
 // is for events that were inserted into the outbox without this package's validation.
 func (e *Event) CheckWire(maxPayload int) error {
-	errs := []error{
-		checkConsumer(e.Consumer), checkType("eventType", e.Type), e.checkTime(), e.checkTraceContext(),
-		checkHeaders(e.Headers), e.CheckSize(maxPayload),
-	}
+	var key error
 	if e.IdempotencyKey != "" {
-		errs = append(errs, ValidateKey(e.IdempotencyKey))
+		key = ValidateKey(e.IdempotencyKey)
 	}
-	return errors.Join(errs...)
+	return errors.Join(checkConsumer(e.Consumer), checkType("eventType", e.Type), e.checkTime(), e.checkTraceContext(),
+		checkHeaders(e.Headers), e.CheckSize(maxPayload), key)
 }

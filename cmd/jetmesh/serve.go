@@ -161,7 +161,7 @@ func ballast() [][]byte {
 		return nil
 	}
 	// In pieces: Go clears a whole allocation, which makes it resident, if any of its pages was used before.
-	pieces := make([][]byte, 40)
+	pieces := make([][]byte, 20)
 	for i := range pieces {
 		pieces[i] = make([]byte, 1<<20)
 	}
