@@ -165,8 +165,8 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 	return l.before, nil
 }
 
-// Succeed applies a success to each event as a relay does, and does nothing else of its work.
-func Succeed(ctx context.Context, r *Relay, events []Written) error {
+// Succeed applies a success to each event as a relay does, and does nothing else of its work. The relay has just published inFlight.
+func Succeed(ctx context.Context, r *Relay, events, inFlight []Written) error {
 	l, err := r.takeLease(ctx)
 	if err != nil {
 		return err
@@ -177,8 +177,11 @@ func Succeed(ctx context.Context, r *Relay, events []Written) error {
 		batch.Outcomes = append(batch.Outcomes, mesh.Outcome{EventID: w.Row.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
 	}
 	s := &session{Relay: r, lease: l}
-	p := &publisher{s: s}
+	p := &publisher{s: s, byID: map[string]*inFlightRow{}}
 	p.room = sync.NewCond(&p.mu)
+	for _, w := range inFlight {
+		p.track(&item{seq: w.Row.Seq, event: w.Row.Event})
+	}
 	return (&settler{session: s, publisher: p, recovery: &recovery{session: s}}).applyOutcomes(ctx, []arrived{{batch: batch}}, settleRows)
 }
 

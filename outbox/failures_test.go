@@ -156,7 +156,7 @@ func TestSuccessesTouchNoIndex(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	// No relay runs: it would track the rows that take long on a busy machine, which touches one.
-	if err := outbox.Succeed(t.Context(), relayOn(t, env, env.Pool), env.Write(events("orders", 300)...)); err != nil {
+	if err := outbox.Succeed(t.Context(), relayOn(t, env, env.Pool), env.Write(events("orders", 300)...), nil); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 300)

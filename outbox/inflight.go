@@ -81,6 +81,28 @@ func (p *publisher) calm() {
 	p.settling -= p.settling / 16
 }
 
+// seqsOf returns the rows' numbers, or nil unless all these events are in flight.
+func (p *publisher) seqsOf(ids []string) []int64 {
+	seqs := make([]int64, len(ids))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for i, id := range ids {
+		row := p.byID[id]
+		if row == nil {
+			return nil
+		}
+		seqs[i] = row.seq
+	}
+	return seqs
+}
+
+// awaited counts the events that are neither settled nor marked.
+func (p *publisher) awaited() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.byID)
+}
+
 // settledRows notes the outcomes that were committed.
 func (p *publisher) settledRows(rows *settleColumns) {
 	p.mu.Lock()

@@ -133,6 +133,25 @@ func (c *settleColumns) args() []any {
 	return []any{uuids(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed}
 }
 
+// firstSuccesses reports whether every event succeeded at its first attempt.
+func (c *settleColumns) firstSuccesses() bool {
+	for i := range c.ids {
+		if !c.succeeded(i) || c.attempts[i] != 1 || c.generations[i] != 0 || c.retryCounts[i] != 0 || c.postponed[i] {
+			return false
+		}
+	}
+	return len(c.ids) > 0
+}
+
+// freshArgs are those of settleFresh.
+func (c *settleColumns) freshArgs(seqs []int64) []any {
+	instance := c.instance
+	if len(c.instances) == 1 {
+		instance = nil
+	}
+	return []any{seqs, uuids(c.ids), c.started, c.durations, c.streamSeqs, c.published, instance, c.instances}
+}
+
 // lateArgs are those of logLate.
 func (c *settleColumns) lateArgs() []any {
 	return []any{uuids(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}

@@ -103,16 +103,35 @@ func (s *settler) settleLoop(ctx context.Context) error {
 	return err
 }
 
-// gather decodes the outcomes that have arrived, without waiting for more.
+// In a backlog, outcomes come in messages of gatherFrom and more. These wait up to gatherTime for the next ones, since each statement
+// costs as much as a hundred rows.
+const (
+	gatherFrom = 250
+	gatherTime = 100 * time.Millisecond
+)
+
+// gather decodes the outcomes that have arrived. In a backlog it waits for more.
 func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []arrived) {
-	for room := settleMost * max(s.toPostgres.scale()/2, 1); ; msg = <-queue {
-		if batch, err := mesh.ParseOutcomes(msg.Data()); err != nil {
+	for n, began := 0, time.Now(); ; {
+		batch, err := mesh.ParseOutcomes(msg.Data())
+		if err != nil {
 			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 			msg.TermWithReason("unreadable")
 		} else {
-			got, room = append(got, arrived{msg, batch}), room-len(batch.Outcomes)
+			got, n = append(got, arrived{msg, batch}), n+len(batch.Outcomes)
 		}
-		if room <= 0 || len(queue) == 0 {
+		switch {
+		case n >= settleMost*max(s.toPostgres.scale()/2, 1):
+			return got
+		case len(queue) > 0:
+			msg = <-queue
+			continue
+		case len(batch.Outcomes) < gatherFrom || s.publisher.awaited() < n+gatherFrom:
+			return got
+		}
+		select {
+		case msg = <-queue:
+		case <-time.After(gatherTime - time.Since(began)):
 			return got
 		}
 	}

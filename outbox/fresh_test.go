@@ -1,0 +1,64 @@
+package outbox_test
+
+import (
+	"slices"
+	"testing"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Events in flight have a quicker statement. It must leave every row as the general one does, whatever has happened to the row.
+func TestEventsInFlightAreSettledLikeOthers(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	relay := relayOn(t, env, env.Pool)
+	changes := []string{
+		`status = 'pending'`,
+		`tracked_status = 'pending'`,
+		`status = 'dispatching', stream_seq = 99, published_at = '2020-01-01', tracked_status = 'dispatching'`,
+		`status = 'skipped', tracked_status = 'skipped', generation = 1`,
+		`tracked_status = 'replay', generation = 2`,
+		`status = 'failed', tracked_status = 'failed', attempt = 1, retry_count = 1, error_code = 'handler_error', error_message = 'no'`,
+		`status = 'pending'`,
+	}
+	bystander := env.Write(meshtest.Event("orders"))[0].Row
+	settle := func(inFlight bool) (rows []string) {
+		written := env.Write(slices.Repeat([]mesh.Event{meshtest.Event("orders")}, len(changes))...)
+		for i, change := range changes {
+			if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set `+change+` where id = $1`, written[i].Row.ID); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var published []outbox.Written
+		if inFlight {
+			published = slices.Clone(written)
+			published[len(published)-1].Row.Seq = bystander.Seq // as after a reset of the sequence
+		}
+		if err := outbox.Succeed(t.Context(), relay, written, published); err != nil {
+			t.Fatal(err)
+		}
+		for _, w := range written {
+			var row string
+			err := env.Pool.QueryRow(t.Context(), `
+				select row(status, tracked_status, generation, attempt, retry_count, next_retry_at, error_code, error_message, locked_by, duration_ms, stream_seq,
+					locked_at = started_at, published_at = started_at, settled_at = updated_at, (select count(*) from mesh.outbox_attempt where event_id = id))::text
+				from mesh.outbox where id = $1`, w.Row.ID).Scan(&row)
+			if err != nil {
+				t.Fatal(err)
+			}
+			rows = append(rows, row)
+		}
+		return rows
+	}
+	if want, got := settle(false), settle(true); !slices.Equal(got, want) {
+		t.Errorf("in flight: %q\nothers:    %q", got, want)
+	}
+	if stats := relay.Stats(); stats.Settled != 2*5 || stats.Ignored != 2*2 {
+		t.Errorf("%+v", stats)
+	}
+	if row, _ := env.Row(bystander.ID); row.Status != outbox.StatusPending {
+		t.Errorf("another event with the same number is %s", row.Status)
+	}
+}
