@@ -23,11 +23,8 @@ const insertOne = `
 insert into {{schema}}.outbox (` + writtenColumns + `)
 select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
 ` + ifAllFit + `
-on conflict {{conflict}} do nothing
+on conflict do nothing
 returning ` + insertedColumns
-
-// onlyTheKey is the {{conflict}} of an event with a new id. It spares Postgres a search in two other indexes.
-const onlyTheKey = `(idempotency_key) where idempotency_key is not null`
 
 // insertedColumns are what each insert yields of a new event. Texts are the quickest for pgx to scan into strings.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
@@ -178,17 +175,12 @@ type singleInsert struct {
 	schema  Schema
 	payload string
 	wake    bool
-	newID   bool
 }
 
 func (k singleInsert) statement() string {
 	statement, known := singleInserts.Load(k)
 	if !known {
-		conflict := ""
-		if k.newID {
-			conflict = onlyTheKey
-		}
-		statement = k.schema.waking(strings.NewReplacer("{{payload}}", k.payload, "{{conflict}}", conflict).Replace(insertOne), k.wake)
+		statement = k.schema.waking(strings.Replace(insertOne, "{{payload}}", k.payload, 1), k.wake)
 		singleInserts.Store(k, statement)
 	}
 	return statement.(string)
@@ -204,7 +196,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 		if e.IdempotencyKey != "" {
 			key = e.IdempotencyKey
 		}
-		return singleInsert{s, expression, notify, in.newIDs}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
+		return singleInsert{s, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
 			key, payload, e.ContentType, in.headers[0], e.TraceID, maxRetriesColumn(e), timeText(e.Time)}, nil
 	}
 	input, args, err := d.input(in)
@@ -257,9 +249,6 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 		written[i] = Written{Row: row}
 		return nil
 	})
-	if seqCollides(err) {
-		return nil, s.errSequenceReset()
-	}
 	if err != nil {
 		return nil, fmt.Errorf("outbox: write events: %w", s.explainMissing(err))
 	}
@@ -356,19 +345,10 @@ func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) erro
 		return fmt.Errorf("outbox: write events: %w", errors.Join(met, err))
 	}
 	// Ids are new, so without a key it was the number that existed.
-	if e.IdempotencyKey == "" || seqCollides(met) {
-		return s.errSequenceReset()
+	if e.IdempotencyKey == "" || met != nil && strings.Contains(met.Error(), "outbox_seq") {
+		return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
 	}
 	return fmt.Errorf("outbox: event with key %q existed and was purged meanwhile: roll back, and write it again", e.IdempotencyKey)
-}
-
-// seqCollides reads the error's text, which all drivers have.
-func seqCollides(err error) bool {
-	return err != nil && sqlState(err) == "23505" && strings.Contains(err.Error(), "outbox_seq")
-}
-
-func (s Schema) errSequenceReset() error {
-	return fmt.Errorf("outbox: the sequence of %s.outbox was reset and collides with existing rows: roll back, and write again in 30 s, when the relay has repaired the sequence", string(s))
 }
 
 // jsonText is a list of valid UTF-8 strings as JSON.

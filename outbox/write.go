@@ -98,7 +98,6 @@ type input struct {
 	headers []string       // the column of each event
 	largest int            // the max_payload that the largest event needs
 	places  map[string]int // in events, by id; nil for a single event
-	newIDs  bool           // all were made here
 	spans   []trace.Span   // of the events; none without tracing
 }
 
@@ -110,7 +109,7 @@ func (in *input) place(id string) (i int, found bool) {
 
 // prepare completes and checks the events.
 func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
-	in := &input{events: slices.Clone(events), headers: make([]string, len(events)), newIDs: true}
+	in := &input{events: slices.Clone(events), headers: make([]string, len(events))}
 	if len(events) > 1 {
 		in.places = make(map[string]int, len(events))
 	}
@@ -123,8 +122,6 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 				return nil, fmt.Errorf("outbox: make an event id: %w", err)
 			}
 			e.ID = id.String()
-		} else {
-			in.newIDs = false
 		}
 		in.trace(ctx, e)
 		e.Time = e.Time.Truncate(time.Microsecond) // as Postgres keeps it
