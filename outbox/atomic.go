@@ -76,7 +76,7 @@ func (p *pace) better() bool { return p.ways[1].rate > 1.5*p.ways[0].rate }
 // staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them look slow, and
 // batches then cost a third of the throughput. So a small lead of batches is checked soon, and less often with each confirmation.
 func (p *pace) staleAfter() time.Duration {
-	lead := max(p.ways[1].rate/p.ways[0].rate, 1.5)
+	lead := p.ways[1].rate / p.ways[0].rate
 	return time.Duration(min(float64(trialTime)*lead*lead*math.Pow(4, float64(p.returns)), float64(trialEvery)))
 }
 
@@ -126,7 +126,7 @@ func (p *pace) acked(batches bool, n int, now time.Time) {
 	rest := trialEvery
 	if other.rate == 0 {
 		rest = p.pause
-	} else if batches {
+	} else if batches && p.better() {
 		rest = p.staleAfter()
 	}
 	if batches {

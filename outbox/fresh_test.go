@@ -62,3 +62,22 @@ func TestEventsInFlightAreSettledLikeOthers(t *testing.T) {
 		t.Errorf("another event with the same number is %s", row.Status)
 	}
 }
+
+// By its statistics no row of this table is pending. A plan that believes them compares every pending row with every outcome.
+func TestBacklogIsSettledByIndexWhateverTheStatistics(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec(t, env, `alter table mesh.outbox set (autovacuum_enabled = off)`)
+	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status)
+		select gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', '', 'dispatched' from generate_series(1, 5000)`)
+	exec(t, env, `analyze mesh.outbox`)
+	written := env.Write(events("orders", 2000)...)
+	before := env.TableScans("outbox")
+	relay := relayOn(t, env, env.Pool)
+	if err := outbox.Succeed(t.Context(), relay, written, written); err != nil {
+		t.Fatal(err)
+	}
+	if scans, settled := env.TableScans("outbox")-before, relay.Stats().Settled; scans != 0 || settled != 2000 {
+		t.Errorf("%d rows were settled by %d scans of the table", settled, scans)
+	}
+}

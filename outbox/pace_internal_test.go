@@ -121,7 +121,6 @@ func TestAcksAtOnceAreNoMeasurement(t *testing.T) {
 func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 	for _, before := range []int{0, 20_000} {
 		r := newPaceRun(3000, 12_000)
-		r.returns = 10 // no measurement of single messages is due
 		r.publish(600)
 		if !r.batches {
 			t.Fatalf("batches are not tried: %+v", r.pace)
@@ -130,7 +129,7 @@ func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 		r.publish(before)
 		r.now = r.now.Add(5 * time.Second)
 		r.publish(20_000)
-		if !r.batches || r.flips > 0 || r.ways[1].rate < 10_000 {
+		if !r.batches || r.flips > r.returns || r.ways[1].rate < 10_000 { // a return only measures
 			t.Errorf("%d flips by a stall after %d, %+v", r.flips, before, r.pace)
 		}
 		r.batch = 1000

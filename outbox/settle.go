@@ -42,14 +42,15 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation)`
 
 // settleFresh is settleRows for the usual case, in a quarter less of Postgres's time: first attempts that succeeded, of rows that are
-// not marked yet. It finds them by seq, whose index the read has just used. The id is compared by a function, which no index serves.
+// not marked yet. It finds them by seq, whose index the read has just used. The case hides the other conditions from the planner,
+// which expects no pending row and would compare each with every outcome.
 const settleFresh = `
 update {{schema}}.outbox o set
 	status = 'dispatched', tracked_status = null, attempt = 1, locked_by = ($8::text[])[coalesce(u.instance, 1)], locked_at = u.started_at, started_at = u.started_at,
 	duration_ms = u.duration_ms, stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at), updated_at = now(), settled_at = now()
 from (select unnest($1::bigint[]), unnest($2::uuid[]), unnest($3::timestamptz[]), unnest($4::float8[]), unnest($5::bigint[]), unnest($6::timestamptz[]), unnest($7::int[]))
 	as u (seq, id, started_at, duration_ms, stream_seq, published_at, instance)
-where o.seq = u.seq and uuid_eq(o.id, u.id) and o.status = 'pending' and o.generation = 0`
+where o.seq = u.seq and case when o.id = u.id then o.status = 'pending' and o.generation = 0 end`
 
 // logAttempts leaves out the events that were purged meanwhile, and the texts of those that were erased.
 const logAttempts = `
@@ -188,6 +189,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 		seqs = s.publisher.seqsOf(rows.ids)
 	}
 	if seqs != nil {
+		batch.Queue(alongIndexes)
 		batch.Queue(s.cfg.Schema.sql(settleFresh), rows.freshArgs(seqs)...).Exec(count)
 	} else {
 		batch.Queue(s.cfg.Schema.sql(update), rows.args()...).Exec(count)
@@ -204,7 +206,8 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("settle rows: %w", err)
 	}
-	if int(settledRows) < len(rows.ids) {
+	s.stats.settled.Add(settledRows)
+	if first := settledRows; int(first) < len(rows.ids) {
 		batch := s.lease.fenced(3 * time.Second)
 		if seqs != nil { // some rows were not fresh
 			batch.Queue(s.cfg.Schema.sql(update), rows.args()...).Exec(count)
@@ -214,8 +217,8 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 		if err := s.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("settle rows that have changed meanwhile: %w", err)
 		}
+		s.stats.settled.Add(settledRows - first)
 	}
-	s.stats.settled.Add(settledRows)
 	s.stats.ignored.Add(int64(total) - settledRows)
 	s.publisher.settledRows(&rows)
 	return nil
