@@ -27,7 +27,7 @@ const (
 	trialLeast = 256
 	// More single messages than this in flight are published no faster: they wait in the server, and with them what it
 	// delivers from the same stream.
-	singleMost = 1024
+	singleMost = 2048
 	// A server that takes so many single messages a second does not sync each (measured: at most 7,700 if it does), and batches
 	// would only cost it time. They are not tried until it has been slower for fastFor.
 	singleFast = 12_000

@@ -11,9 +11,9 @@ import (
 func TestRequestsGrowWithTheDistance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for trip, want := range map[time.Duration]struct{ rows, messages int }{
-			100 * time.Microsecond: {1000, 1034},
-			5 * time.Millisecond:   {4000, 1524},
-			30 * time.Millisecond:  {8000, 4024},
+			100 * time.Microsecond: {1000, 2058},
+			5 * time.Millisecond:   {4000, 2548},
+			30 * time.Millisecond:  {8000, 4096},
 			time.Second:            {8000, 4096},
 		} {
 			s := &session{Relay: &Relay{cfg: RelayConfig{BatchSize: 1000, MaxInFlight: 4096}, growReads: true, pace: pace{fixed: true}}}

@@ -30,7 +30,7 @@ type RelayConfig struct {
 	// fails; default 1, since it would refuse it again, up to 100. Other events wait for the
 	// repetitions. An unreachable server or a full stream costs no attempt.
 	MaxAttempts int
-	MaxInFlight int // messages published and not yet acked; default 4096, 1 to 65,536. Outside of atomic batches at most 1,024, plus 100 per millisecond of round trip
+	MaxInFlight int // messages published and not yet acked; default 4096, 1 to 65,536. Outside of atomic batches at most 2,048, plus 100 per millisecond of round trip
 	// MaxLag is how many messages the owner of a consumer may have unanswered, those that wait for a retry
 	// included, before further events of it wait in the table; default 100,000, 1 to 10,000,000. All owners that lag
 	// share a quarter of the stream's bytes, so large events wait earlier.
