@@ -28,7 +28,7 @@ pictures: postgres build ## those of the console in docs/pictures, of a demo tha
 publish: ## a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.2.0 TO=URL|folder; with the whole test suite: FULL=1
 	@go run ./internal/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 
-# Whatever has to pass before a change lands: lint, and every test once. The race detector slows the tests' NATS servers tenfold:
+# Whatever has to pass before a change lands: lint, and every test once. The race detector slows the tests' NATS servers:
 # beside the other tests, they would miss the product's timeouts.
 check: lint setup
 	@$(MAKE) --no-print-directory -j 2 unmarked tools

@@ -182,11 +182,11 @@ func ParseOutcomes(data []byte) (OutcomeBatch, error) {
 	return b, nil
 }
 
-// scanSuccesses reads the usual batch, of first successes alone, five times faster than package json.
+// scanSuccesses reads the usual batch, of first successes alone. Package json took a tenth of the relay's time for it.
 func scanSuccesses(data []byte) (batchWire, bool) {
 	in, s := jsonscan.Of(data), new(successes)
-	instance := in.After(`{"instance":`).String()
-	s.EventID = jsonscan.List(in.After(`,"ok":{"id":`), 0, in.String)
+	instance := in.After(`{"instance":`).Text()
+	s.EventID = jsonscan.List(in.After(`,"ok":{"id":`), 0, in.Text)
 	n := len(s.EventID)
 	s.Attempt = jsonscan.List(in.After(`,"att":`), n, func() int { return int(in.Uint(31)) })
 	micros := func() int64 { return int64(in.Uint(63)) }

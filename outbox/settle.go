@@ -41,7 +41,7 @@ where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.
 		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation)`
 
-// settleFresh is settleRows for the usual case, in a quarter less of Postgres's time: first attempts that succeeded, of rows that are
+// settleFresh is settleRows for the usual case, at less cost to Postgres: first attempts that succeeded, of rows that are
 // not marked yet. It finds them by seq, whose index the read has just used. The case hides the other conditions from the planner,
 // which expects no pending row and would compare each with every outcome.
 const settleFresh = `

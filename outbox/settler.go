@@ -104,7 +104,7 @@ func (s *settler) settleLoop(ctx context.Context) error {
 }
 
 // In a backlog, outcomes come in messages of gatherFrom and more. These wait up to gatherTime for the next ones, since each statement
-// costs as much as a hundred rows.
+// has a fixed cost and a commit.
 const (
 	gatherFrom = 250
 	gatherTime = 100 * time.Millisecond

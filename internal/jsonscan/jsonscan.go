@@ -27,8 +27,8 @@ func (s *Scanner) After(text string) *Scanner {
 	return s
 }
 
-// String reads a string of printable ASCII.
-func (s *Scanner) String() string {
+// Text reads a string of printable ASCII.
+func (s *Scanner) Text() string {
 	rest := s.After(`"`).rest
 	for i := 0; i < len(rest) && rest[i] >= ' ' && rest[i] <= '~' && rest[i] != '\\'; i++ {
 		if rest[i] == '"' {

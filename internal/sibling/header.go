@@ -7,19 +7,20 @@ import "github.com/nats-io/nats.go"
 type HeaderBuffer struct {
 	header nats.Header
 	keys   []string
-	values [][]string // the map's, in the order of keys
+	values [][]string // the map's, in the order of keys, and spare ones
 	n      int        // entries that were set since the last Header
 }
 
 // Set adds an entry to the next header. It must not repeat a key.
 func (b *HeaderBuffer) Set(key, value string) {
-	if b.n < len(b.keys) && b.keys[b.n] == key {
-		b.values[b.n][0] = value
-	} else {
-		b.cut()
-		b.keys, b.values = append(b.keys, key), append(b.values, []string{value})
-		b.header[key] = b.values[b.n]
+	if b.n == len(b.values) {
+		b.values = append(b.values, make([]string, 1))
 	}
+	if b.n == len(b.keys) || b.keys[b.n] != key {
+		b.cut()
+		b.keys, b.header[key] = append(b.keys, key), b.values[b.n]
+	}
+	b.values[b.n][0] = value
 	b.n++
 }
 
@@ -38,5 +39,5 @@ func (b *HeaderBuffer) cut() {
 	for _, key := range b.keys[b.n:] {
 		delete(b.header, key)
 	}
-	b.keys, b.values = b.keys[:b.n], b.values[:b.n]
+	b.keys = b.keys[:b.n]
 }
