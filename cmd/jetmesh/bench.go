@@ -40,7 +40,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
   raw                          JetStream alone
   relay, end_to_end            a backlog published; published, handled and settled
   bare_relay, bare_end_to_end  the same by loops without guarantees
-  latency                      from commit to handler
+  latency, bare_latency        from commit to handler; the same without guarantees
   once, ordered                Once handlers; one aggregate of an ordered subscription
   start                        the first start of 20 subscriptions
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`

@@ -52,10 +52,23 @@ func (b *bench) bareRelay(ctx context.Context, p *phase, way string, rate *float
 // bareEndToEnd has bare loops take a backlog from its rows and back.
 func (b *bench) bareEndToEnd(ctx context.Context, p *phase) (err error) {
 	var handled atomic.Int64
-	if err := p.startBareHandlers(ctx, &handled); err != nil {
+	if err := p.startBareHandlers(ctx, &handled, nil); err != nil {
 		return fmt.Errorf("start bare handlers: %w", err)
 	}
 	b.result.BareEndToEnd, err = b.settleBacklog(ctx, p, &handled, func(ctx context.Context) error { return p.startBareRelay(ctx, bareSettles) })
+	return err
+}
+
+// bareLatency has bare loops take single events from a commit to a handler.
+func (b *bench) bareLatency(ctx context.Context, p *phase) (err error) {
+	w := newStopwatch(b.scheduled())
+	if err := p.startBareHandlers(ctx, new(atomic.Int64), w.enter); err != nil {
+		return fmt.Errorf("start bare handlers: %w", err)
+	}
+	if err := p.relayFirst(ctx, w, func(ctx context.Context) error { return p.startBareRelay(ctx, bareListens) }); err != nil {
+		return err
+	}
+	b.result.BareLatencyP50, b.result.BareLatencyP99, err = p.timeSchedule(ctx, w)
 	return err
 }
 

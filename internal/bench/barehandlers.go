@@ -28,6 +28,7 @@ type bareHandlers struct {
 	names   mesh.Names
 	fail    context.CancelCauseFunc
 	handled *atomic.Int64
+	enter   func(aggregateID string) error // may be nil
 
 	mu     sync.Mutex
 	source string // of the events: there is one
@@ -35,7 +36,7 @@ type bareHandlers struct {
 }
 
 // startBareHandlers handles messages by a bare loop, until the phase ends.
-func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64) error {
+func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64, enter func(aggregateID string) error) error {
 	if err := p.makeDurable(ctx); err != nil {
 		return err
 	}
@@ -43,7 +44,7 @@ func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64) er
 	if err != nil {
 		return err
 	}
-	h := &bareHandlers{names: p.mesh.Names, fail: p.fail, handled: handled}
+	h := &bareHandlers{names: p.mesh.Names, fail: p.fail, handled: handled, enter: enter}
 	p.stops = append(p.stops, func() error { nc.Close(); return nil })
 	h.js, err = jetstream.New(nc,
 		// Handled is what the outcomes stream has: the message was acked long before.
@@ -77,7 +78,11 @@ func (p *phase) startBareHandlers(ctx context.Context, handled *atomic.Int64) er
 
 func (h *bareHandlers) handle(msg jetstream.Msg) {
 	id, source := msg.Headers().Get("ce-id"), msg.Headers().Get("ce-source")
-	if err := errors.Join(msg.Ack(), checkBare(id, source, msg.Data())); err != nil {
+	err := checkBare(id, source, msg.Data())
+	if err == nil && h.enter != nil {
+		err = h.enter(msg.Headers().Get("ce-subject"))
+	}
+	if err := errors.Join(err, msg.Ack()); err != nil {
 		h.fail(fmt.Errorf("handle a message: %w", err))
 		return
 	}

@@ -21,6 +21,7 @@ const (
 	bareMarks   = "marks"   // it is marked by its ack
 	bareBatches = "batches" // the same, published in atomic batches
 	bareSettles = "settles" // it is settled by what the handlers say, and not marked: one update per event
+	bareListens = "listens" // the same for rows that are written later, which notify it
 
 	bareReady = "jetmesh bare-relay: ready"
 	bareRead  = 1000 // rows at once, and messages of an atomic batch
@@ -54,7 +55,7 @@ type published struct {
 func (r *BareRelay) Flags() (flags *flag.FlagSet, profile *string) {
 	flags = flag.NewFlagSet("bare-relay", flag.ContinueOnError)
 	flags.SetOutput(io.Discard) // the error tells
-	flags.StringVar(&r.way, "way", "", "marks, batches or settles")
+	flags.StringVar(&r.way, "way", "", "marks, batches, settles or listens")
 	flags.Func("schema", "of the outbox", func(s string) error { r.schema = outbox.Schema(s); return nil })
 	flags.Func("prefix", "of the mesh", func(s string) (err error) { r.names, err = mesh.NewNames(s); return err })
 	return flags, flags.String("cpu-profile", "", "file to write a profile to")
@@ -104,7 +105,14 @@ func (r *BareRelay) run(ctx context.Context) (err error) {
 		return errors.Join(err, ctx.Err())
 	}
 	work.Go(func() error { return update(ctx) })
-	work.Go(func() error { return r.readAll(ctx, publish) })
+	read := r.readAll
+	if r.way == bareListens {
+		if err := r.listen(ctx); err != nil {
+			return err
+		}
+		read = r.readNotified
+	}
+	work.Go(func() error { return read(ctx, publish) })
 	fmt.Fprintln(r.Output, bareReady)
 	return work.Wait()
 }
@@ -113,11 +121,11 @@ func (r *BareRelay) run(ctx context.Context) (err error) {
 func (r *BareRelay) prepare(ctx context.Context, fail func(error)) (update func(context.Context) error, publish publishRows, err error) {
 	r.acked = make(chan []published, bareReads)
 	update = r.markAll
-	if r.way == bareSettles {
+	if r.settles() {
 		update = r.settleAll
 	}
 	switch r.way {
-	case bareMarks, bareSettles:
+	case bareMarks, bareSettles, bareListens:
 		publish, err = r.singly(fail)
 	case bareBatches:
 		publish, err = r.inBatches(fail)
@@ -127,36 +135,9 @@ func (r *BareRelay) prepare(ctx context.Context, fail func(error)) (update func(
 	return update, publish, err
 }
 
-type publishRows func(ctx context.Context, seqs []int64, messages []*nats.Msg) error
+func (r *BareRelay) settles() bool { return r.way == bareSettles || r.way == bareListens }
 
-// readAll publishes everything that is there.
-func (r *BareRelay) readAll(ctx context.Context, publish publishRows) error {
-	query := `select seq, id::text, consumer, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), payload, content_type, trace_id, created_at
-		from ` + r.table("outbox") + ` where seq > $1 order by seq limit $2`
-	for last := int64(0); ; {
-		rows, err := r.reader.Query(ctx, query, last, bareRead)
-		if err != nil {
-			return fmt.Errorf("read rows: %w", err)
-		}
-		seqs, messages := make([]int64, 0, bareRead), make([]*nats.Msg, 0, bareRead)
-		for rows.Next() {
-			e := mesh.Event{Source: r.source}
-			if err := rows.Scan(&last, &e.ID, &e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.Payload, &e.ContentType, &e.TraceID, &e.Time); err != nil {
-				return fmt.Errorf("read rows: %w", err)
-			}
-			seqs, messages = append(seqs, last), append(messages, e.Message(r.names.EventSubject(e.Consumer, e.Type), e.MsgID()))
-		}
-		if err := rows.Err(); err != nil {
-			return fmt.Errorf("read rows: %w", err)
-		}
-		if len(messages) == 0 {
-			return nil
-		}
-		if err := publish(ctx, seqs, messages); err != nil {
-			return fmt.Errorf("publish: %w", err)
-		}
-	}
-}
+type publishRows func(ctx context.Context, seqs []int64, messages []*nats.Msg) error
 
 // singly publishes message after message. Their acks come in their order, as a server with one stream's leader sends them.
 func (r *BareRelay) singly(fail func(error)) (publishRows, error) {
@@ -173,7 +154,7 @@ func (r *BareRelay) singly(fail func(error)) (publishRows, error) {
 				return
 			}
 			last = ack.Sequence
-			if r.way == bareSettles {
+			if r.settles() {
 				return
 			}
 			if acks == len(open) {
@@ -189,7 +170,7 @@ func (r *BareRelay) singly(fail func(error)) (publishRows, error) {
 		return nil, fmt.Errorf("open JetStream: %w", err)
 	}
 	return func(ctx context.Context, seqs []int64, messages []*nats.Msg) error {
-		if r.way != bareSettles {
+		if !r.settles() {
 			sent <- rowsOf(seqs)
 		}
 		for _, msg := range messages {

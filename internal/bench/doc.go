@@ -21,6 +21,7 @@
 //	latency_*_ms       events at a steady rate: from the return of the commit to the entry
 //	                   of the handler, both on this process's monotonic clock. The first
 //	                   second does not count. Percentiles are those of all samples.
+//	bare_latency_*_ms  the same by bare loops: one connection listens and reads.
 //	silence_ms         the latency of one event after an idle time, when the relay sleeps
 //	                   and the commit wakes it.
 //	write_cost_ratio   transactions with a business row and an event, on 16 connections: the

@@ -30,13 +30,20 @@ func newStopwatch(n int) *stopwatch {
 	return w
 }
 
-// handle is the handler. Of an event that is delivered twice, the first time counts.
 func (w *stopwatch) handle(_ context.Context, d mesh.Delivery[[]byte]) error {
+	if err := w.enter(d.AggregateID); err != nil {
+		return mesh.Permanent(err)
+	}
+	return nil
+}
+
+// enter notes that a handler began. Of an event that is delivered twice, the first time counts.
+func (w *stopwatch) enter(aggregateID string) error {
 	now := time.Since(w.base)
-	_, number, _ := strings.Cut(d.AggregateID, "-")
+	_, number, _ := strings.Cut(aggregateID, "-")
 	i, err := strconv.Atoi(number)
 	if err != nil {
-		return mesh.Permanent(fmt.Errorf("not an event of this run: %w", err))
+		return fmt.Errorf("not an event of this run: %w", err)
 	}
 	if w.entered[i].CompareAndSwap(0, int64(now)) {
 		w.missing.Add(-1)
@@ -70,35 +77,43 @@ func (w *stopwatch) awaitHandled(ctx context.Context, i int) error {
 
 // latency measures single events on their way from a commit to a handler. Their schedule does
 // not wait for slow ones.
-func (b *bench) latency(ctx context.Context, p *phase) error {
-	// Event 0 shows that the relay works; only then does the schedule begin.
-	warm := 1 + int(warmUp.Seconds()*float64(b.Rate))
-	n := warm + max(1, int(b.Duration.Seconds()*float64(b.Rate)))
+func (b *bench) latency(ctx context.Context, p *phase) (err error) {
 	silent := 0
 	if b.Silence > 0 {
 		silent = 1
 	}
-	w := newStopwatch(n + silent)
+	w := newStopwatch(b.scheduled() + silent)
 	if err := p.startTimed(ctx, w); err != nil {
 		return err
 	}
-	if err := b.writeOnSchedule(ctx, w, n); err != nil {
+	if b.result.LatencyP50, b.result.LatencyP99, err = p.timeSchedule(ctx, w); err != nil || silent == 0 {
 		return err
 	}
-	err := await(ctx, "events to be handled", 10*time.Millisecond, func() (int, error) {
+	return b.breakSilence(ctx, w, b.scheduled())
+}
+
+// warm is the number of events that do not count. Event 0 shows that the relay works; only then does the schedule begin.
+func (b *bench) warm() int { return 1 + int(warmUp.Seconds()*float64(b.Rate)) }
+
+func (b *bench) scheduled() int { return b.warm() + max(1, int(b.Duration.Seconds()*float64(b.Rate))) }
+
+// timeSchedule writes the scheduled events, and returns their latencies in milliseconds.
+func (p *phase) timeSchedule(ctx context.Context, w *stopwatch) (p50, p99 float64, err error) {
+	n := p.scheduled()
+	if err := p.writeOnSchedule(ctx, w, n); err != nil {
+		return 0, 0, err
+	}
+	err = await(ctx, "events to be handled", 10*time.Millisecond, func() (int, error) {
 		left, err := w.left()
-		return left - silent, err
+		return left - (len(w.entered) - n), err
 	})
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
-	all := w.latencies(warm, n)
-	b.result.LatencyP50, b.result.LatencyP99 = milliseconds(percentile(all, 50)), milliseconds(percentile(all, 99))
-	b.say("latency_p50_ms %.3f, latency_p99_ms %.3f, largest %.3f, of %d events", b.result.LatencyP50, b.result.LatencyP99, milliseconds(all[len(all)-1]), len(all))
-	if silent == 0 {
-		return nil
-	}
-	return b.breakSilence(ctx, w, n)
+	all := w.latencies(p.warm(), n)
+	p50, p99 = milliseconds(percentile(all, 50)), milliseconds(percentile(all, 99))
+	p.say("%[1]s_p50_ms %.3[2]f, %[1]s_p99_ms %.3[3]f, largest %.3f, of %d events", p.name, p50, p99, milliseconds(all[len(all)-1]), len(all))
+	return p50, p99, nil
 }
 
 // startTimed starts handlers that note when they are entered, and a relay, and sees event 0 through.
@@ -106,10 +121,15 @@ func (p *phase) startTimed(ctx context.Context, w *stopwatch) error {
 	if err := p.startHandlers(ctx, w.handle); err != nil {
 		return err
 	}
+	return p.relayFirst(ctx, w, p.startRelay)
+}
+
+// relayFirst starts a relay, and sees event 0 through.
+func (p *phase) relayFirst(ctx context.Context, w *stopwatch, startRelay func(context.Context) error) error {
 	if err := p.settleDisk(ctx); err != nil {
 		return err
 	}
-	if err := p.startRelay(ctx); err != nil {
+	if err := startRelay(ctx); err != nil {
 		return err
 	}
 	if err := p.writeTimed(ctx, w, 0); err != nil {

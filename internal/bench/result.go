@@ -30,6 +30,8 @@ type Result struct {
 	BareEndToEnd   float64 `json:"bare_end_to_end_per_s,omitempty" about:"end_to_end_per_s of loops without guarantees"`
 	RelayOfBare    float64 `json:"relay_of_bare,omitempty" about:"relay_per_s over bare_relay_per_s"`
 	EndToEndOfBare float64 `json:"end_to_end_of_bare,omitempty" about:"end_to_end_per_s over bare_end_to_end_per_s"`
+	BareLatencyP50 float64 `json:"bare_latency_p50_ms,omitempty" about:"latency_p50_ms of loops without guarantees"`
+	BareLatencyP99 float64 `json:"bare_latency_p99_ms,omitempty" about:"latency_p99_ms of loops without guarantees"`
 	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and outbox.Write"`
 	PlainInsert    float64 `json:"plain_insert_per_s,omitempty" about:"the same with a plain insert into the outbox"`
 	WriteCost      float64 `json:"write_cost_ratio,omitempty" about:"time with Write over time with a plain insert"`
@@ -72,7 +74,7 @@ func (r *Result) finish() {
 	for _, rate := range []*float64{&r.BareRelay, &r.BareEndToEnd, &r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd} {
 		*rate = round(*rate, 0)
 	}
-	for _, latency := range []*float64{&r.LatencyP50, &r.LatencyP99, &r.Silence} {
+	for _, latency := range []*float64{&r.LatencyP50, &r.LatencyP99, &r.BareLatencyP50, &r.BareLatencyP99, &r.Silence} {
 		*latency = round(*latency, 3)
 	}
 	r.MaxRSS = round(r.MaxRSS, 1)

@@ -60,7 +60,7 @@ type step struct {
 // Phases are the phases that Run knows, and DefaultPhases those that it runs unless others are chosen.
 var (
 	DefaultPhases = []string{"insert", "raw", "relay", "end_to_end", "latency"}
-	Phases        = slices.Concat(DefaultPhases, []string{"bare_relay", "bare_end_to_end", "write", "once", "ordered", "start", "takeover", "takeover_kill"})
+	Phases        = slices.Concat(DefaultPhases, []string{"bare_relay", "bare_end_to_end", "bare_latency", "write", "once", "ordered", "start", "takeover", "takeover_kill"})
 )
 
 // chosenSteps puts the chosen phases in an order in which compared ones are neighbours.
@@ -76,7 +76,7 @@ func (b *bench) chosenSteps() []step {
 		{"bare_relay", func(ctx context.Context, p *phase) error { return b.bareRelay(ctx, p, bareMarks, &b.result.BareRelay) }},
 		raw, {"bare_end_to_end", b.bareEndToEnd}, {"end_to_end", b.endToEnd},
 		raw, {"once", b.once}, {"ordered", b.ordered}, {"start", b.startSubscriptions},
-		{"takeover", b.takeoverAfterStop}, {"takeover_kill", b.takeoverAfterKill}, {"latency", b.latency},
+		{"takeover", b.takeoverAfterStop}, {"takeover_kill", b.takeoverAfterKill}, {"bare_latency", b.bareLatency}, {"latency", b.latency},
 	}, func(s step) bool { return !slices.Contains(chosen, s.name) })
 }
 

@@ -1,0 +1,83 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/mesh"
+)
+
+// readAll publishes everything that is there.
+func (r *BareRelay) readAll(ctx context.Context, publish publishRows) error {
+	for last := int64(0); ; {
+		seqs, messages, err := r.read(ctx, last)
+		if err != nil || len(seqs) == 0 {
+			return err
+		}
+		if err := publish(ctx, seqs, messages); err != nil {
+			return fmt.Errorf("publish: %w", err)
+		}
+		last = seqs[len(seqs)-1]
+	}
+}
+
+// listen has writers notify the reading connection, whose statement is planned once, as the relay's is.
+func (r *BareRelay) listen(ctx context.Context) error {
+	_, err := r.reader.Exec(ctx, `set plan_cache_mode = force_generic_plan; set enable_seqscan = off; set enable_bitmapscan = off; set jit = off;
+		listen `+pgx.Identifier{string(r.schema) + "_outbox"}.Sanitize()+`; update `+r.table("meta")+` set relay_asleep = true`)
+	if err != nil {
+		return fmt.Errorf("listen: %w", err)
+	}
+	return nil
+}
+
+// readNotified reads after each notification. Commits may overtake each other, but none may roll back.
+func (r *BareRelay) readNotified(ctx context.Context, publish publishRows) error {
+	var complete int64        // all rows up to here are published
+	ahead := map[int64]bool{} // published rows after it
+	for {
+		if _, err := r.reader.WaitForNotification(ctx); err != nil {
+			return fmt.Errorf("wait for a notification: %w", err)
+		}
+		seqs, messages, err := r.read(ctx, complete)
+		if err != nil {
+			return err
+		}
+		for i, seq := range seqs {
+			if ahead[seq] {
+				continue
+			}
+			if err := publish(ctx, seqs[i:i+1], messages[i:i+1]); err != nil {
+				return fmt.Errorf("publish: %w", err)
+			}
+			ahead[seq] = true
+		}
+		for ; ahead[complete+1]; complete++ {
+			delete(ahead, complete+1)
+		}
+	}
+}
+
+// read returns the messages of the rows after last.
+func (r *BareRelay) read(ctx context.Context, last int64) (seqs []int64, messages []*nats.Msg, err error) {
+	rows, err := r.reader.Query(ctx, `select seq, id::text, consumer, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), payload, content_type, trace_id, created_at
+		from `+r.table("outbox")+` where seq > $1 order by seq limit $2`, last, bareRead)
+	if err != nil {
+		return nil, nil, fmt.Errorf("read rows: %w", err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		e := mesh.Event{Source: r.source}
+		if err := rows.Scan(&last, &e.ID, &e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.Payload, &e.ContentType, &e.TraceID, &e.Time); err != nil {
+			return nil, nil, fmt.Errorf("read rows: %w", err)
+		}
+		seqs, messages = append(seqs, last), append(messages, e.Message(r.names.EventSubject(e.Consumer, e.Type), e.MsgID()))
+	}
+	if err := rows.Err(); err != nil {
+		return nil, nil, fmt.Errorf("read rows: %w", err)
+	}
+	return seqs, messages, nil
+}
