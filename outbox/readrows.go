@@ -99,16 +99,44 @@ func (q rowQuery) statement() string {
 	return strings.ReplaceAll(text, "{{from}}", q.from)
 }
 
-func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err error) {
-	batch, send := new(pgx.Batch), func(ctx context.Context, b *pgx.Batch) error { return q.conn.SendBatch(ctx, b).Close() }
-	if q.conn == nil {
-		batch, send = readcommitted.NewBatch(), s.db.Send
-		batch.Queue(q.settings)
+// statementOf fills in each statement once. The key is small: a session has few kinds of reads, and few sizes.
+func (s *session) statementOf(q rowQuery) string {
+	key := readKind{q.from, q.publishable, q.most, q.large}
+	text, known := s.reads.Load(key)
+	if !known {
+		text = s.cfg.Schema.sql(q.statement())
+		s.reads.Store(key, text)
 	}
+	return text.(string)
+}
+
+type readKind struct {
+	from, publishable string
+	most              int
+	large             bool
+}
+
+// sendRead gives the rows of a query to collect.
+func (s *session) sendRead(ctx context.Context, q rowQuery, collect func(pgx.Rows) error) error {
+	statement, args := s.statementOf(q), append([]any{q.most}, q.args...)
+	if q.conn != nil {
+		rows, err := q.conn.Query(ctx, statement, args...)
+		if err != nil {
+			return err
+		}
+		return collect(rows)
+	}
+	batch := readcommitted.NewBatch()
+	batch.Queue(q.settings)
 	if q.first != nil {
 		q.first(batch)
 	}
-	batch.Queue(s.cfg.Schema.sql(q.statement()), append([]any{q.most}, q.args...)...).Query(func(rows pgx.Rows) error {
+	batch.Queue(statement, args...).Query(collect)
+	return s.db.Send(ctx, batch)
+}
+
+func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err error) {
+	err = s.sendRead(ctx, q, func(rows pgx.Rows) error {
 		var row itemRow
 		_, err := pgx.ForEachRow(rows, row.targets(), func() error {
 			it, err := row.item(rows.RawValues(), s.sourceID)
@@ -119,7 +147,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		})
 		return err
 	})
-	if err := send(ctx, batch); err != nil {
+	if err != nil {
 		return rowsRead{}, fmt.Errorf("read rows: %w", err)
 	}
 	if got.large && !q.large { // payloads are missing

@@ -28,6 +28,7 @@ type session struct {
 	stopping   func() bool // the relay was told to stop
 
 	toPostgres, toNATS distance
+	reads              sync.Map // statements by readKind
 }
 
 // loops are the parts of an open session.
