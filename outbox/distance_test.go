@@ -22,10 +22,24 @@ type readCounter struct {
 	calls, rows atomic.Int64
 }
 
+type tracedQuery struct{}
+
+func (c *readCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	return context.WithValue(ctx, tracedQuery{}, q.SQL)
+}
+
+func (c *readCounter) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryEndData) {
+	c.count(ctx.Value(tracedQuery{}).(string), q.CommandTag.RowsAffected())
+}
+
 func (c *readCounter) TraceBatchQuery(_ context.Context, _ *pgx.Conn, q pgx.TraceBatchQueryData) {
-	if strings.Contains(q.SQL, "r.payload") && strings.Contains(q.SQL, c.text) {
+	c.count(q.SQL, q.CommandTag.RowsAffected())
+}
+
+func (c *readCounter) count(sql string, rows int64) {
+	if strings.Contains(sql, "r.payload") && strings.Contains(sql, c.text) {
 		c.calls.Add(1)
-		c.rows.Add(q.CommandTag.RowsAffected())
+		c.rows.Add(rows)
 	}
 }
 

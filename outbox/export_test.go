@@ -115,6 +115,12 @@ func BacklogStatements(s Schema, low int64) map[string][]any {
 	}
 }
 
+// PlannedOnce returns the statements whose plans are kept, and their settings.
+func PlannedOnce() (settings, next, due string) {
+	q := rowQuery{from: nextRows, publishable: publishableNow, most: 1000}
+	return plannedOnce, DefaultSchema.sql(q.statement()), DefaultSchema.sql(lookForDue)
+}
+
 // BacklogMost bounds the rows that one scan of a Backlog's statement reads.
 const BacklogMost = trackedMost
 
@@ -166,14 +172,20 @@ func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
 }
 
 // Succeed applies a success to each event as a relay does, and does nothing else of its work. The relay has just published inFlight.
-func Succeed(ctx context.Context, r *Relay, events, inFlight []Written) error {
+// The given processes take turns at handling.
+func Succeed(ctx context.Context, r *Relay, events, inFlight []Written, processes ...string) error {
 	l, err := r.takeLease(ctx)
 	if err != nil {
 		return err
 	}
 	defer l.release()
-	batch, now := mesh.OutcomeBatch{Instance: r.m.Instance()}, time.Now()
+	if len(processes) == 0 {
+		processes = []string{r.m.Instance()}
+	}
+	got, now := make([]arrived, len(processes)), time.Now()
 	for i, w := range events {
+		batch := &got[i%len(got)].batch
+		batch.Instance = processes[i%len(got)]
 		batch.Outcomes = append(batch.Outcomes, mesh.Outcome{EventID: w.Row.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
 	}
 	s := &session{Relay: r, lease: l}
@@ -182,7 +194,7 @@ func Succeed(ctx context.Context, r *Relay, events, inFlight []Written) error {
 	for _, w := range inFlight {
 		p.track(&item{seq: w.Row.Seq, event: w.Row.Event})
 	}
-	return (&settler{session: s, publisher: p, recovery: &recovery{session: s}}).applyOutcomes(ctx, []arrived{{batch: batch}}, settleRows)
+	return (&settler{session: s, publisher: p, recovery: &recovery{session: s}}).applyOutcomes(ctx, got, settleRows)
 }
 
 // OpenReadConn takes the lease in one relay's database, and opens the read connection in the other's.

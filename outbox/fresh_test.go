@@ -63,6 +63,20 @@ func TestEventsInFlightAreSettledLikeOthers(t *testing.T) {
 	}
 }
 
+func TestEventsInFlightKeepTheProcessThatHandledThem(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	written, processes := env.Write(events("orders", 7)...), []string{"a", "b", "c"}
+	if err := outbox.Succeed(t.Context(), relayOn(t, env, env.Pool), written, written, processes...); err != nil {
+		t.Fatal(err)
+	}
+	for i, w := range written {
+		if row, _ := env.Row(w.Row.ID); row.Status != outbox.StatusDispatched || row.LockedBy != processes[i%3] {
+			t.Errorf("event %d is %s by %q, want %q", i, row.Status, row.LockedBy, processes[i%3])
+		}
+	}
+}
+
 // By its statistics no row of this table is pending. A plan that believes them compares every pending row with every outcome.
 func TestBacklogIsSettledByIndexWhateverTheStatistics(t *testing.T) {
 	t.Parallel()

@@ -15,6 +15,8 @@ import (
 // leaseTime is longer than a relay stands still on a machine that is busy with other tests.
 const leaseTime = 15 * time.Second
 
+const trackInterval = 300 * time.Millisecond
+
 // longGrace is for tests that count publishes: with the default, a server that stands still gets some of them twice.
 const longGrace = time.Minute
 
@@ -24,7 +26,7 @@ func TestMain(m *testing.M) {
 	limitChildMain()
 	outbox.SetLeaseTime(leaseTime)
 	outbox.SetSettleTimeout(3 * meshtest.Patience) // whoever counts on its end fails
-	outbox.SetTrackInterval(300 * time.Millisecond)
+	outbox.SetTrackInterval(trackInterval)
 	outbox.SetReclaimEvery(300 * time.Millisecond)
 	outbox.SetNATSAway(3 * time.Second)
 	outbox.SetListEvery(time.Hour) // nobody waits for it

@@ -51,10 +51,12 @@ type scan struct {
 
 const scanPortion = 5000
 
-// lookForDue finds among the next rows of a state those that can go now. A replay needs an owner.
+// lookForDue finds among the next rows of a state those that can go now. A replay needs an owner. The lists are
+// subqueries so that Postgres hashes them: in a kept plan it would search an array for each row.
 const lookForDue = `
 with looked as materialized (
-	select r.seq, coalesce(r.next_retry_at <= now(), true) and (r.consumer = any($4) or r.consumer = any($5) and not (r.generation > 0 and r.published_at is not null)) as due
+	select r.seq, coalesce(r.next_retry_at <= now(), true) and (r.consumer in (select unnest($4::text[]))
+		or r.consumer in (select unnest($5::text[])) and not (r.generation > 0 and r.published_at is not null)) as due
 	from {{schema}}.outbox r where (r.tracked_status, r.seq) > ($1, $2) and r.tracked_status <= $1 order by r.tracked_status, r.seq limit $3
 )
 select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (where due), '{}') from looked`
@@ -88,7 +90,7 @@ func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err erro
 	}
 	owned, tapped := r.routes.open()
 	batch := readcommitted.NewBatch()
-	batch.Queue(alongIndexes)
+	batch.Queue(plannedOnce)
 	for _, c := range looks {
 		batch.Queue(r.cfg.Schema.sql(lookForDue), c.state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
 	}

@@ -99,7 +99,7 @@ func (q rowQuery) statement() string {
 	return strings.ReplaceAll(text, "{{from}}", q.from)
 }
 
-// statementOf fills in each statement once. The key is small: a session has few kinds of reads, and few sizes.
+// statementOf builds each statement once. A session has few kinds of reads, in few sizes.
 func (s *session) statementOf(q rowQuery) string {
 	key := readKind{q.from, q.publishable, q.most, q.large}
 	text, known := s.reads.Load(key)

@@ -15,7 +15,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// statements remembers the latest batch that held each statement about the outbox.
+// statements remembers each statement about the outbox, with the settings of its latest batch.
 type statements struct {
 	mu    sync.Mutex
 	batch map[*pgx.Conn][]statement
@@ -27,7 +27,12 @@ type statement struct {
 	args []any
 }
 
-func (s *statements) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+func (s *statements) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if strings.Contains(q.SQL, `"mesh".outbox`) {
+		s.all[q.SQL] = []statement{{q.SQL, q.Args}}
+	}
 	return ctx
 }
 func (s *statements) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
@@ -141,6 +146,39 @@ func TestRelayReadsNoMoreOfALargeTableThanItNeeds(t *testing.T) {
 		}
 		if n := plans[0].Plan.reads(); n > most {
 			t.Errorf("%v rows were read by: %s", n, last.sql)
+		}
+	}
+}
+
+// A relay keeps these plans while the table grows.
+func TestPlansMadeForAnEmptyTableSuitALargeOne(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec(t, env, `vacuum analyze mesh.outbox`)
+	tx := begin(t, env.Pool)
+	run := func(sql string) {
+		t.Helper()
+		if _, err := tx.Exec(t.Context(), sql); err != nil {
+			t.Fatalf("%v: %s", err, sql)
+		}
+	}
+	settings, next, due := outbox.PlannedOnce()
+	run(settings + "; prepare next_rows as " + next + "; prepare due_rows as " + due)
+	calls := []string{
+		`execute next_rows (10, 2000, pg_relation_filenode('mesh.outbox_seq_seq'), '{}')`,
+		`execute due_rows ('replay', 2000, 10, '{orders}', '{}')`,
+	}
+	run(strings.Join(calls, "; "))
+	run(`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, tracked_status)
+		select gen_random_uuid(), 'orders', 'order.created', 'order', '', '{}', 'application/json', '', (array['failed', 'replay', 'retry'])[1 + i / 1500]
+		from generate_series(0, 4499) i`)
+	for _, call := range calls {
+		var plans []struct{ Plan plan }
+		if err := tx.QueryRow(t.Context(), `explain (analyze, format json) `+call).Scan(&plans); err != nil {
+			t.Fatal(err)
+		}
+		if n := plans[0].Plan.reads(); n != 10 {
+			t.Errorf("%v rows were read for 10 by: %s", n, call)
 		}
 	}
 }

@@ -310,3 +310,25 @@ func streamCount(t *testing.T, js nats.JetStreamContext, subject string) (n uint
 	}
 	return n
 }
+
+// Marked rows are tracked only by a later sweep, which the other tests hasten. This one runs alone, without sweeps.
+func TestUntrackedRowsComeBackToo(t *testing.T) {
+	outbox.SetTrackInterval(time.Hour)
+	t.Cleanup(func() { outbox.SetTrackInterval(trackInterval) })
+	env := meshtest.New(t)
+	purge := func() {
+		if err := relayJetStream(t, env.NC).PurgeStream("MESH_EVENTS"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	relay, stop := env.Relay(outbox.RelayConfig{})
+	published(t, env, "orders", 20)
+	purge()
+	meshtest.Await(t, "the relay to publish its own rows again", func() bool { return relay.Stats().Republished >= 20 })
+	stop()
+
+	exec(t, env, `update mesh.outbox set tracked_status = null; update mesh.meta set relay_low = 0`) // as a killed relay leaves them
+	purge()
+	relay, _ = env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the next relay to publish them again", func() bool { return relay.Stats().Republished >= 20 })
+}
