@@ -15,6 +15,7 @@ import (
 
 // The wire form is a CloudEvents 1.0 message in binary mode. These names are read by
 // other CloudEvents clients too; renaming one breaks them and every stored message.
+// Type, consumer and key repeat the subject and the message id, but released handlers read only these headers.
 const (
 	hdrSpecVersion    = "ce-specversion"
 	hdrID             = "ce-id"
