@@ -13,14 +13,7 @@ import (
 // A read is bounded by bytes also where the sizes are not added up beforehand, and loses no row and no payload to that.
 func TestReadsAreBoundedByBytes(t *testing.T) {
 	t.Parallel()
-	pool := pgtest.Pool(t, func(ctx context.Context, url string) error {
-		conn, err := pgx.Connect(ctx, url)
-		if err != nil {
-			return err
-		}
-		defer conn.Close(ctx)
-		return Migrate(ctx, conn)
-	})
+	pool := pgtest.Pool(t, migrated)
 	const rows, large = 400, 100_000
 	sizeOf := func(seq int64) int { // large ones come in two runs
 		if seq > 50 && seq <= 300 || seq > 350 {
@@ -67,4 +60,14 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 	if items, more, err := s.query(t.Context(), `{{schema}}.outbox r where r.seq > $2`, 0); err != nil || len(items) != 50 || !more || s.large {
 		t.Errorf("%d small rows, more %v, large %v: %v", len(items), more, s.large, err)
 	}
+}
+
+// migrated is the template of a database with an outbox.
+func migrated(ctx context.Context, url string) error {
+	conn, err := pgx.Connect(ctx, url)
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	return Migrate(ctx, conn)
 }

@@ -1,11 +1,8 @@
 package outbox
 
 import (
-	"context"
 	"testing"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pgtest"
 	"jetmesh/internal/readcommitted"
@@ -14,7 +11,7 @@ import (
 // A row is settled after the prefetch has read it, so the result shows which read the relay has used.
 func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 	t.Parallel()
-	pool := pgtest.Pool(t, nil)
+	pool := pgtest.Pool(t, migrated)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -26,14 +23,10 @@ func TestPrefetchedRowsAreUsedOnlyWhileTheyAreCurrent(t *testing.T) {
 		_, err := pool.Exec(t.Context(), sql)
 		must(err)
 	}
-	conn, err := pgx.Connect(t.Context(), pool.Config().ConnString())
-	must(err)
-	defer conn.Close(context.Background())
-	must(Migrate(t.Context(), conn))
 	run(`insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
 		values (gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', '')`)
 	front := new(frontier)
-	must(conn.QueryRow(t.Context(), `select pg_relation_filenode('mesh.outbox_seq_seq')`).Scan(&front.numbers))
+	must(pool.QueryRow(t.Context(), `select pg_relation_filenode('mesh.outbox_seq_seq')`).Scan(&front.numbers))
 	relay := &Relay{db: readcommitted.DB{Pool: pool}, cfg: RelayConfig{Schema: DefaultSchema, BatchSize: 10}, readTimeout: readTimeout}
 
 	for name, c := range map[string]struct {

@@ -181,4 +181,11 @@ func TestPlansMadeForAnEmptyTableSuitALargeOne(t *testing.T) {
 			t.Errorf("%v rows were read for 10 by: %s", n, call)
 		}
 	}
+	var text string
+	if err := tx.QueryRow(t.Context(), `explain (verbose, format json) `+calls[1]).Scan(&text); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(text, "hashed SubPlan") || strings.Contains(text, "= ANY ($") {
+		t.Errorf("the lists of consumers are not hashed: %s", text)
+	}
 }

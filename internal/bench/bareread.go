@@ -61,14 +61,17 @@ func (r *BareRelay) readNotified(ctx context.Context, publish publishRows) error
 	}
 }
 
-// read returns the messages of the rows after last.
-func (r *BareRelay) read(ctx context.Context, last int64) (seqs []int64, messages []*nats.Msg, err error) {
-	rows, err := r.reader.Query(ctx, `select seq, id::text, consumer, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), payload, content_type, trace_id, created_at
-		from `+r.table("outbox")+` where seq > $1 order by seq limit $2`, last, bareRead)
+const bareRows = `select seq, id::text, consumer, event_type, aggregate_type, aggregate_id, coalesce(idempotency_key, ''), payload, content_type, trace_id, created_at
+	from {{schema}}.outbox where seq > $1 order by seq limit $2`
+
+// read returns the messages of the rows after last. The next read reuses both slices.
+func (r *BareRelay) read(ctx context.Context, last int64) ([]int64, []*nats.Msg, error) {
+	rows, err := r.reader.Query(ctx, r.query, last, bareRead)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read rows: %w", err)
 	}
 	defer rows.Close()
+	seqs, messages := r.seqs[:0], r.messages[:0]
 	for rows.Next() {
 		e := mesh.Event{Source: r.source}
 		if err := rows.Scan(&last, &e.ID, &e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.Payload, &e.ContentType, &e.TraceID, &e.Time); err != nil {

@@ -43,6 +43,10 @@ type BareRelay struct {
 	reader *pgx.Conn
 	writer *pgx.Conn
 	acked  chan []published
+
+	query    string // of the reads
+	seqs     [bareRead]int64
+	messages [bareRead]*nats.Msg
 }
 
 // published is a row in the stream.
@@ -119,7 +123,7 @@ func (r *BareRelay) run(ctx context.Context) (err error) {
 
 // prepare returns the two loops beside the reading.
 func (r *BareRelay) prepare(ctx context.Context, fail func(error)) (update func(context.Context) error, publish publishRows, err error) {
-	r.acked = make(chan []published, bareReads)
+	r.acked, r.query = make(chan []published, bareReads), r.schema.SQL(bareRows)
 	update = r.markAll
 	if r.settles() {
 		update = r.settleAll
