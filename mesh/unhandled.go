@@ -14,6 +14,9 @@ const (
 	handlersEvery = 5 * time.Second
 	// elsewhere is when an event goes on that another process handles: this process may get it once more.
 	elsewhere = time.Second
+	// unhandledMemory is the least time that a process remembers a type without a handler. A waiting event may take much longer
+	// than a short AwaitHandler to return to this process, and would then begin its wait anew.
+	unhandledMemory = 10 * time.Minute
 )
 
 // handlers are those of all processes, as they describe themselves. During a deploy, and in services that share a subscription, one
@@ -55,7 +58,7 @@ func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failur
 	f := Failed(CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
 	now := time.Now()
 	met := h.alone[key]
-	if now.Sub(met.last) > s.AwaitHandler {
+	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {
 		met.first = now
 		m.log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
 			Msg("no process of the subscription handles this event type: its events fail unless a handler starts in time")

@@ -1,0 +1,29 @@
+package mesh_test
+
+import (
+	"fmt"
+	"testing"
+
+	"jetmesh/mesh"
+)
+
+// The event returns only after the whole of a short wait, which must not begin the wait anew.
+func TestShortAwaitHandlerExpires(t *testing.T) {
+	t.Parallel()
+	for _, inOrder := range []bool{false, true} {
+		t.Run(fmt.Sprint("ordered=", inOrder), func(t *testing.T) {
+			t.Parallel()
+			e := start(t)
+			_, fn := script()
+			sub := orders(fn)
+			sub.AwaitHandler, sub.MaxRetries, sub.Ordered = soon, mesh.NoRetries, inOrder
+			e.handle(sub)
+			ev := e.event("orders")
+			ev.Type, ev.Source = "order.unknown", "" // without a row, NATS redelivers it
+			e.publish(ev)
+			if rec := e.awaitRecord("orders", ev.ID, 1); rec.ErrorCode != mesh.CodeNoHandler || !rec.Exhausted {
+				t.Errorf("record: %+v", rec)
+			}
+		})
+	}
+}
