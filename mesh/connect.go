@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +44,8 @@ func isRoleUser(user string) bool {
 // KeepConnected makes a connection with connect, usually by [Connect], and runs run on it. When the
 // connection was closed permanently, which no setting prevents altogether (a server closes one for a
 // protocol error), it makes another one and runs again. It closes the connections it made. It returns nil when ctx ends, and
-// otherwise the result of run on a connection that is still open, or the error of the first connect.
+// otherwise the result of run on a connection that is still open, or the error of the first connect. On a later connection it also
+// runs again while streams are missing or NATS does not answer: a process that has run waits for both.
 func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run func(context.Context, *nats.Conn) error) error {
 	const least, most = 100 * time.Millisecond, 10 * time.Second
 	first := true
@@ -57,7 +59,10 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 			closed := nc.IsClosed() || errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, jetstream.ErrConnectionClosed)
 			nc.Close()
 			if !closed && ctx.Err() == nil {
-				return err
+				if topology, ok := errors.AsType[*TopologyError](err); first || !(ok && topology.Missing || Unreachable(err)) {
+					return err
+				}
+				natsconn.Logger(nc).Warn().Err(err).Msg("cannot resume on a new NATS connection, retrying")
 			}
 		}
 		first = false
@@ -88,6 +93,14 @@ func (m engine) UntilClosed(ctx context.Context) (context.Context, func()) {
 		<-done
 		m.nc.RemoveStatusListener(closed)
 	}
+}
+
+// closedError is the result of an operation that ran until ctx ended or the connection was closed.
+func (m *Mesh) closedError(ctx context.Context, operation string) error {
+	if m.nc.IsClosed() && ctx.Err() == nil {
+		return fmt.Errorf("mesh: %s: %w", operation, nats.ErrConnectionClosed)
+	}
+	return nil
 }
 
 const (

@@ -54,18 +54,25 @@ func (b Documents) All(ctx context.Context, pattern string, fn func(key string, 
 	return b.open().All(ctx, pattern, fn)
 }
 
+// open shares one handle per bucket, because a new handle looks its stream up before the first read.
 func (b Documents) open() *kv.Bucket {
-	bucket := kv.Open(b.Mesh.js, b.Bucket)
-	bucket.Secret = true
-	return bucket
+	known, ok := b.Mesh.buckets.Load(b.Bucket)
+	if !ok {
+		bucket := kv.Open(b.Mesh.js, b.Bucket)
+		bucket.Secret = true
+		known, _ = b.Mesh.buckets.LoadOrStore(b.Bucket, bucket)
+	}
+	return known.(*kv.Bucket)
 }
 
 // Watch calls fn when it has read the bucket, and then whenever a document whose key matches a pattern is stored or deleted, until ctx
-// ends. fn must return soon.
+// ends. fn must return soon. It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
+	open, stop := engine{b.Mesh}.UntilClosed(ctx)
+	defer stop()
 	documents, current := b.open().Source(pattern), false
 	documents.HeadersOnly = true
-	documents.Follow(ctx, read.Follower{
+	documents.Follow(open, read.Follower{
 		Failed: func(err error) {
 			logFault(b.Mesh.log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
 		},
@@ -82,5 +89,5 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 			}
 		},
 	})
-	return nil
+	return b.Mesh.closedError(ctx, "watch bucket "+b.Bucket)
 }

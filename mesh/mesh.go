@@ -75,6 +75,8 @@ type Mesh struct {
 	handlers     handlers
 	notices      map[string]chan struct{} // by subscription: told when its assignment may have changed
 
+	buckets sync.Map // of [Documents]: *kv.Bucket by name
+
 	restoring sync.Mutex
 	restored  bool // the claims of all durables are there
 
@@ -188,16 +190,16 @@ func (m *Mesh) Run(ctx context.Context) error {
 	m.running = true
 	subs, err := merge(m.subs)
 	m.mu.Unlock()
-	if err != nil {
-		return err
-	}
 	defer func() {
-		for _, s := range subs {
+		for _, s := range m.subs {
 			for _, end := range s.atEnd {
 				end()
 			}
 		}
 	}()
+	if err != nil {
+		return err
+	}
 	defer m.logDenials()()
 	defer m.flood.Flush()
 	m.meters.limit(subs, m.cfg.MetricEventTypes)
@@ -248,10 +250,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	if err := errors.Join(refused...); err != nil {
 		return err
 	}
-	if m.nc.IsClosed() && ctx.Err() == nil {
-		return fmt.Errorf("mesh: run subscriptions: %w", nats.ErrConnectionClosed)
-	}
-	return nil
+	return m.closedError(ctx, "run subscriptions")
 }
 
 // reach runs a startup step, and retries while the server is unreachable. It returns why it was refused.

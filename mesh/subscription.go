@@ -221,7 +221,6 @@ func merge(subs []Subscription) ([]*Subscription, error) {
 // take adds other's handlers and settings to s.
 func (s *Subscription) take(other Subscription) error {
 	var errs []error
-	s.atEnd = append(s.atEnd, other.atEnd...)
 	for r, h := range other.routes {
 		if _, taken := s.routes[r]; taken {
 			errs = append(errs, fieldErrorf("handler", "for %s %s is registered twice", r.consumer, r.eventType))

@@ -73,7 +73,11 @@ func (e *TopologyError) Error() string {
 func (m *Mesh) EnsureTopology(ctx context.Context) error {
 	err := m.VerifyTopology(ctx, Topology{})
 	if missing := (*TopologyError)(nil); m.cfg.CreateStreams && errors.As(err, &missing) && missing.Missing {
-		_, err = m.applyStreams(ctx, m.cfg.Topology, m.role(RoleRelay))
+		var states []StreamState
+		states, err = m.applyStreams(ctx, m.cfg.Topology, m.role(RoleRelay))
+		if slices.ContainsFunc(states, func(s StreamState) bool { return s.State == StreamDiffers }) {
+			return m.VerifyTopology(ctx, Topology{}) // perhaps only in size: another process may be creating them too
+		}
 	}
 	return err
 }

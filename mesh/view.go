@@ -63,8 +63,16 @@ func NewView(m *Mesh) *View {
 // fresh.
 const viewFresh = 5 * time.Second
 
-// Run keeps the view up to date until ctx ends. Faults it waits out, while the view says that it is stale.
+// Run keeps the view up to date until ctx ends. It waits out faults, while the view says that it is stale.
+// It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
+	open, stop := engine{v.m}.UntilClosed(ctx)
+	defer stop()
+	v.follow(open)
+	return v.m.closedError(ctx, "follow failure records")
+}
+
+func (v *View) follow(ctx context.Context) {
 	var followers sync.WaitGroup
 	defer followers.Wait()
 	followers.Go(func() { v.followDead(ctx) })
@@ -100,7 +108,6 @@ func (v *View) Run(ctx context.Context) error {
 			return len(v.records) + len(v.others)
 		},
 	})
-	return nil
 }
 
 func (v *View) take(msg *read.Message) {

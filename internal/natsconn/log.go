@@ -30,6 +30,9 @@ func (c *connLog) logger() *zerolog.Logger {
 	return new(logging.Or(c.log, logging.Default()))
 }
 
+// Logger returns the logger that gets a connection's outages.
+func Logger(nc *nats.Conn) *zerolog.Logger { return sharedBy(nc, new(connLog)).log.logger() }
+
 // LogOutages logs when the connection is lost and when it is back, to the first logger that a mesh on it was given.
 // The connection's own handlers are still called.
 func LogOutages(nc *nats.Conn, log zerolog.Logger) {

@@ -57,14 +57,14 @@ type follow struct {
 	took    time.Duration
 }
 
-// Follow reads the source's stored and new messages until ctx ends. It survives a lost connection, a server restart and a recreated
-// stream.
+// Follow reads the source's stored and new messages until ctx ends or the connection is closed permanently. It survives a lost
+// connection, a server restart and a recreated stream.
 func (s Source) Follow(ctx context.Context, f Follower) {
 	f.Every = cmp.Or(f.Every, 30*time.Second)
 	w := follow{Source: s, Follower: f}
 	for b := retry.Start(shortest, longest); ctx.Err() == nil; b.Wait(ctx) {
 		err := w.round(ctx)
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || s.JS.Conn().IsClosed() {
 			return
 		}
 		if errors.Is(err, errAgain) {

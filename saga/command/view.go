@@ -32,15 +32,25 @@ type View struct {
 	s   store
 	log zerolog.Logger
 
-	mu      sync.RWMutex
+	mu       sync.RWMutex
+	*listing           // what is shown
+	next     *listing  // what is being read, to be shown once it is whole; nil: nothing
+	expired  time.Time // when the view last forgot what is over
+}
+
+// A listing is what a view has read of the bucket.
+type listing struct {
 	by      map[string]*viewed
 	trimmed map[uuid.UUID]times
 	order   []*viewed // by CreatedAt and id
 	sorted  bool
 	groups  groups // of order, once that is sorted
 	tally   mesh.Tally
-	asOf    time.Time // when the view last agreed with the bucket
-	expired time.Time // when the view last forgot what is over
+	asOf    time.Time // when it last agreed with the bucket
+}
+
+func newListing() *listing {
+	return &listing{by: map[string]*viewed{}, trimmed: map[uuid.UUID]times{}, groups: groups{}, sorted: true}
 }
 
 // fresh is how long a view may go without a sign of life from the server and still count as fresh.
@@ -60,7 +70,7 @@ func older(a, b *viewed) int {
 
 // NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
 func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
-	return &View{s: store{m}, log: log, by: map[string]*viewed{}, trimmed: map[uuid.UUID]times{}, groups: groups{}}
+	return &View{s: store{m}, log: log, listing: newListing()}
 }
 
 // Run keeps the view up to date until ctx ends. Faults it waits out with growing pauses, while the view says that it is stale.
@@ -69,18 +79,16 @@ func (v *View) Run(ctx context.Context) error {
 	ctx, stop := v.s.m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	v.s.source().Follow(ctx, read.Follower{
-		Begin: v.reset, Take: v.take, Current: v.current, Held: v.held, Every: fresh / 5,
+		Begin: v.begin, Take: v.take, Current: v.current, Held: v.held, Every: fresh / 5,
 		Failed: func(err error) { logFault(v.log, err).Msg("view of commands is stale, trying again") },
 	})
 	return closedError(v.s.m.Conn())
 }
 
-func (v *View) reset() {
+func (v *View) begin() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.by, v.order, v.sorted, v.asOf = map[string]*viewed{}, nil, true, time.Time{}
-	v.groups, v.tally = groups{}, mesh.Tally{}
-	v.trimmed = map[uuid.UUID]times{}
+	v.next = newListing()
 }
 
 func (v *View) take(msg *read.Message) {
@@ -90,31 +98,33 @@ func (v *View) take(msg *read.Message) {
 	stored := !msg.Deleted() && json.Unmarshal(msg.Data, &doc) == nil && c.ID == id
 	doc.Was.recall(&c.Command)
 	trimmed := stored && c.Digest != ""
-	if v.insert(id, c, stored && !trimmed) && v.OnChange != nil {
+	v.mu.Lock()
+	into := cmp.Or(v.next, v.listing)
+	news := into.insert(id, c, stored && !trimmed)
+	into.remember(id, &c.Command, trimmed)
+	v.mu.Unlock()
+	if news && v.OnChange != nil {
 		v.OnChange(c.Command)
 	}
-	v.remember(id, &c.Command, trimmed)
 }
 
 // remember takes over whether a command is a trimmed one.
-func (v *View) remember(id string, c *Command, trimmed bool) {
+func (l *listing) remember(id string, c *Command, trimmed bool) {
 	key, err := uuid.Parse(id)
 	if err != nil {
 		return
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	if trimmed {
-		v.trimmed[key] = times{c.CreatedAt.UnixNano(), c.SettledAt.UnixNano(), c.ExpiresAt.UnixNano()}
+		l.trimmed[key] = times{c.CreatedAt.UnixNano(), c.SettledAt.UnixNano(), c.ExpiresAt.UnixNano()}
 	} else {
-		delete(v.trimmed, key)
+		delete(l.trimmed, key)
 	}
 }
 
 // recall is a trimmed command as far as it is known.
-func (v *View) recall(id string) *viewed {
+func (l *listing) recall(id string) *viewed {
 	key, _ := uuid.Parse(id) // the zero one is nobody's
-	t, known := v.trimmed[key]
+	t, known := l.trimmed[key]
 	if !known {
 		return nil
 	}
@@ -136,65 +146,63 @@ type skipped struct{}
 func (*skipped) UnmarshalJSON([]byte) error { return nil }
 
 // insert applies the write or removal of a command. It reports whether that is a change to tell of.
-func (v *View) insert(id string, c *viewed, stored bool) (news bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	news = stored && !v.asOf.IsZero()
-	old := v.by[id]
+func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
+	news = stored && !l.asOf.IsZero()
+	old := l.by[id]
 	if old != nil {
-		v.tally.Remove(old.counted())
+		l.tally.Remove(old.counted())
 	}
 	if stored {
-		v.tally.Add(c.counted())
+		l.tally.Add(c.counted())
 	}
 	switch {
 	case old == nil && !stored:
 	case old == nil:
-		v.by[id] = c
-		if n := len(v.order); v.sorted && n > 0 && older(v.order[n-1], c) > 0 {
-			if v.asOf.IsZero() {
-				v.sorted = false // while the bucket is read for the first time, they come in any order
+		l.by[id] = c
+		if n := len(l.order); l.sorted && n > 0 && older(l.order[n-1], c) > 0 {
+			if l.asOf.IsZero() {
+				l.sorted = false // while the whole bucket is read, they come in any order
 			} else {
-				at, _ := slices.BinarySearchFunc(v.order, c, older)
-				v.order = slices.Insert(v.order, at, c)
-				v.groups.add(c)
+				at, _ := slices.BinarySearchFunc(l.order, c, older)
+				l.order = slices.Insert(l.order, at, c)
+				l.groups.add(c)
 				return news
 			}
 		}
-		v.order = append(v.order, c)
-		if v.sorted {
-			v.groups.add(c)
+		l.order = append(l.order, c)
+		if l.sorted {
+			l.groups.add(c)
 		}
 	case stored && old.CreatedAt.Equal(c.CreatedAt) && old.AggregateID == c.AggregateID && old.TraceID == c.TraceID:
 		*old = *c
 	default:
-		v.sortLocked()
-		v.removeLocked(old)
+		l.sortLocked()
+		l.removeLocked(old)
 		if stored { // anew, after it was forgotten
-			v.by[id] = c
-			at, _ := slices.BinarySearchFunc(v.order, c, older)
-			v.order = slices.Insert(v.order, at, c)
-			v.groups.add(c)
+			l.by[id] = c
+			at, _ := slices.BinarySearchFunc(l.order, c, older)
+			l.order = slices.Insert(l.order, at, c)
+			l.groups.add(c)
 		}
 	}
 	return news
 }
 
-func (v *View) sortLocked() {
-	if !v.sorted {
-		slices.SortFunc(v.order, older)
-		v.sorted, v.groups = true, groups{}
-		for _, c := range v.order {
-			v.groups.add(c)
+func (l *listing) sortLocked() {
+	if !l.sorted {
+		slices.SortFunc(l.order, older)
+		l.sorted, l.groups = true, groups{}
+		for _, c := range l.order {
+			l.groups.add(c)
 		}
 	}
 }
 
-func (v *View) removeLocked(c *viewed) {
-	delete(v.by, c.ID)
-	v.groups.remove(c)
-	if at, found := slices.BinarySearchFunc(v.order, c, older); found {
-		v.order = slices.Delete(v.order, at, at+1)
+func (l *listing) removeLocked(c *viewed) {
+	delete(l.by, c.ID)
+	l.groups.remove(c)
+	if at, found := slices.BinarySearchFunc(l.order, c, older); found {
+		l.order = slices.Delete(l.order, at, at+1)
 	}
 }
 
@@ -205,6 +213,9 @@ func (v *View) current(read.Moment) {
 	now := now(v.s.m)
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.next != nil {
+		v.listing, v.next = v.next, nil
+	}
 	v.sortLocked()
 	v.asOf = time.Now()
 	if now.Sub(v.expired) > expireEvery {

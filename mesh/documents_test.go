@@ -1,0 +1,26 @@
+package mesh_test
+
+import (
+	"testing"
+
+	"jetmesh/mesh"
+)
+
+func TestGetOfADocumentIsOneRequest(t *testing.T) {
+	t.Parallel()
+	m := start(t).mesh(mesh.Config{})
+	get := func() {
+		t.Helper()
+		if _, _, _, err := (mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}).Get(t.Context(), "key"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	get()
+	before := m.Conn().Stats().OutMsgs
+	for range 10 {
+		get()
+	}
+	if sent := m.Conn().Stats().OutMsgs - before; sent != 10 {
+		t.Errorf("10 reads took %d requests", sent)
+	}
+}
