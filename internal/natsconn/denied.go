@@ -43,7 +43,8 @@ type denials struct {
 	inbox    *Denial // the answers to all requests are denied,
 	inboxAt  uint64  // since this reconnect
 
-	noUserInfo atomic.Bool // the user may not ask for its rights; asking again would fill the server's log
+	noUserInfo atomic.Bool                       // the user may not ask for its rights; asking again would fill the server's log
+	rights     atomic.Pointer[natsrights.Rights] // for MayPublish; nil until it has asked
 }
 
 // A denialWatch is told of denials until it ends.
@@ -175,6 +176,18 @@ func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
 		p.Publish.Allow = append(p.Publish.Allow, "$JS.ACK.>")
 	}
 	return p.Publish
+}
+
+// MayPublish is for requests that the caller can do without, and that would leave a violation in the logs. It asks the server once
+// for each connection, so it misses rights that are granted later.
+func (g *JS) MayPublish(ctx context.Context, subject string) bool {
+	rights := g.d.rights.Load()
+	if rights == nil {
+		if rights = new(g.Rights(ctx, zerolog.Nop())); ctx.Err() == nil && g.Conn().IsConnected() {
+			g.d.rights.Store(rights)
+		}
+	}
+	return rights.All(subject)
 }
 
 // StreamIfAllowed asks for the user's rights first, so that a lookup leaves no violation in the server's log.

@@ -74,12 +74,16 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 		if err != nil || found < burst || done {
 			return err
 		}
+		if !s.mayConsume(ctx) {
+			burst = manyMessages
+			continue
+		}
 		info, err := stream.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("read stream %s: %w", s.Stream, err)
 		}
 		began := next
-		ended, _ := s.fromConsumer(ctx, stream, next, take) // without it, as where the user may make none, the leader tells all
+		ended, _ := s.fromConsumer(ctx, stream, next, take) // without it the leader tells all
 		agrees := ended && next > info.State.LastSeq        // the consumer reached the leader's last message
 		switch {
 		case done:
@@ -94,6 +98,14 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 			burst = min(2*burst, manyMessages)
 		}
 	}
+}
+
+// mayConsume reports false if the user is known to lack the right to create a consumer.
+func (s Source) mayConsume(ctx context.Context) bool {
+	js, knows := s.JS.(interface {
+		MayPublish(ctx context.Context, subject string) bool
+	})
+	return !knows || js.MayPublish(ctx, jetstream.DefaultAPIPrefix+"CONSUMER.CREATE."+s.Stream+".read."+s.Subject)
 }
 
 // Log is Between for a whole stream that loses messages at its beginning alone: its numbers say whether all came, and the user needs no
