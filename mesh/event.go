@@ -91,6 +91,10 @@ type Event struct {
 	Failures    int
 	LastAttempt int
 	Republished bool
+	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry, replay and
+	// refill. Compare it only between events of one outbox. It follows the order of commits where the writer serialises the
+	// aggregate, as [Subscription.Ordered] requires. The mesh sets it; 0 means unknown, as when an older relay published the event.
+	Sequence int64
 }
 
 // Validate reports everything that keeps the event from being written, as

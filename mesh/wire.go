@@ -36,6 +36,7 @@ const (
 	hdrGeneration  = "mesh-generation"
 	hdrRetryCount  = "mesh-retry-count"
 	hdrLastAttempt = "mesh-last-attempt"
+	hdrSequence    = "mesh-seq"
 	// Present, as "1", where an earlier message of the event may have been handled.
 	hdrRepublished = "mesh-republished"
 )
@@ -76,6 +77,9 @@ func (e *Event) each(fn func(key, value string)) {
 	if e.TraceState != "" {
 		fn(hdrTraceState, e.TraceState)
 	}
+	if e.Sequence > 0 {
+		fn(hdrSequence, strconv.FormatInt(e.Sequence, 10))
+	}
 	if e.Generation > 0 {
 		fn(hdrGeneration, strconv.Itoa(e.Generation))
 	}
@@ -112,12 +116,16 @@ func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source
-// and a time, whether they are set yet or not.
+// and a time, whether they are set yet or not. The sequence is left to wireReserve: a relay must not refuse what a writer accepted.
 func (e *Event) headerSize() int {
 	const uuidLen, timeLen = 36, len("2006-01-02T15:04:05.999999999Z")
 	line := func(key, value int) int { return key + len(": \r\n") + value }
 	size := len("NATS/1.0\r\n\r\n") + line(len(nats.MsgIdHdr), len(e.msgIDForSize()))
-	e.each(func(key, value string) { size += line(len(key), len(value)) })
+	e.each(func(key, value string) {
+		if key != hdrSequence {
+			size += line(len(key), len(value))
+		}
+	})
 	if e.ID == "" {
 		size += line(len(hdrID), uuidLen)
 	}
@@ -219,6 +227,10 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 			number(&e.Failures, lower, value)
 		case hdrLastAttempt:
 			number(&e.LastAttempt, lower, value)
+		case hdrSequence:
+			if n, convErr := strconv.ParseInt(value, 10, 64); convErr == nil && n > 0 { // an event is handled without it
+				e.Sequence = n
+			}
 		case hdrRepublished:
 			e.Republished = true
 		default:
@@ -251,7 +263,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 // lowerKey is [strings.ToLower], but quicker for the keys that every message has.
 func lowerKey(key string) string {
 	switch key {
-	case hdrSpecVersion, hdrID, hdrSource, hdrType, hdrSubject, hdrTime, hdrContentType, hdrConsumer, hdrAggregateType, hdrIdempotencyKey, hdrTraceID:
+	case hdrSpecVersion, hdrID, hdrSource, hdrType, hdrSubject, hdrTime, hdrContentType, hdrConsumer, hdrAggregateType, hdrIdempotencyKey, hdrTraceID, hdrSequence:
 		return key
 	}
 	return strings.ToLower(key)

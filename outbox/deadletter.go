@@ -68,6 +68,11 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 		ours = err == nil
 	}
+	if letter.Sequence == 0 && checkUUID("id", letter.ID) == nil { // an older release published or buried it
+		if r, _, err := o.schema().Get(ctx, o.db(), letter.ID); err == nil {
+			letter.Sequence = r.Seq
+		}
+	}
 	own := letter.MaxRetries
 	if !owns {
 		own = 0

@@ -188,6 +188,7 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 		*field, texts = texts[:len(raw[i])], texts[len(raw[i]):]
 	}
 	e.ID, e.Source, e.Time, e.Payload = uuid.UUID(r.id.Bytes).String(), source, r.time.Time, r.payload
+	e.Sequence = r.seq
 	if r.history != nil {
 		var past struct {
 			Published, Early              bool

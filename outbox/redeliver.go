@@ -49,7 +49,7 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		return err
 	}
 	now := o.Mesh.Now()
-	row.Source, row.Generation = state.Source, 0 // a tap counts its own generations
+	row.Source, row.Sequence, row.Generation = state.Source, row.Seq, 0 // a tap counts its own generations
 	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
 	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID // by a job that was interrupted: the record makes a second message harmless
 	if !resumed {

@@ -108,7 +108,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		seq = batch[len(batch)-1].Seq
 		for i := range batch {
-			batch[i].Source, batch[i].Failures = state.Source, 0
+			batch[i].Source, batch[i].Sequence, batch[i].Failures = state.Source, batch[i].Seq, 0
 			if tap {
 				batch[i].Generation = 0 // its own, not the row's
 			}
