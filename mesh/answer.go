@@ -12,7 +12,7 @@ import (
 // finish hands the delivery to the outcome writer, which answers the message after the
 // outcome is stored. When ctx ends before the writer has room, the event is delivered again.
 func (d *delivery) finish(ctx context.Context, s settled) {
-	if s.of = d; !d.r.m.tell(ctx, s) {
+	if s.of, s.inbox = d, d.inbox(); !d.r.m.tell(ctx, s) {
 		d.r.forget(d)
 	}
 }

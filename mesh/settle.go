@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 )
 
 // Outcomes are stored in batches, limited by outcomeBatch, outcomeWait and max_payload. While outcomeRush of them come within each
@@ -28,12 +30,16 @@ const (
 // answered.
 type settled struct {
 	source  string // where the outcome goes; "" for nowhere
+	inbox   string // see [sibling.InboxHeader]; "" for none
 	outcome Outcome
 	of      *delivery           // nil: there is no message to answer
 	answer  func(message) error // acks, naks or terminates
 }
 
-// A batch is the outcomes gathered for one source.
+// A batchKey is what the outcomes of one batch have in common.
+type batchKey struct{ source, inbox string }
+
+// A batch is the outcomes gathered for one key.
 type batch struct {
 	outcomes []Outcome
 	answers  []pendingAnswer
@@ -68,11 +74,11 @@ func (m *Mesh) writeOutcomes(ctx context.Context) {
 	}()
 	for {
 		gathered, open := m.collect(int(m.nc.MaxPayload()) - largestOutcome)
-		for source, batch := range gathered {
+		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {
 				defer func() { <-slots }()
-				if m.storeOutcomes(ctx, source, batch.outcomes) {
+				if m.storeOutcomes(ctx, key, batch.outcomes) {
 					fault("stored")
 					m.answer(ctx, batch.answers)
 				}
@@ -100,19 +106,20 @@ func (m *Mesh) tell(ctx context.Context, s settled) bool {
 	}
 }
 
-// collect waits for outcomes and gathers a batch per source, of about as many bytes as there is room for in a message.
-func (m *Mesh) collect(room int) (gathered map[string]*batch, open bool) {
+// collect waits for outcomes and gathers a batch per key, of about as many bytes as there is room for in a message.
+func (m *Mesh) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	first, open := <-m.outcomes
 	if !open {
 		return nil, false
 	}
-	gathered = map[string]*batch{}
+	gathered = map[batchKey]*batch{}
 	size, n := 0, 0
 	add := func(s settled) {
-		b := gathered[s.source]
+		key := batchKey{s.source, s.inbox}
+		b := gathered[key]
 		if b == nil {
 			b = batches.Get().(*batch)
-			gathered[s.source] = b
+			gathered[key] = b
 		}
 		b.add(s)
 		size, n = size+s.outcome.maxSize(), n+1
@@ -144,8 +151,8 @@ func (m *Mesh) collect(room int) (gathered map[string]*batch, open bool) {
 
 // storeOutcomes publishes a batch, again and again until it is stored or ctx ends. A batch
 // stored twice is harmless: a row applies an attempt once.
-func (m *Mesh) storeOutcomes(ctx context.Context, source string, outcomes []Outcome) bool {
-	if source == "" {
+func (m *Mesh) storeOutcomes(ctx context.Context, key batchKey, outcomes []Outcome) bool {
+	if key.source == "" {
 		return true
 	}
 	data, err := OutcomeBatch{Instance: m.cfg.Instance, Outcomes: outcomes}.Encode()
@@ -154,7 +161,8 @@ func (m *Mesh) storeOutcomes(ctx context.Context, source string, outcomes []Outc
 		return false
 	}
 	return m.persist(ctx, "store outcomes", func() error {
-		return m.js.Store(ctx, &nats.Msg{Subject: m.Names.OutcomeSubject(source), Data: data})
+		header := nats.Header{sibling.InboxHeader: {cmp.Or(key.inbox, sibling.NoInbox)}}
+		return m.js.Store(ctx, &nats.Msg{Subject: m.Names.OutcomeSubject(key.source), Header: header, Data: data})
 	})
 }
 

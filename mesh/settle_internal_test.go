@@ -41,7 +41,7 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 				})
 				began := time.Now()
 				gathered, open := m.collect(c.room)
-				if got, waited := len(gathered["outbox"].outcomes), time.Since(began); got != c.want || waited != c.waits || !open {
+				if got, waited := len(gathered[batchKey{source: "outbox"}].outcomes), time.Since(began); got != c.want || waited != c.waits || !open {
 					t.Errorf("%d outcomes after %s, want %d after %s", got, waited, c.want, c.waits)
 				}
 				close(over)

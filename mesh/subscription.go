@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"jetmesh/internal/sibling"
 )
 
 // AnyType, as the event type given to [OnRaw], makes a handler for every type of the
@@ -93,6 +95,8 @@ type Subscription struct {
 	routes map[route]Handler
 	errs   []error
 	atEnd  []func()
+
+	databases map[route]sibling.Database // of the handlers made with outbox.Once
 
 	assigned assignment // as its runner has read it
 }
@@ -227,6 +231,10 @@ func (s *Subscription) take(other Subscription) error {
 		}
 		s.routes[r] = other.Payloads.of(h)
 	}
+	if s.databases == nil && other.databases != nil {
+		s.databases = map[route]sibling.Database{}
+	}
+	maps.Copy(s.databases, other.databases)
 	if !other.typed && !other.Payloads.isZero() {
 		errs = append(errs, fieldErrorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
 	}

@@ -26,7 +26,7 @@ const wakeTimeout = time.Second
 // If ctx ends before COMMIT, the transaction is rolled back. COMMIT itself does not end with ctx, but is
 // given up after 30 s: only then, or when the connection breaks, is it unknown whether it committed.
 //
-// After the commit it wakes the relay, if that sleeps; the notification stays out of the
+// After the commit it wakes the relay of each schema that fn wrote to, if that sleeps; the notification stays out of the
 // transaction, where notifying commits would queue behind one another. An error of that
 // wake-up is not reported: the events are committed, and the relay looks by itself
 // within its poll interval.
@@ -48,12 +48,17 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 	if err != nil {
 		return fmt.Errorf("outbox: begin transaction: %w", err)
 	}
-	var wrote bool
+	return runTx(ctx, db, tx, fn)
+}
+
+// runTx is [InTx] for a transaction that was begun on db.
+func runTx(ctx context.Context, db beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
+	var wrote []Schema
 	own, wakesWithCommit := tx.(*commit.Tx)
-	err = commit.Func(ctx, tx, func() error {
+	err := commit.Func(ctx, tx, func() error {
 		err := fn(&ownedTx{Tx: tx, wrote: &wrote})
-		if wrote && wakesWithCommit {
-			own.AfterCommit(s.wakeAfterCommit())
+		if len(wrote) > 0 && wakesWithCommit {
+			own.AfterCommit(wakeAfterCommit(wrote))
 		}
 		return err
 	})
@@ -63,10 +68,12 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 		}
 		return err
 	}
-	if wrote && !wakesWithCommit {
+	if len(wrote) > 0 && !wakesWithCommit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)
 		defer cancel()
-		db.Exec(ctx, s.sql(wakeRelay), s.channel())
+		for _, s := range wrote {
+			db.Exec(ctx, s.sql(wakeRelay), s.channel())
+		}
 	}
 	return nil
 }
@@ -85,14 +92,18 @@ func beginOn(ctx context.Context, db beginner) (pgx.Tx, error) {
 }
 
 // wakeAfterCommit waits only briefly for a lock, such as a migration's on meta: the answer to COMMIT waits with it.
-func (s Schema) wakeAfterCommit() string {
-	return s.sql(`set local lock_timeout = '1s'; select pg_notify('` + s.channel() + `', '') from {{schema}}.meta where relay_asleep`)
+func wakeAfterCommit(schemas []Schema) string {
+	sql := `set local lock_timeout = '1s'`
+	for _, s := range schemas {
+		sql += s.sql(`; select pg_notify('` + s.channel() + `', '') from {{schema}}.meta where relay_asleep`)
+	}
+	return sql
 }
 
 // ownedTx is a transaction that [InTx] opened.
 type ownedTx struct {
 	pgx.Tx
-	wrote *bool
+	wrote *[]Schema
 }
 
 // Begin opens a savepoint, in which a write is as quiet as outside.

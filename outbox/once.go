@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -32,9 +33,12 @@ import (
 // succeeds without fn, or calls fn if the first one rolled back. fn must not end tx itself. The
 // transaction's isolation is the database's default.
 //
-// db is a pool: handlers run concurrently, each holds one of its connections, and a pool smaller
-// than the subscription's Concurrency makes them wait for one another. On a *pgxpool.Pool an event takes two round trips
+// db is a pool, or a wrapper of one; nil is refused at start. Each running handler holds one connection. Waiting for it costs no
+// attempt and does not count against Timeout; a wait of more than 5 s is logged. On a *pgxpool.Pool an event takes two round trips
 // beside those of fn: BEGIN with the note, and COMMIT.
+//
+// Handlers that share a *pgx.Conn, *pgxpool.Conn or pgx.Tx take turns, across subscriptions, and a warning is logged. Nothing else
+// may use that connection meanwhile, and once it breaks, as it does when a statement times out, every attempt fails.
 func Once[T any](db beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	return OnceIn(DefaultSchema, db, consumer, eventType, fn)
 }
@@ -44,8 +48,9 @@ func OnceIn[T any](s Schema, db beginner, consumer, eventType string, fn func(ct
 	if fn == nil {
 		return mesh.On[T](consumer, eventType, nil)
 	}
-	return s.checkOnce(db, mesh.On(consumer, eventType, func(ctx context.Context, d mesh.Delivery[T]) error {
-		return s.once(ctx, db, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
+	o := newOnceDB(s, db)
+	return o.attach(mesh.On(consumer, eventType, func(ctx context.Context, d mesh.Delivery[T]) error {
+		return o.once(ctx, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
 	}))
 }
 
@@ -60,20 +65,21 @@ func (s Schema) OnceRaw(db beginner, consumer, eventType string, fn func(ctx con
 	if fn == nil {
 		return mesh.OnRaw(consumer, eventType, nil)
 	}
-	return s.checkOnce(db, mesh.OnRaw(consumer, eventType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		return s.once(ctx, db, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
+	o := newOnceDB(s, db)
+	return o.attach(mesh.OnRaw(consumer, eventType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		return o.once(ctx, d.Subscription, &d.Event, func(tx pgx.Tx) error { return fn(ctx, tx, d) })
 	}))
 }
 
-// checkOnce lets invalid arguments be reported at start, beside the subscription's other settings.
-func (s Schema) checkOnce(db beginner, sub mesh.Subscription) mesh.Subscription {
-	if err := s.check(); err != nil {
+// attach gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other settings.
+func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
+	if err := o.schema.check(); err != nil {
 		sub = sub.Invalid(err)
 	}
-	if db == nil {
+	if isNil(o.db) {
 		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of a handler made with Once is nil: give it a pool"})
 	}
-	return sub
+	return sub.InDatabase(sibling.Only, o)
 }
 
 // note waits while another transaction that noted the same action is open.
@@ -117,15 +123,21 @@ func (s Schema) RenameInbox(ctx context.Context, db beginner, from, to string) (
 // noteTries bounds how often a transaction that could not note the event is retried.
 const noteTries = 3
 
-func (s Schema) once(ctx context.Context, db beginner, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
+func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, fn func(pgx.Tx) error) error {
+	s := o.schema
 	for try := 1; ; try++ {
+		tx, err := o.begin(ctx)
+		if err != nil {
+			return fmt.Errorf("outbox: begin transaction: %w", err)
+		}
 		noted, done := false, false
-		err := s.InTx(ctx, db, func(tx pgx.Tx) error {
+		err = runTx(ctx, o.db, tx, func(tx pgx.Tx) error {
 			tag, err := tx.Exec(ctx, s.sql(note), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
 			if err != nil {
 				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
 			}
 			noted = true
+			o.identify(ctx, tx)
 			if tag.RowsAffected() > 0 {
 				err = fn(tx)
 			}

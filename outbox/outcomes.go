@@ -19,6 +19,7 @@ const outcomesHeld = 256
 type arrived struct {
 	msg   jetstream.Msg
 	batch mesh.OutcomeBatch
+	inbox string // of its handlers; empty if they are too old to name it
 }
 
 // An outcomeReader reads the events' outcomes, through one durable for each source id of
@@ -113,4 +114,23 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 		r.lease.noted.Store(true)
 	}
 	return durable, nil
+}
+
+// stopNoteTimeout bounds the delay that noteStop adds to a shutdown.
+const stopNoteTimeout = time.Second
+
+// noteStop notes the position of a relay that stops, so that the restore of any backup taken while it worked is noticed.
+func (r *recovery) noteStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopNoteTimeout)
+	defer cancel()
+	if !r.lease.noted.Load() || !r.m.Conn().IsConnected() {
+		return
+	}
+	err := r.lease.renew(ctx) // moves the position past that of every backup so far
+	if err == nil {
+		_, err = r.bindOutcomes(ctx, r.sourceID)
+	}
+	if err != nil {
+		r.log.Debug().Err(err).Msg("cannot record the database's WAL position")
+	}
 }

@@ -80,10 +80,14 @@ type recovery struct {
 	*frontier
 	routes *routes
 	memory memory // constant after recall
+	notes  noteCheck
 }
 
 // recall compares the database with its state recorded in NATS, before any outcome is applied.
 func (r *recovery) recall(ctx context.Context, seen *lookout) error {
+	if err := r.openNoteCheck(ctx, seen.streamLast); err != nil {
+		return err
+	}
 	here := *r.lease.position.Load()
 	earlier, known, err := r.remembered(ctx)
 	if err != nil {

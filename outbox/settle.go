@@ -178,6 +178,9 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	if err := s.recovery.doubtOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
 		return err
 	}
+	if err := s.recovery.verifyNotes(ctx, got); err != nil {
+		return err
+	}
 	var settledRows int64
 	count := func(tag pgconn.CommandTag) error {
 		settledRows += tag.RowsAffected()

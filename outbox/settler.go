@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -100,6 +101,9 @@ func (s *settler) settleLoop(ctx context.Context) error {
 		sweep.finish(work)
 	}
 	s.lose() // nothing is written any more: another relay need not wait until NATS has answered this one
+	if err == nil && s.stopping() {
+		s.recovery.noteStop(ctx)
+	}
 	return err
 }
 
@@ -118,7 +122,7 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []arr
 			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 			msg.TermWithReason("unreadable")
 		} else {
-			got, n = append(got, arrived{msg, batch}), n+len(batch.Outcomes)
+			got, n = append(got, arrived{msg, batch, msg.Headers().Get(sibling.InboxHeader)}), n+len(batch.Outcomes)
 		}
 		switch {
 		case n >= settleMost*max(s.toPostgres.scale()/2, 1):

@@ -86,8 +86,8 @@ func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) (
 		return nil, err
 	}
 	owned, quiet := tx.(*ownedTx) // whoever opened it wakes the relay after the commit
-	if quiet {
-		*owned.wrote = true
+	if quiet && !slices.Contains(*owned.wrote, s) {
+		*owned.wrote = append(*owned.wrote, s)
 	}
 	return s.write(ctx, pgxTx{tx}, in, !quiet)
 }

@@ -1,0 +1,148 @@
+package outbox
+
+import (
+	"context"
+	"reflect"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+	"weak"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/internal/sibling"
+)
+
+// A onceDB is the database of a handler made with [Once]. It implements [sibling.Database].
+type onceDB struct {
+	db     beginner
+	schema Schema
+	turn   chan struct{} // of a single connection; nil for a pool
+	inbox  atomic.Pointer[string]
+}
+
+func newOnceDB(s Schema, db beginner) *onceDB {
+	o := &onceDB{db: db, schema: s}
+	o.inbox.Store(new(inboxName(s, "")))
+	if isNil(db) {
+		return o
+	}
+	if conn := singleConn(db); conn != nil {
+		o.turn = turnOf(conn)
+	}
+	return o
+}
+
+func isNil(db beginner) bool {
+	v := reflect.ValueOf(db)
+	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
+}
+
+// singleConn is the connection behind a *pgx.Conn, a *pgxpool.Conn, a pgx.Tx or a type that embeds one. It is nil for a pool.
+func singleConn(db beginner) *pgconn.PgConn {
+	switch db := db.(type) {
+	case interface{ PgConn() *pgconn.PgConn }:
+		return db.PgConn()
+	case interface{ Conn() *pgx.Conn }:
+		if conn := db.Conn(); conn != nil {
+			return conn.PgConn()
+		}
+	}
+	return nil
+}
+
+// turns holds a semaphore for each single connection, shared by all subscriptions and meshes of the process.
+var turns sync.Map
+
+func turnOf(conn *pgconn.PgConn) chan struct{} {
+	key := weak.Make(conn)
+	turn, known := turns.LoadOrStore(key, make(chan struct{}, 1))
+	if !known {
+		runtime.AddCleanup(conn, turns.Delete, any(key))
+	}
+	return turn.(chan struct{})
+}
+
+func (o *onceDB) Shared() bool  { return o.turn != nil }
+func (o *onceDB) Inbox() string { return *o.inbox.Load() }
+
+// Acquire begins a transaction on a pool, since a wrapper has no other way to hand out a connection. On a single connection it
+// only takes the turn: pgx closes a connection whose statement is cancelled.
+func (o *onceDB) Acquire(ctx context.Context) sibling.Connection {
+	c := new(onceConn)
+	if o.turn == nil {
+		c.tx, c.err = beginOn(ctx, o.db)
+		return c
+	}
+	select {
+	case o.turn <- struct{}{}:
+		c.turn = o.turn
+	case <-ctx.Done():
+		c.err = ctx.Err()
+	}
+	return c
+}
+
+// A onceConn is the result of [onceDB.Acquire].
+type onceConn struct {
+	tx   pgx.Tx // until the handler takes it
+	err  error
+	turn chan struct{}
+}
+
+type onceConnKey struct{}
+
+func (c *onceConn) Attach(ctx context.Context) context.Context {
+	return context.WithValue(ctx, onceConnKey{}, c)
+}
+
+// unusedRollback bounds the rollback of a transaction that no handler took. A connection that misses it is closed.
+const unusedRollback = 5 * time.Second
+
+func (c *onceConn) Release() {
+	if c.tx != nil && c.err == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), unusedRollback)
+		defer cancel()
+		_ = c.tx.Rollback(ctx)
+	}
+	if c.turn != nil {
+		<-c.turn
+	}
+}
+
+// begin takes the transaction that was acquired for this run, or begins one.
+func (o *onceDB) begin(ctx context.Context) (pgx.Tx, error) {
+	c, _ := ctx.Value(onceConnKey{}).(*onceConn)
+	if c == nil || c.tx == nil && c.err == nil {
+		return beginOn(ctx, o.db)
+	}
+	tx, err := c.tx, c.err
+	c.tx, c.err = nil, nil
+	return tx, err
+}
+
+// identify learns which database a transaction is in. It asks once per connection, since a pool may outlive a move of its database.
+func (o *onceDB) identify(ctx context.Context, tx pgx.Tx) {
+	const key = "jetmesh.home"
+	conn := tx.Conn()
+	if conn == nil {
+		return
+	}
+	data := conn.PgConn().CustomData()
+	home, known := data[key].(string)
+	if !known {
+		// In a savepoint: a user who may not call the function can still handle events.
+		_ = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
+			return tx.QueryRow(ctx, o.schema.sql(`select {{schema}}.home()`)).Scan(&home)
+		})
+		data[key] = home
+	}
+	if name := inboxName(o.schema, home); name != o.Inbox() {
+		o.inbox.Store(new(name))
+	}
+}
+
+// inboxName is a value of [sibling.InboxHeader].
+func inboxName(s Schema, home string) string { return string(s) + "@" + home }
