@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"strings"
 
 	"jetmesh/internal/jsonfields"
 )
@@ -21,9 +22,11 @@ type Payloads struct {
 	// RefuseUnknown refuses a payload with a field that the type lacks.
 	RefuseUnknown bool
 	// RequireFields refuses a payload that lacks a field of the type, unless the field's tag has omitempty or omitzero.
+	// Keys match fields as in encoding/json. A field whose value is null is present, but null in place of the whole payload, or of a
+	// required struct that is not a pointer, lacks that struct's fields.
 	RequireFields bool
 	// Upcast turns a payload of an older form into one of today's, before it is decoded. It is called for every event, with the value
-	// of the header VersionHeader, "" for an event without.
+	// of the header VersionHeader, "" for an event without. The header's name matches in any case.
 	Upcast        func(version string, payload []byte) ([]byte, error)
 	VersionHeader string
 }
@@ -49,7 +52,7 @@ func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 		return json.Unmarshal(payload, into)
 	}
 	if p.Upcast != nil {
-		version := e.Headers[p.VersionHeader]
+		version := p.version(e)
 		if payload, err = p.Upcast(version, payload); err != nil {
 			return fmt.Errorf("upcast from version %q: %w", version, err)
 		}
@@ -67,12 +70,21 @@ func (p *Payloads) decode(e *Event, payload []byte, into any) (err error) {
 	if !p.RequireFields {
 		return nil
 	}
-	var value any
-	if err := json.Unmarshal(payload, &value); err != nil {
-		return err
-	}
-	if field := jsonfields.Missing(reflect.TypeOf(into).Elem(), value); field != "" {
+	field, err := jsonfields.Missing(reflect.TypeOf(into).Elem(), payload)
+	if field != "" {
 		return fmt.Errorf("field %s is missing", field)
 	}
-	return nil
+	return err
+}
+
+func (p *Payloads) version(e *Event) string {
+	if version, exact := e.Headers[p.VersionHeader]; exact {
+		return version
+	}
+	for name, version := range e.Headers {
+		if strings.EqualFold(name, p.VersionHeader) {
+			return version
+		}
+	}
+	return ""
 }

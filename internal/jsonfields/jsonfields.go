@@ -1,99 +1,85 @@
-// Package jsonfields compares a JSON value with a Go type, by the naming rules of encoding/json.
+// Package jsonfields finds the fields of a Go type that decoding a payload with encoding/json leaves unset.
 package jsonfields
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 )
 
-// Missing is the path of the first field that a type requires and a decoded JSON value lacks; "" if it has all.
-func Missing(t reflect.Type, value any) string { return missing(t, value, "") }
-
-var unmarshaler = reflect.TypeFor[json.Unmarshaler]()
-
-func missing(t reflect.Type, value any, path string) string {
-	if t.Implements(unmarshaler) || reflect.PointerTo(t).Implements(unmarshaler) {
-		return "" // only it knows what it needs
+// Missing returns the path of the first required field that a payload lacks, or "". The payload must decode into t.
+//
+// A field is required unless its tag has omitempty or omitzero. A field whose value is null is present. But null has no fields, so
+// it does not suffice for a required struct, nor for the whole payload, even if t is a pointer.
+func Missing(t reflect.Type, payload []byte) (string, error) {
+	if decodesItself(reflect.PointerTo(t)) {
+		return "", nil
 	}
-	switch t.Kind() {
-	case reflect.Pointer:
-		return missing(t.Elem(), value, path)
-	case reflect.Slice, reflect.Array:
-		list, _ := value.([]any)
-		for i, one := range list {
-			if field := missing(t.Elem(), one, fmt.Sprintf("%s[%d]", path, i)); field != "" {
-				return field
-			}
+	for t.Kind() == reflect.Pointer && !opaque(t) {
+		t = t.Elem()
+	}
+	g, err := read(json.NewDecoder(bytes.NewReader(payload)), t, nil)
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimPrefix(missing(t, g), "."), nil
+}
+
+// missing returns a path such as ".lines[0].product".
+func missing(t reflect.Type, g *given) string {
+	if g == present || opaque(t) {
+		return ""
+	}
+	switch {
+	case t.Kind() == reflect.Struct:
+		return missingField(fieldsOf(t), g)
+	case t.Kind() == reflect.Array:
+		return missingElement(t.Elem(), g, t.Len())
+	case g == nil || g.null:
+		return ""
+	case t.Kind() == reflect.Slice:
+		return missingElement(t.Elem(), g, g.length)
+	case t.Kind() == reflect.Map:
+		return missingEntry(t.Elem(), g)
+	}
+	return missing(t.Elem(), g)
+}
+
+func missingField(fields []field, g *given) string {
+	for i, f := range fields {
+		part := g.part(i)
+		if f.optional && (part == nil || part.null) {
+			continue
 		}
-	case reflect.Map:
-		object, _ := value.(map[string]any)
-		for key, one := range object {
-			if field := missing(t.Elem(), one, join(path, key)); field != "" {
-				return field
-			}
+		if part == nil {
+			return "." + f.name
 		}
-	case reflect.Struct:
-		if object, ok := value.(map[string]any); ok {
-			return missingIn(t, object, path)
+		if path := missing(f.typ, part); path != "" {
+			return "." + f.name + path
 		}
 	}
 	return ""
 }
 
-func missingIn(t reflect.Type, object map[string]any, path string) string {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.Anonymous && name == "" && embedded(f.Type).Kind() == reflect.Struct { // its fields are the struct's own
-			if field := missingIn(embedded(f.Type), object, path); field != "" {
-				return field
-			}
-			continue
-		}
-		if !f.IsExported() || name == "-" && options == "" {
-			continue
-		}
-		if name == "" {
-			name = f.Name
-		}
-		value, has := lookUp(object, name)
-		optional := slices.ContainsFunc(strings.Split(options, ","), func(o string) bool { return o == "omitempty" || o == "omitzero" })
-		if !has && !optional {
-			return join(path, name)
-		}
-		if field := missing(f.Type, value, join(path, name)); field != "" {
-			return field
+func missingElement(t reflect.Type, g *given, length int) string {
+	for i := range length {
+		if path := missing(t, g.part(i)); path != "" {
+			return fmt.Sprintf("[%d]%s", i, path)
 		}
 	}
 	return ""
 }
 
-func embedded(t reflect.Type) reflect.Type {
-	if t.Kind() == reflect.Pointer {
-		return t.Elem()
-	}
-	return t
-}
-
-// lookUp finds a field as encoding/json does: an exact name first, then one that differs in case.
-func lookUp(object map[string]any, name string) (value any, has bool) {
-	if value, has = object[name]; has {
-		return value, true
-	}
-	for key, value := range object {
-		if strings.EqualFold(key, name) {
-			return value, true
+// missingEntry returns the smallest path, so that a payload always gets the same error.
+func missingEntry(t reflect.Type, g *given) (first string) {
+	for _, e := range g.entries {
+		if path := missing(t, e.value); path != "" {
+			if path = "." + e.key + path; first == "" || path < first {
+				first = path
+			}
 		}
 	}
-	return nil, false
-}
-
-func join(path, name string) string {
-	if path == "" {
-		return name
-	}
-	return path + "." + name
+	return first
 }

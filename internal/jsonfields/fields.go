@@ -1,0 +1,127 @@
+package jsonfields
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"unicode"
+)
+
+// A field is a struct field that encoding/json knows, possibly promoted from an embedded struct.
+type field struct {
+	name     string
+	typ      reflect.Type
+	index    []int // as for reflect.Type.FieldByIndex
+	tagged   bool
+	optional bool
+}
+
+var fieldCache sync.Map // []field by reflect.Type
+
+// fieldsOf lists a struct's fields in the order of their declaration.
+func fieldsOf(t reflect.Type) []field {
+	if known, ok := fieldCache.Load(t); ok {
+		return known.([]field)
+	}
+	all := declaredFields(t)
+	var visible []field
+	for i, f := range all {
+		hidden := false
+		for j, other := range all {
+			hidden = hidden || i != j && other.hides(f)
+		}
+		if !hidden {
+			visible = append(visible, f)
+		}
+	}
+	slices.SortFunc(visible, func(a, b field) int { return slices.Compare(a.index, b.index) })
+	fieldCache.Store(t, visible)
+	return visible
+}
+
+// hides applies the rule for equal names: the shallower field wins, then the tagged one. In a tie both lose.
+func (f field) hides(other field) bool {
+	if len(f.index) != len(other.index) {
+		return f.name == other.name && len(f.index) < len(other.index)
+	}
+	return f.name == other.name && (f.tagged || !other.tagged)
+}
+
+// declaredFields lists the fields of a struct and of its embedded structs, level by level.
+func declaredFields(t reflect.Type) (all []field) {
+	type embedded struct {
+		typ        reflect.Type
+		index      []int
+		unsettable bool // behind an unexported embedded pointer, which decoding cannot allocate
+	}
+	visited := map[reflect.Type]bool{}
+	for level := []embedded{{typ: t}}; len(level) > 0; {
+		var next []embedded
+		for i, s := range level {
+			if visited[s.typ] {
+				continue
+			}
+			visited[s.typ] = true
+			twice := slices.ContainsFunc(level[i+1:], func(other embedded) bool { return other.typ == s.typ })
+			for sf := range s.typ.Fields() {
+				inner := sf.Type
+				if inner.Kind() == reflect.Pointer {
+					inner = inner.Elem()
+				}
+				embeds := sf.Anonymous && inner.Kind() == reflect.Struct
+				tag := sf.Tag.Get("json")
+				if tag == "-" || !sf.IsExported() && !embeds {
+					continue
+				}
+				options := strings.Split(tag, ",")
+				f := field{name: sf.Name, typ: sf.Type, index: slices.Concat(s.index, sf.Index), tagged: validName(options[0])}
+				unsettable := s.unsettable || !sf.IsExported() && inner != sf.Type
+				if f.tagged {
+					f.name = options[0]
+				} else if embeds {
+					next = append(next, embedded{inner, f.index, unsettable})
+					continue
+				}
+				f.optional = unsettable || slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
+				if all = append(all, f); twice {
+					all = append(all, f) // the two hide each other
+				}
+			}
+		}
+		level = next
+	}
+	return all
+}
+
+// validName reports whether encoding/json accepts the name in a tag.
+func validName(name string) bool {
+	return name != "" && !strings.ContainsFunc(name, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r)
+	})
+}
+
+// fieldFor finds the one field that a key sets: that of the exact name, else the first that differs in case. It is -1 for none.
+func fieldFor(fields []field, key string) int {
+	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == key }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.name, key) })
+}
+
+// opaque reports whether a type has no fields to look for: it is a scalar or an interface, or it decodes itself.
+func opaque(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return decodesItself(t)
+	case reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:
+		return t.Name() != "" && decodesItself(reflect.PointerTo(t))
+	}
+	return true
+}
+
+func decodesItself(pointer reflect.Type) bool {
+	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
