@@ -11,19 +11,29 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// scheduleEvery is the pause between looks for due events. A look reads the first entry of an index.
+// scheduleEvery is the pause between looks for due events. A look reads the first entries of two indexes.
 const scheduleEvery = 500 * time.Millisecond
 
 // scheduleLoop moves due events into the outbox. It writes like any service, so it needs no fence.
+//
+// The queue is the scheduled events without a retry_at. An event whose key is not free leaves the queue, so it keeps its time and
+// still holds up nobody. Blocked events return in small portions: one for each scheduleEvery, or more while they get through.
 func (s *session) scheduleLoop(ctx context.Context) error {
+	var nextRequeue time.Time
 	for {
 		pause := scheduleEvery
-		switch moved, err := s.moveDue(ctx); {
+		requeue := time.Now().After(nextRequeue)
+		switch m, err := s.moveDue(ctx, requeue); {
 		case err != nil && ctx.Err() == nil:
 			s.fault(zerolog.WarnLevel, err).Msg("scheduled events cannot be moved to the outbox, trying again")
 			pause = 2 * time.Second
-		case moved > 0:
-			s.wake.signal()
+		case m.left+m.blocked > 0:
+			if m.left > 0 {
+				s.wake.signal()
+			}
+			if requeue && m.blocked > 0 {
+				nextRequeue = time.Now().Add(scheduleEvery)
+			}
 			pause = 10 * time.Millisecond
 		}
 		if retry.Sleep(ctx, pause) != nil {
@@ -32,43 +42,112 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 	}
 }
 
-const anyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled order by not_before limit 1), false)`
+const anyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
+	(select blocked_by from {{schema}}.scheduled where blocked_by is not null order by blocked_by limit 1) is not null`
 
-// moveDueEvents deletes an event only if the outbox has it afterwards, or has the same action under its key. Locking the rows
-// gives the transaction its id before a row draws its number, as in [insert].
-const moveDueEvents = `
-with due as materialized (
-	select * from {{schema}}.scheduled where not_before <= now() order by not_before, id limit 500 for update skip locked
-),
-written as (
-	insert into {{schema}}.outbox (` + writtenColumns + `) select ` + writtenColumns + ` from due order by not_before, id
-	on conflict do nothing returning id
-),
-blocked as (
-	update {{schema}}.scheduled s set not_before = now() + interval '1 minute'
-	where id = any(array(select id from due except select id from written)) and (consumer, event_type) not in (
-		select consumer, event_type from {{schema}}.outbox o where o.id = s.id or o.idempotency_key = s.idempotency_key)
-	returning id
+// requeueBlocked takes a portion for each reason: many taken keys must not delay an event whose transaction has ended.
+const requeueBlocked = `
+update {{schema}}.scheduled set retry_at = null where id = any(array(
+	select b.id from unnest(array['key', 'transaction']) reason, lateral (
+		select id from {{schema}}.scheduled where blocked_by = reason and retry_at <= now()
+		order by retry_at, write_order limit 100 for update skip locked) b))`
+
+// sameKey finds the outbox rows that keep the scheduled event s out.
+const sameKey = `select from {{schema}}.outbox o where (o.id = s.id or o.idempotency_key = s.idempotency_key)`
+
+// copyDue copies the head of the queue into the outbox. It leaves the ids that it is done with in the setting jetmesh.copied, and
+// those whose keys an open transaction has written in jetmesh.held.
+//
+// Only an insert that waits reveals an uncommitted key. So after a lock timeout it goes on with one event, and doubles the number
+// with each success. A held key costs about 1 ms. The tries stay below the 64 subtransactions that Postgres tracks cheaply.
+//
+// Locking the rows gives the transaction its id before a row draws its number, as in [insert].
+const copyDue = `
+do $$
+declare
+	tries constant integer := 60;
+	due uuid[] := array(select id from {{schema}}.scheduled where retry_at is null and not_before <= now()
+		order by not_before, write_order, id limit 500 for update skip locked);
+	size integer := cardinality(due);
+	part uuid[];
+	copied uuid[] := '{}';
+	held uuid[] := '{}';
+	context text;
+begin
+	for try in 1..tries loop
+		exit when due = '{}';
+		part := due[:size];
+		perform set_config('lock_timeout', case try when 1 then '10' else '1' end, true);
+		begin
+			insert into {{schema}}.outbox (` + writtenColumns + `)
+			select ` + writtenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + sameKey + `)
+			order by not_before, write_order, id on conflict do nothing;
+			copied := copied || part;
+			due := due[size + 1:];
+			size := least(2 * size, 500);
+		exception when lock_not_available then
+			-- Only a wait for another transaction's row names a tuple. After any other wait the event keeps its place.
+			get stacked diagnostics context = pg_exception_context;
+			if size = 1 and context ~ '[(][0-9]+, ?[0-9]+[)]' then
+				held := held || part;
+				due := due[2:];
+			elsif try = tries and copied || held = '{}' then
+				raise;
+			end if;
+			size := 1;
+		end;
+	end loop;
+	perform set_config('lock_timeout', '250', true), set_config('jetmesh.copied', copied::text, true), set_config('jetmesh.held', held::text, true);
+end $$`
+
+// finishDue deletes an event only if the outbox has it now, or has the same action under its key. An event that is neither deleted
+// nor blocked stays in the queue: its number collided after a reset of the sequence.
+const finishDue = `
+with copied as materialized (
+	select id, blocked_by, exists (` + sameKey + ` and o.consumer = s.consumer and o.event_type = s.event_type) as arrived
+	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])
 ),
 deleted as (
-	delete from {{schema}}.scheduled where id = any(array(select id from due except select id from blocked))
+	delete from {{schema}}.scheduled where id = any(array(select id from copied where arrived)) returning id
+),
+taken as (
+	update {{schema}}.scheduled s set blocked_by = 'key', retry_at = now() + interval '5 seconds'
+	where id = any(array(select id from copied where not arrived)) and exists (` + sameKey + `) returning id
+),
+held as (
+	update {{schema}}.scheduled set blocked_by = 'transaction', retry_at = now() + interval '400 milliseconds'
+	where id = any(current_setting('jetmesh.held')::uuid[]) returning id
 )
-select (select count(*) from due), count(*), coalesce(min(id::text), '') from blocked`
+select (select count(*) from deleted), (select count(*) from taken) + (select count(*) from held), count(*), coalesce(min(id::text), '')
+from copied where blocked_by is distinct from 'key' and id in (select id from taken)`
 
-// moveDue handles one batch and returns its size.
-func (r *Relay) moveDue(ctx context.Context) (n int, err error) {
-	var due bool
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.sql(anyDue)).Scan(&due); err != nil || !due {
-		return 0, err
+// A dueBatch counts the events that left the schedule, and those that left the queue because they are blocked.
+type dueBatch struct{ left, blocked int }
+
+// moveDue handles one batch.
+func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
+	var due, blocked bool
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.sql(anyDue)).Scan(&due, &blocked); err != nil {
+		return m, err
 	}
-	var blocked int
+	if requeue = requeue && blocked; !due && !requeue {
+		return m, nil
+	}
+	var newlyTaken int
 	var example string
 	batch := readcommitted.NewBatch()
-	// Below deadlock_timeout: if a service writes the same key and then cancels the event, the relay gives way.
-	batch.Queue(`select set_config('lock_timeout', '250', true), ` + survive)
-	batch.Queue(r.cfg.Schema.sql(moveDueEvents)).QueryRow(func(row pgx.Row) error { return row.Scan(&n, &blocked, &example) })
-	if err = r.db.Send(ctx, batch); err == nil && blocked > 0 {
-		r.log.Warn().Int("events", blocked).Str("event_id", example).Msg("scheduled events wait another minute: other events have their keys")
+	// The statistics of a queue are often wrong; no statement may read a whole table.
+	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), ` + survive)
+	if requeue {
+		batch.Queue(r.cfg.Schema.sql(requeueBlocked))
 	}
-	return n, err
+	batch.Queue(r.cfg.Schema.sql(copyDue))
+	batch.Queue(r.cfg.Schema.sql(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.left, &m.blocked, &newlyTaken, &example) })
+	if err := r.db.Send(ctx, batch); err != nil {
+		return dueBatch{}, err
+	}
+	if newlyTaken > 0 {
+		r.log.Warn().Int("events", newlyTaken).Str("event_id", example).Msg("scheduled events are blocked: other events have their keys")
+	}
+	return m, nil
 }
