@@ -173,7 +173,7 @@ func New(cfg Config) (*Admin, error) {
 	a.refusals = newRefusals(a.Service.Audit)
 	a.proxies, a.Service.Tokens.Backup = proxies, copies
 	a.service = &service{Service: a.Service, console: consoleSettings{cfg.ConsoleURL, cfg.TraceURL, cfg.RunbookURL, cfg.HiddenFields}, bucket: newBucket(cfg.Mesh)}
-	a.service.lookout, a.service.rates = newLookout(a.service, log), &rates{s: a.service, log: log, minutes: map[int64]minute{}}
+	a.service.lookout, a.service.rates = newLookout(a.service, log), &rates{s: a.service, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
 	a.service.lookout.note = []func(context.Context, *sight){a.service.lookout.register, a.service.rates.take}
 	a.operations = a.service.operations()
 	for _, op := range spec.operations {
@@ -215,7 +215,7 @@ func (a *Admin) missing() (missing []string) {
 // Run watches tokens and failure records, and runs jobs, notifications and the backup, until ctx ends. It waits out outages of
 // Postgres and NATS.
 func (a *Admin) Run(ctx context.Context) error {
-	deaths := sagaDeaths{a.Service.Sagas, a.Service.Notifier, newBucket(a.cfg.Mesh), a.log}
+	deaths := sagaDeaths{a.Service.Sagas, a.Service.Notifier, newBucket(a.cfg.Mesh), a.Service.Jobs.own, a.log}
 	taps := endpointTaps{a.service, a.log}
 	parts := []func(context.Context) error{
 		a.Service.Tokens.Run, a.Service.Failures.Run, a.Service.CommandView.Run, a.Service.Jobs.Run, a.Service.Notifier.Run, deaths.run, taps.run, taps.refillQueues, a.reconcile, a.service.lookout.run, a.service.rates.run, a.Service.Backup.Run, a.refusals.run,

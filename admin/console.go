@@ -27,7 +27,10 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
-	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.s.console.URL, SeenAt: time.Now().UTC(), Name: l.s.DB.Config().ConnConfig.Database + "." + string(l.s.Schema)}
+	if id, err := l.s.Jobs.own.read(ctx); err != nil || id.unadopted() { // a copy would announce itself as its original
+		return
+	}
+	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.s.console.URL, SeenAt: time.Now().UTC(), Name: l.s.Jobs.own.name}
 	data, err := json.Marshal(own)
 	if err == nil {
 		key := outboxKey + own.Source

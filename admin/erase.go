@@ -126,7 +126,7 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 		return report, ErrUnfinished
 	}
 	audit, entry := NewAudit(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
-		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun}
+		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: outboxName(e.DB, e.Schema)}
 	if err := audit.write(ctx, entry); err != nil {
 		return Erasure{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}

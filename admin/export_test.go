@@ -24,7 +24,7 @@ func (a *Admin) Routes() (all []string) {
 
 // BeginRepeat leaves the mark of a request that is at work.
 func (a *Admin) BeginRepeat(ctx context.Context, tokenID, key, fingerprint string) error {
-	_, _, _, err := a.repeats.begin(ctx, tokenID, key, fingerprint)
+	_, _, _, err := a.repeats.begin(ctx, outboxID{}, tokenID, key, fingerprint)
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"jetmesh/mesh"
@@ -16,6 +17,9 @@ import (
 // kept for a day in the bucket mesh-admin, for all admin processes. If a process dies during an action, its mark blocks repeats for
 // a minute. A later repeat runs the action again, guarded by the record's state: a finished action is refused, or finds the existing
 // record.
+//
+// An operation on rows means another thing at each outbox, so each outbox has its own answer. The first outbox that sees an
+// Idempotency-Key takes the plain name, where older servers look too. Other outboxes add their id to the name.
 type repeats struct{ bucket bucket }
 
 const (
@@ -28,6 +32,7 @@ const (
 // An answer is the stored response to a request.
 type answer struct {
 	Fingerprint string            `json:"fingerprint"`
+	Outbox      string            `json:"outbox,omitempty"` // see outboxID; "": the operation is on the mesh, or an older server answered
 	Done        bool              `json:"done"`
 	TooLarge    bool              `json:"tooLarge,omitempty"` // the body is not kept
 	Status      int               `json:"status,omitempty"`
@@ -43,10 +48,37 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// begin marks a key as in use. It returns the answer of an earlier request, or the revision of the mark.
-func (r repeats) begin(ctx context.Context, tokenID, key, fingerprint string) (earlier *answer, name string, revision uint64, err error) {
-	name = "idem." + digest(tokenID, key)
-	mark, err := json.Marshal(answer{Fingerprint: fingerprint})
+// onRows reports whether an operation acts on the tables of the server's outbox.
+func (op *operation) onRows() bool {
+	resource, _, _ := strings.Cut(strings.TrimPrefix(op.path, "/api/v1/admin/outbox/"), "/")
+	return resource == "events" || resource == "scheduled-events" || resource == "sagas" ||
+		op.id == "redeliverToWebhookEndpoint" || op.id == "replayToWebhookEndpoint"
+}
+
+var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
+
+// begin marks a key as in use. It returns the answer of an earlier request, or the revision of the mark. own is the zero value for
+// an operation on the mesh.
+func (r repeats) begin(ctx context.Context, own outboxID, tokenID, key, fingerprint string) (earlier *answer, name string, revision uint64, err error) {
+	nameAt := func(outbox string) string { return "idem." + digest(tokenID, key, outbox) }
+	for _, outbox := range own.marks() { // first, because the answer under the plain name may have expired
+		_, _, found, err := r.bucket.Get(ctx, nameAt(outbox))
+		if err != nil {
+			return nil, "", 0, err
+		}
+		if found {
+			return r.beginAt(ctx, nameAt(outbox), own, fingerprint)
+		}
+	}
+	earlier, name, revision, err = r.beginAt(ctx, "idem."+digest(tokenID, key), own, fingerprint)
+	if errors.Is(err, errOtherOutbox) {
+		return r.beginAt(ctx, nameAt(own.mark()), own, fingerprint)
+	}
+	return earlier, name, revision, err
+}
+
+func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerprint string) (earlier *answer, _ string, revision uint64, err error) {
+	mark, err := json.Marshal(answer{Fingerprint: fingerprint, Outbox: own.mark()})
 	if err != nil {
 		return nil, "", 0, fmt.Errorf("admin: encode an answer: %w", err)
 	}
@@ -69,6 +101,8 @@ func (r repeats) begin(ctx context.Context, tokenID, key, fingerprint string) (e
 			return nil, "", 0, fmt.Errorf("admin: decode an answer: %w", err)
 		}
 		switch {
+		case own.mark() != "" && !own.accepts(a.Outbox):
+			return nil, "", 0, errOtherOutbox
 		case a.Fingerprint != fingerprint:
 			return nil, "", 0, problemf(422, codeKeyReused, "this Idempotency-Key was used for another request: take a new one").field(headerIdempotency, "was used for another request")
 		case !a.Done:

@@ -116,7 +116,23 @@ func (s *service) jobOf(doc job) client.Job {
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
 		Total: doc.Total, Done: doc.Done + doc.Partly, Replayed: doc.Replayed, RefusedCount: doc.Refused,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
+		Result: doc.result(), Outbox: doc.OutboxName,
 	}
+}
+
+// result says what a finished job has achieved. Its state only says that it ran to its end.
+func (j *job) result() client.JobResult {
+	switch {
+	case !j.finished():
+		return ""
+	case j.State == stateCanceled:
+		return client.JobResultCancelled
+	case j.Refused == 0:
+		return client.JobResultComplete
+	case j.Replayed == 0:
+		return client.JobResultRefused
+	}
+	return client.JobResultPartial
 }
 
 // jobsOf converts jobs for responses. Jobs that replay commands take their counts from the commands' view.

@@ -18,12 +18,14 @@ func (e *jobStateError) Error() string {
 // cancel ends a job after its current step.
 func (j *Jobs) cancel(ctx context.Context, id string) (job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *job) bool {
-		if doc.Canceled {
+		// If the holder has died, the job's outbox may have no other server that would end the job.
+		now := j.bucket.Mesh.Now().UTC()
+		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < holderDeadAfter
+		if doc.Canceled && held {
 			return false
 		}
-		doc.Canceled, doc.Paused = true, false
-		if doc.Holder == "" { // no process holds the job
-			doc.State, doc.FinishedAt = stateCanceled, j.bucket.Mesh.Now().UTC()
+		if doc.Canceled, doc.Paused = true, false; !held {
+			doc.State, doc.Holder, doc.FinishedAt = stateCanceled, "", now
 		}
 		return true
 	})

@@ -37,6 +37,12 @@ var jobKinds = map[client.JobKind]jobKind{
 	client.DiscardDeadLetters: {letter: discardLetter},
 }
 
+// needsOutbox reports whether a kind of job reads or changes rows. The other kinds work in NATS alone, so any server may run them.
+func needsOutbox(kind string) bool {
+	k := jobKinds[client.JobKind(kind)]
+	return k.command == "" && k.letter != discardLetter
+}
+
 // atOnce bounds the requests to NATS of one job or list that are under way.
 const atOnce = 16
 

@@ -15,20 +15,23 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
-// Jobs runs bulk actions. A job's set is stored, in chunks, when the job is created; [Jobs.Run] processes it. Any number of
-// processes may run the jobs of a mesh: one process holds each job, and another takes over when its lease expires. Targets that a
-// killed process had finished are not processed again.
+// Jobs runs bulk actions. A job's set is stored, in chunks, when the job is created; [Jobs.Run] processes it. A job belongs
+// to the outbox of the process that created it, unless its kind needs no database. Any number of processes may run the jobs of an
+// outbox: one process holds each job, and another takes over when its lease expires. Targets that a killed process had finished are
+// not processed again.
 //
-// In the bucket mesh-admin, batches lists the unfinished jobs in order, job.<id> holds a job and its progress, and
-// job.<id>.chunk.<n> holds targets and later their results. The first release has its own list, under jobs, since it knows neither
-// all kinds nor pauses: that list is processed too, but never added to.
+// In the bucket mesh-admin, outbox-jobs lists the unfinished jobs in order, job.<id> holds a job and its progress, and
+// job.<id>.chunk.<n> holds targets and later their results. Earlier releases run any job of their lists against their own database:
+// those lists are processed too, but never added to.
 type Jobs struct {
 	bucket   bucket
+	own      *ownOutbox
 	log      zerolog.Logger
 	operator outbox.Operator
 	commands command.Commands
@@ -38,9 +41,10 @@ type Jobs struct {
 	wake     chan struct{}
 	sleep    func(context.Context, time.Duration) // for the pace of jobs
 
-	mu   sync.Mutex
-	seen map[string]sign // the signs of life of others' jobs
-	busy map[string]bool // jobs running in this process
+	mu     sync.Mutex
+	seen   map[string]sign      // the signs of life of others' jobs
+	busy   map[string]bool      // jobs running in this process
+	passed map[string]time.Time // jobs of earlier releases whose events this outbox lacks
 }
 
 // A sign is a revision of a job and when it was first seen, by this process's clock.
@@ -50,29 +54,28 @@ type sign struct {
 }
 
 const (
-	firstJobsKey  = "jobs"
-	jobsKey       = "batches"
-	jobsAtOnce    = 2         // jobs that are worked on, by all processes
-	jobsMost      = 100       // jobs that are not finished
-	jobTargets    = 1_000_000 // events of one job
-	jobChunk      = 1000      // events of one message; each is some 60 bytes
-	jobRefusals   = 1000      // that an answer names
-	jobKept       = 7 * 24 * time.Hour
-	jobMost       = 30 * 24 * time.Hour // an unfinished job expires after this
-	jobLongest    = 20 * 24 * time.Hour // that a pace may make of a job
-	jobAbandoned  = 10 * time.Minute    // then a job whose set was never complete is dropped
-	jobPoll       = time.Second
-	jobStepTime   = time.Minute // for one step of replays, also when the process ends
-	chunksAtOnce  = 16
-	stateRunning  = "running"
-	stateDone     = "succeeded"
-	stateCanceled = "cancelled"
-	statePaused   = "paused"
+	jobsMost        = 100       // unfinished jobs of an outbox
+	jobTargets      = 1_000_000 // events of one job
+	jobChunk        = 1000      // events of one message; each is some 60 bytes
+	jobRefusals     = 1000      // that an answer names
+	jobKept         = 7 * 24 * time.Hour
+	jobMost         = 30 * 24 * time.Hour // an unfinished job expires after this
+	jobLongest      = 20 * 24 * time.Hour // that a pace may make of a job
+	jobAbandoned    = 10 * time.Minute    // then a job whose set was never complete is dropped
+	holderDeadAfter = time.Minute         // without a heartbeat; then a cancel does not wait for the holder
+	jobPoll         = time.Second
+	jobStepTime     = time.Minute // for one step of replays, also when the process ends
+	chunksAtOnce    = 16
+	stateRunning    = "running"
+	stateDone       = "succeeded"
+	stateCanceled   = "cancelled"
+	statePaused     = "paused"
 )
 
 func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *Tokens, log zerolog.Logger) *Jobs {
 	return &Jobs{
 		bucket: newBucket(m), log: log, operator: operator, commands: commands, tokens: tokens, holder: uuid.NewString(), lease: 10 * time.Second,
+		own: newOwnOutbox(operator.DB, operator.Schema), passed: map[string]time.Time{},
 		wake: make(chan struct{}, 1), seen: map[string]sign{}, busy: map[string]bool{},
 		sleep: func(ctx context.Context, d time.Duration) {
 			retry.Sleep(ctx, d)
@@ -85,6 +88,8 @@ type job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
 	State        string    `json:"state"`
+	Outbox       string    `json:"outbox,omitempty"` // see outboxID; "": the job needs no database, or is of an earlier release
+	OutboxName   string    `json:"outboxName,omitempty"`
 	By           string    `json:"by,omitempty"`
 	TokenID      string    `json:"tokenId,omitempty"` // that asked for it: the job ends when it is revoked
 	Tenant       string    `json:"tenant,omitempty"`  // of that token
@@ -109,6 +114,7 @@ type job struct {
 	CreatedAt    time.Time `json:"createdAt"`
 	UpdatedAt    time.Time `json:"updatedAt"`
 	FinishedAt   time.Time `json:"finishedAt,omitzero"`
+	FailingSince time.Time `json:"failingSince,omitzero"` // of the step that its holder retries
 }
 
 func (j *job) finished() bool { return !j.FinishedAt.IsZero() }
@@ -139,13 +145,17 @@ type refusal struct {
 	IDs    []string `json:"ids"`
 }
 
-func jobKey(id string) string             { return "job." + id }
+func jobKey(id string) string             { return upkeep.JobKey(id) }
 func chunkKey(under string, n int) string { return fmt.Sprintf("%s.chunk.%d", under, n) }
 
-// queued is an entry under jobsKey.
+// queued is an entry in a list of jobs or previews.
 type queued struct {
 	ID string    `json:"id"`
 	At time.Time `json:"at"`
+	// Outbox decides who claims a job. The job's document cannot: an older server that pauses the job drops the field there.
+	Outbox string `json:"outbox,omitempty"`
+
+	legacy bool // in the list of an earlier release
 }
 
 // errTooMany: so many jobs are not finished that no other is taken.
@@ -155,7 +165,7 @@ var errTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel so
 func (j *Jobs) create(ctx context.Context, doc job, selected selection) (job, error) {
 	now := j.bucket.Mesh.Now().UTC()
 	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
-	if err := j.enqueue(ctx, queued{doc.ID, now}); err != nil {
+	if err := j.enqueue(ctx, queued{ID: doc.ID, At: now, Outbox: doc.Outbox}); err != nil {
 		return doc, err
 	}
 	ok := false
@@ -283,30 +293,41 @@ func (j *Jobs) changeQueue(ctx context.Context, key string, change func([]queued
 
 // queue has the jobs that are not finished.
 func (j *Jobs) queue(ctx context.Context) (all []queued, err error) {
-	for _, key := range []string{firstJobsKey, jobsKey} {
+	for _, key := range upkeep.JobLists() {
 		var list []queued
 		if _, _, err := j.get(ctx, key, &list); err != nil {
 			return nil, err
 		}
-		all = append(all, list...)
+		for _, q := range list {
+			q.legacy = key != upkeep.JobList
+			all = append(all, q)
+		}
 	}
 	return all, nil
 }
 
 func (j *Jobs) enqueue(ctx context.Context, q queued) error {
-	return j.changeQueue(ctx, jobsKey, func(list []queued) ([]queued, error) {
-		if len(list) >= jobsMost {
+	return j.changeQueue(ctx, upkeep.JobList, func(list []queued) ([]queued, error) {
+		if len(ofOutbox(list, q.Outbox)) >= jobsMost {
 			return nil, errTooMany
 		}
 		return append(slices.Clone(list), q), nil
 	})
 }
 
-func (j *Jobs) dequeue(ctx context.Context, id string) error {
+// ofOutbox are the entries with an outbox's mark.
+func ofOutbox(list []queued, mark string) []queued {
+	return slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return q.Outbox != mark })
+}
+
+func (j *Jobs) dequeue(ctx context.Context, id string) (err error) {
 	without := func(list []queued) ([]queued, error) {
 		return slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return q.ID == id }), nil
 	}
-	return errors.Join(j.changeQueue(ctx, jobsKey, without), j.changeQueue(ctx, firstJobsKey, without))
+	for _, key := range upkeep.JobLists() {
+		err = errors.Join(err, j.changeQueue(ctx, key, without))
+	}
+	return err
 }
 
 // load reads a job, or errNotFound.

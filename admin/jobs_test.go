@@ -561,14 +561,14 @@ func TestRefusalOfTheMomentIsNotKept(t *testing.T) {
 		kept   bool
 	}{{200, "", true}, {409, codeTransition, true}, {412, codePrecondition, true}, {409, codeConflict, false}, {429, codeTooMany, false}, {503, codeUnavailable, false}} {
 		key := fmt.Sprint(c.status, c.code)
-		_, name, mark, err := r.begin(t.Context(), "token", key, "print")
+		_, name, mark, err := r.begin(t.Context(), outboxID{}, "token", key, "print")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := r.end(t.Context(), name, mark, answer{Fingerprint: "print", Status: c.status}, c.code); err != nil {
 			t.Fatal(err)
 		}
-		if earlier, _, _, err := r.begin(t.Context(), "token", key, "print"); err != nil || (earlier != nil) != c.kept {
+		if earlier, _, _, err := r.begin(t.Context(), outboxID{}, "token", key, "print"); err != nil || (earlier != nil) != c.kept {
 			t.Errorf("%d %s: %+v, %v", c.status, c.code, earlier, err)
 		}
 	}

@@ -48,6 +48,9 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 				note([]target{t}, w.do(doing, doc, []target{t}), true)
 			}
 		}
+		if len(left) < len(todo) {
+			w.noteFailing(false)
+		}
 		if todo = left; fault != nil && lasting(fault) {
 			tries++
 		}

@@ -8,8 +8,10 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"jetmesh/admin/client"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -33,16 +35,31 @@ func (j *Jobs) Run(ctx context.Context) error {
 	}
 }
 
-// look claims the free jobs at the head of the queue.
+// look claims the free jobs at the head of this outbox's queue.
 func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
 	list, err := j.queue(ctx)
 	if err != nil {
 		return err
 	}
+	identify := sync.OnceValues(func() (outboxID, error) {
+		own, err := j.own.read(ctx)
+		if err != nil && ctx.Err() == nil {
+			j.log.Debug().Err(err).Msg("cannot tell which jobs belong to this outbox")
+		}
+		return own, err
+	})
+	ours := func(mark string) bool {
+		own, err := identify()
+		return err == nil && own.accepts(mark)
+	}
 	first := 0
 	for _, q := range list {
-		if first == jobsAtOnce || ctx.Err() != nil {
+		if first == upkeep.JobsAtOnce || ctx.Err() != nil {
 			return nil
+		}
+		foreign := q.Outbox != "" && !ours(q.Outbox)
+		if foreign && j.bucket.Mesh.Now().Sub(q.At) < jobMost { // an older entry may be all that is left of an outbox that is gone
+			continue
 		}
 		doc, revision, err := j.load(ctx, q.ID)
 		switch {
@@ -60,14 +77,28 @@ func (j *Jobs) look(ctx context.Context, workers *sync.WaitGroup) error {
 				return err
 			}
 			continue
-		case doc.Paused && doc.Holder == "":
+		case foreign, doc.Paused && doc.Holder == "", q.legacy && doc.Outbox != "" && !ours(doc.Outbox):
 			continue
+		}
+		if !j.free(doc, revision) {
+			first++
+			continue
+		}
+		if needsOutbox(doc.Kind) {
+			own, err := identify()
+			takes := err == nil
+			if takes && q.legacy && doc.Outbox == "" {
+				if takes, err = j.takesLegacy(ctx, doc, own); err != nil {
+					j.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot tell whether a job belongs to this outbox")
+				}
+			}
+			if !takes {
+				continue
+			}
+			doc.Outbox, doc.OutboxName = own.mark(), j.own.name
 		}
 		first++
-		if !j.free(doc, revision) {
-			continue
-		}
-		doc.Holder = j.holder
+		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.bucket.Mesh.Now().UTC(), time.Time{}
 		revision, err = j.put(ctx, jobKey(doc.ID), doc, revision, jobMost)
 		if errors.Is(err, mesh.ErrConflict) {
 			continue
@@ -150,6 +181,9 @@ func (w *worker) run(ctx context.Context) {
 		}
 		return
 	}
+	if w.doc.result() == client.JobResultRefused {
+		log.Warn().Int("refused", w.doc.Refused).Msg("job refused every record")
+	}
 	log.Info().Str("state", w.doc.State).Int("replayed", w.doc.Replayed).Int("refused", w.doc.Refused).Msg("job ended")
 }
 
@@ -215,6 +249,7 @@ func (w *worker) paused() bool {
 func (w *worker) persist(ctx context.Context, what string, try func() error) error {
 	for b := retry.Start(100*time.Millisecond, 5*time.Second); ; b.Wait(ctx) {
 		err := try()
+		w.noteFailing(err != nil)
 		if err == nil || errors.Is(err, errJobLost) {
 			return err
 		}
@@ -222,6 +257,17 @@ func (w *worker) persist(ctx context.Context, what string, try func() error) err
 			return context.Cause(ctx)
 		}
 		logging.Retry(w.log, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot continue; retrying")
+	}
+}
+
+// noteFailing lets the next heartbeat tell doctor since when a step fails.
+func (w *worker) noteFailing(failing bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !failing {
+		w.doc.FailingSince = time.Time{}
+	} else if w.doc.FailingSince.IsZero() {
+		w.doc.FailingSince = w.bucket.Mesh.Now().UTC()
 	}
 }
 

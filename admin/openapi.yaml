@@ -2395,7 +2395,13 @@ components:
       properties:
         id: {type: string}
         kind: {type: string, enum: [replay-events, replay-commands, replay-dead-letters, skip-events, fail-events, dispatch-events, skip-commands, fail-commands, succeed-commands, discard-dead-letters, replay-webhooks]}
-        state: {type: string, enum: [running, succeeded, cancelled, paused]}
+        state: {type: string, enum: [running, succeeded, cancelled, paused], description: 'succeeded only means that the job ran to its end: see result'}
+        result:
+          type: string
+          enum: [complete, partial, refused, cancelled]
+          x-enum-varnames: [JobResultComplete, JobResultPartial, JobResultRefused, JobResultCancelled]
+          description: 'of a finished job. complete: no record was refused; partial: some were; refused: all were, and nothing has changed'
+        outbox: {type: string, description: 'database and schema whose admin servers run the job; absent if any admin server may'}
         total: {type: integer}
         done: {type: integer}
         replayed: {type: integer, description: 'to how many it was done, whatever the job does'}
@@ -2805,6 +2811,7 @@ components:
         permission: {type: string}
         target: {type: string}
         eventId: {type: string, description: 'of the event that was replayed or sent again, where target is another thing'}
+        outbox: {type: string, description: database and schema of the admin server or command that acted}
         outcome: {type: string, enum: [ok, refused, failed]}
         status: {type: integer, description: of the HTTP answer}
         code: {type: string}

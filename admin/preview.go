@@ -17,13 +17,14 @@ import (
 type preview struct {
 	Kind    string `json:"kind"`
 	TokenID string `json:"tokenId,omitempty"`
+	Outbox  string `json:"outbox,omitempty"` // see outboxID
 	Chunks  int    `json:"chunks"`
 }
 
 const (
 	previewsKey    = "previews" // the list of them
 	previewKept    = 15 * time.Minute
-	previewsMost   = 20     // are kept; then the oldest one goes
+	previewsMost   = 20     // are kept for each outbox; then the oldest one goes
 	previewed      = 10_000 // targets are looked at one by one; of the others nothing is said
 	previewStep    = 1000
 	previewLookFor = 4 * time.Second // at most
@@ -36,7 +37,7 @@ func previewKey(id string) string { return "preview." + id }
 func (s *service) preview(ctx context.Context, doc job, selected selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Jobs.bucket.Mesh.Now().UTC()
 	var first []target
-	total, err := s.Jobs.keepPreview(ctx, id, preview{Kind: doc.Kind, TokenID: doc.TokenID}, func(take func(target) error) error {
+	total, err := s.Jobs.keepPreview(ctx, id, preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox}, func(take func(target) error) error {
 		return selected(func(t target) error {
 			if len(first) < previewed {
 				first = append(first, t)
@@ -80,9 +81,10 @@ func (j *Jobs) keepPreview(ctx context.Context, id string, p preview, selected s
 	err = j.changeQueue(ctx, previewsKey, func(list []queued) ([]queued, error) {
 		now := j.bucket.Mesh.Now().UTC()
 		list = slices.DeleteFunc(slices.Clone(list), func(q queued) bool { return now.Sub(q.At) > previewKept }) // the server has forgotten them
-		n := max(len(list)+1-previewsMost, 0)
-		dropped = list[:n]
-		return append(slices.Clone(list[n:]), queued{id, now}), nil
+		own := ofOutbox(list, p.Outbox)
+		dropped = own[:max(len(own)+1-previewsMost, 0)]
+		list = slices.DeleteFunc(list, func(q queued) bool { return slices.Contains(dropped, q) })
+		return append(list, queued{ID: id, At: now, Outbox: p.Outbox}), nil
 	})
 	for _, q := range dropped {
 		var old preview
@@ -100,8 +102,8 @@ func (j *Jobs) keepPreview(ctx context.Context, id string, p preview, selected s
 	return total, err
 }
 
-// previewed yields the set of a preview that the same token was shown, for a job of the same kind.
-func (j *Jobs) previewed(ctx context.Context, id string, doc job) (selection, error) {
+// previewed yields the set of a preview that the same token was shown, for a job of the same kind and outbox.
+func (j *Jobs) previewed(ctx context.Context, id string, doc job, own outboxID) (selection, error) {
 	var p preview
 	found := uuid.Validate(id) == nil
 	if found {
@@ -112,6 +114,9 @@ func (j *Jobs) previewed(ctx context.Context, id string, doc job) (selection, er
 	}
 	if !found || p.Kind != doc.Kind || p.TokenID != doc.TokenID {
 		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another operation or token, or is older than 15 minutes: ask again with dryRun"}
+	}
+	if !own.accepts(p.Outbox) {
+		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another outbox: send it to the admin server that made it, or ask again with dryRun"}
 	}
 	return func(take func(target) error) error {
 		for n := range p.Chunks {
@@ -155,9 +160,17 @@ func oneOf(list string, given int, filter bool, preview string) error {
 // bulk answers a bulk request: with a preview, or 202 with the job and where it is. Where it names a preview, selected is not needed.
 func (s *service) bulk(ctx context.Context, doc job, ask asked, selected selection) (out, error) {
 	doc.By, doc.TokenID = actorOf(ctx).Name, actorOf(ctx).TokenID
+	var own outboxID
+	if needsOutbox(doc.Kind) {
+		var err error
+		if own, err = s.Jobs.own.known(ctx); err != nil {
+			return out{}, err
+		}
+		doc.Outbox, doc.OutboxName = own.mark(), s.Jobs.own.name
+	}
 	if ask.preview != "" {
 		var err error
-		if selected, err = s.Jobs.previewed(ctx, ask.preview, doc); err != nil {
+		if selected, err = s.Jobs.previewed(ctx, ask.preview, doc, own); err != nil {
 			return out{}, err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -19,20 +20,22 @@ import (
 )
 
 const (
-	rateKey   = "rate." // and the minute since 1970, in the bucket mesh-admin
-	rateTTL   = 6 * time.Hour
-	mostRates = int(rateTTL / time.Minute)
+	rateKey    = "rate."    // and the minute since 1970, in the bucket mesh-admin
+	writtenKey = "written." // and the minute, a dot, and the outbox's id
+	rateTTL    = 6 * time.Hour
+	mostRates  = int(rateTTL / time.Minute)
 )
 
 // rates are the subscriptions' counts for each minute of the last hours. One admin server of a mesh writes each minute, all remember
-// them.
+// them. Each outbox also stores the number of its last event.
 type rates struct {
 	s   *service
 	log zerolog.Logger
 
 	mu      sync.Mutex
 	minutes map[int64]minute
-	written int64 // the latest that this server wrote, or found written
+	lastSeq map[int64]map[string]int64 // by minute and outbox
+	written int64                      // the latest that this server wrote, or found written
 }
 
 // A minute holds counters as they stood at its end.
@@ -57,6 +60,13 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	if err := (readcommitted.DB{Pool: r.s.DB}).QueryRow(ctx, r.s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
 		return // told by the next look
 	}
+	own, err := r.s.Jobs.own.read(ctx)
+	if err != nil {
+		return
+	}
+	if _, err := r.s.bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
+		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
+	}
 	failing := r.s.Failures.Parked()
 	for i := range seen.subscriptions {
 		if sub := &seen.subscriptions[i]; sub.Durable != nil {
@@ -75,6 +85,10 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 
 // run keeps the stored rates in memory until ctx ends.
 func (r *rates) run(ctx context.Context) error {
+	follower := read.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
+	var following sync.WaitGroup
+	defer following.Wait()
+	following.Go(func() { r.s.bucket.follow(ctx, writtenKey+">", r.takeLastSeq, follower) })
 	r.s.bucket.follow(ctx, rateKey+"*", func(key string, data []byte) {
 		at, err := strconv.ParseInt(strings.TrimPrefix(key, rateKey), 10, 64)
 		var m minute
@@ -85,14 +99,49 @@ func (r *rates) run(ctx context.Context) error {
 		defer r.mu.Unlock()
 		r.minutes[at] = m
 		maps.DeleteFunc(r.minutes, func(old int64, _ minute) bool { return old <= at-int64(mostRates) })
-	}, read.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }})
+	}, follower)
 	return nil
+}
+
+func (r *rates) takeLastSeq(key string, data []byte) {
+	text, outbox, _ := strings.Cut(strings.TrimPrefix(key, writtenKey), ".")
+	at, err := strconv.ParseInt(text, 10, 64)
+	var seq int64
+	if err != nil || json.Unmarshal(data, &seq) != nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.lastSeq[at] == nil {
+		r.lastSeq[at] = map[string]int64{}
+		maps.DeleteFunc(r.lastSeq, func(old int64, _ map[string]int64) bool { return old <= at-int64(mostRates) })
+	}
+	r.lastSeq[at][outbox] = seq
+}
+
+// writtenIn counts the events that an outbox wrote in a minute; 0 if that is not known.
+func (r *rates) writtenIn(at int64, own *outboxID) int {
+	lastSeq := func(at int64) (int64, bool) {
+		for _, mark := range own.marks() {
+			if seq, known := r.lastSeq[at][mark]; known {
+				return seq, true
+			}
+		}
+		return r.minutes[at].Written, own.Owns(r.minutes[at].Outbox) // of an older server
+	}
+	from, knownFrom := lastSeq(at - 1)
+	to, knownTo := lastSeq(at)
+	if !knownFrom || !knownTo {
+		return 0
+	}
+	return int(max(to-from, 0))
 }
 
 // listRates answers the operation.
 func (s *service) listRates(ctx context.Context, r in[client.ListRatesParams, none]) (out, error) {
 	s.rates.mu.Lock()
 	defer s.rates.mu.Unlock()
+	own := s.Jobs.own.last.Load() // as of the last minute, so that the answer needs no database
 	list := client.RateList{Items: []client.Rate{}}
 	first := time.Now().Unix()/60 - int64(cmp.Or(r.Params.Minutes, 60))
 	for _, at := range slices.Sorted(maps.Keys(s.rates.minutes)) {
@@ -102,8 +151,8 @@ func (s *service) listRates(ctx context.Context, r in[client.ListRatesParams, no
 		}
 		now := s.rates.minutes[at]
 		rate := client.Rate{At: time.Unix(at*60, 0).UTC()}
-		if r.Params.Subscription == "" && now.Outbox == before.Outbox {
-			rate.Written = int(max(now.Written-before.Written, 0))
+		if r.Params.Subscription == "" && own != nil {
+			rate.Written = s.rates.writtenIn(at, own)
 		}
 		for name, c := range now.Subs {
 			if r.Params.Subscription != "" && r.Params.Subscription != name {

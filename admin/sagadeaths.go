@@ -26,11 +26,12 @@ type sagaDeaths struct {
 	sagas    saga.Operator
 	notifier *notify.Notifier
 	bucket   bucket
+	own      *ownOutbox
 	log      zerolog.Logger
 }
 
 const (
-	// deathsKey, followed by an outbox's digest, holds up to when its deaths were reported. The bare key is shared by all outboxes:
+	// deathsKey, followed by an outbox's id, holds up to when its deaths were reported. The bare key is shared by all outboxes:
 	// older servers use it, and an outbox without a key of its own begins there.
 	deathsKey   = "saga-deaths"
 	deathsEvery = 5 * time.Second
@@ -72,8 +73,18 @@ func (d *sagaDeaths) look(ctx context.Context) error {
 	if err := (readcommitted.DB{Pool: d.sagas.DB}).QueryRow(ctx, query).Scan(&now, &home); err != nil {
 		return fmt.Errorf("saga: ask Postgres for the time: %w", err)
 	}
-	key := fmt.Sprintf("%s.%x", deathsKey, sha256.Sum256([]byte(home+" "+string(schema))))
+	own, err := d.own.read(ctx)
+	if err != nil {
+		return err
+	}
+	key := deathsKey + "." + own.mark()
 	told, revision, err := d.load(ctx, key)
+	// Without a checkpoint, go on from that of a former id, or from the one that older servers keep for this database.
+	for _, earlier := range append(own.marks()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
+		if err == nil && told.IsZero() {
+			told, _, err = d.load(ctx, deathsKey+"."+earlier)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -81,7 +92,7 @@ func (d *sagaDeaths) look(ctx context.Context) error {
 	if !told.IsZero() {
 		upTo, err = d.tell(ctx, told, now)
 	}
-	if upTo.After(told) {
+	if upTo.After(told) || revision == 0 && !upTo.IsZero() {
 		err = errors.Join(err, d.store(ctx, key, upTo, revision))
 	}
 	if upTo.After(shared) {

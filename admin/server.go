@@ -31,6 +31,7 @@ type exchange struct {
 	actor     Actor
 	known     bool // the caller is authenticated
 	body      []byte
+	outbox    outboxID // of an operation on rows that has an Idempotency-Key
 }
 
 // serve handles every request.
@@ -215,8 +216,7 @@ func (x *exchange) act(ctx context.Context) error {
 	var mark string
 	var revision uint64
 	if key := unquoted(x.c.Get(headerIdempotency)); key != "" {
-		print := digest(x.c.Method(), x.c.Path(), string(x.c.Request().URI().QueryString()), x.c.Get(fiber.HeaderIfMatch), string(x.body))
-		earlier, name, at, err := x.a.repeats.begin(ctx, x.actor.TokenID, key, print)
+		earlier, name, at, err := x.begin(ctx, key)
 		if err != nil {
 			p := problemOf(err)
 			if x.note(ctx, outcomeRefused, p.Status, p.Code, "", "") != nil {
@@ -259,6 +259,20 @@ func (x *exchange) act(ctx context.Context) error {
 	return nil
 }
 
+// begin is [repeats.begin] for this request.
+func (x *exchange) begin(ctx context.Context, key string) (earlier *answer, name string, revision uint64, err error) {
+	if x.op.onRows() {
+		if x.outbox, err = x.a.Service.Jobs.own.known(ctx); err != nil {
+			return nil, "", 0, err
+		}
+	}
+	return x.a.repeats.begin(ctx, x.outbox, x.actor.TokenID, key, x.fingerprint())
+}
+
+func (x *exchange) fingerprint() string {
+	return digest(x.c.Method(), x.c.Path(), string(x.c.Request().URI().QueryString()), x.c.Get(fiber.HeaderIfMatch), string(x.body))
+}
+
 // outcome extracts the audit entry's fields from the response.
 func (x *exchange) outcome() (status int, code, target, event string) {
 	status = x.c.Response().StatusCode()
@@ -284,8 +298,7 @@ func (x *exchange) finish(ctx context.Context, mark string, revision uint64, sta
 	if mark == "" {
 		return
 	}
-	a := answer{Fingerprint: digest(x.c.Method(), x.c.Path(), string(x.c.Request().URI().QueryString()), x.c.Get(fiber.HeaderIfMatch), string(x.body)),
-		Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
+	a := answer{Fingerprint: x.fingerprint(), Outbox: x.outbox.mark(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
 	for _, name := range []string{fiber.HeaderContentType, fiber.HeaderETag, fiber.HeaderLocation} {
 		if value := x.c.GetRespHeader(name); value != "" {
 			a.Headers[name] = value

@@ -124,7 +124,11 @@ func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, sel
 	if err != nil {
 		return out{}, err
 	}
-	if slices.ContainsFunc(jobs, func(j job) bool { return j.Tenant == doc.Tenant && !j.finished() }) {
+	own, err := s.Jobs.own.known(ctx)
+	if err != nil {
+		return out{}, err
+	}
+	if slices.ContainsFunc(jobs, func(j job) bool { return j.Tenant == doc.Tenant && !j.finished() && own.accepts(j.Outbox) }) {
 		return out{}, problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
 	}
 	return s.bulk(ctx, doc, asked{}, fixedSelection(targets))

@@ -248,6 +248,30 @@ func (e JobKind) Valid() bool {
 	}
 }
 
+// Defines values for JobResult.
+const (
+	JobResultCancelled JobResult = "cancelled"
+	JobResultComplete  JobResult = "complete"
+	JobResultPartial   JobResult = "partial"
+	JobResultRefused   JobResult = "refused"
+)
+
+// Valid indicates whether the value is a known member of the JobResult enum.
+func (e JobResult) Valid() bool {
+	switch e {
+	case JobResultCancelled:
+		return true
+	case JobResultComplete:
+		return true
+	case JobResultPartial:
+		return true
+	case JobResultRefused:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for JobState.
 const (
 	JobStateCancelled JobState = "cancelled"
@@ -663,7 +687,10 @@ type AuditEntry struct {
 	Count int `json:"count,omitempty,omitzero"`
 
 	// EventId of the event that was replayed or sent again, where target is another thing
-	EventId    string            `json:"eventId,omitempty,omitzero"`
+	EventId string `json:"eventId,omitempty,omitzero"`
+
+	// Outbox database and schema of the admin server or command that acted
+	Outbox     string            `json:"outbox,omitempty,omitzero"`
 	Outcome    AuditEntryOutcome `json:"outcome"`
 	Permission string            `json:"permission,omitempty,omitzero"`
 	Reason     string            `json:"reason,omitempty,omitzero"`
@@ -1351,15 +1378,23 @@ type Job struct {
 	FinishedAt  time.Time `json:"finishedAt,omitempty,omitzero"`
 	Id          string    `json:"id"`
 	Kind        JobKind   `json:"kind"`
-	PerSecond   int       `json:"perSecond,omitempty,omitzero"`
-	Reason      string    `json:"reason,omitempty,omitzero"`
+
+	// Outbox database and schema whose admin servers run the job; absent if any admin server may
+	Outbox    string `json:"outbox,omitempty,omitzero"`
+	PerSecond int    `json:"perSecond,omitempty,omitzero"`
+	Reason    string `json:"reason,omitempty,omitzero"`
 
 	// Refused the first 1000
 	Refused      []Refusal `json:"refused,omitempty,omitzero"`
 	RefusedCount int       `json:"refusedCount"`
 
 	// Replayed to how many it was done, whatever the job does
-	Replayed  int       `json:"replayed"`
+	Replayed int `json:"replayed"`
+
+	// Result of a finished job. complete: no record was refused; partial: some were; refused: all were, and nothing has changed
+	Result JobResult `json:"result,omitempty,omitzero"`
+
+	// State succeeded only means that the job ran to its end: see result
 	State     JobState  `json:"state"`
 	Total     int       `json:"total"`
 	UpdatedAt time.Time `json:"updatedAt"`
@@ -1368,7 +1403,10 @@ type Job struct {
 // JobKind defines model for Job.Kind.
 type JobKind string
 
-// JobState defines model for Job.State.
+// JobResult of a finished job. complete: no record was refused; partial: some were; refused: all were, and nothing has changed
+type JobResult string
+
+// JobState succeeded only means that the job ran to its end: see result
 type JobState string
 
 // JobPage defines model for JobPage.

@@ -58,10 +58,14 @@ func newJobsList(s *settings) *cobra.Command {
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListJobs(ctx, client.ListJobsParams{Limit: p.limit, Cursor: p.cursor})
 			},
-			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED"},
+			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED", "OUTBOX"},
 			piped:  []string{"ID", "KIND", "STATE", "DONE", "TOTAL", "REPLAYED", "REFUSED", "BY", "CREATED", "FINISHED"},
 			row: func(j client.Job) []any {
-				return []any{j.Id, j.State, j.CreatedAt, j.Kind, j.Replayed, j.RefusedCount, j.Total, j.Done, j.By, j.FinishedAt}
+				state := string(j.State) // scripts compare it with succeeded
+				if operate.Width(c.out) > 0 {
+					state = operate.State(j)
+				}
+				return []any{j.Id, state, j.CreatedAt, j.Kind, j.Replayed, j.RefusedCount, j.Total, j.Done, j.By, j.FinishedAt, j.Outbox}
 			},
 		}.run(c, p)
 	})
@@ -73,7 +77,11 @@ func showJob(t *operate.Table, a operate.Answer[client.Job]) {
 	j := a.Value
 	t.Field("id", j.Id)
 	t.Field("kind", j.Kind)
+	t.Field("outbox", j.Outbox)
 	t.Field("state", j.State)
+	if result := operate.State(j); result != string(j.State) {
+		t.Field("result", result)
+	}
 	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), operate.Done(j.Kind), operate.Number(j.RefusedCount)))
 	if j.FailedAgain > 0 {
 		t.Field("failed again", operate.Number(j.FailedAgain)+", not yet replayed or skipped")

@@ -209,7 +209,7 @@ func (c *adminCall) follow(id string) error {
 		}
 		return operate.Verdict(job.Value)
 	}
-	fmt.Fprintf(c.out, "job %s is over (%s): %s %s, %s refused\n", operate.Printable(job.Value.Id), operate.Printable(string(job.Value.State)), operate.Number(job.Value.Replayed), operate.Done(job.Value.Kind), operate.Number(job.Value.RefusedCount))
+	fmt.Fprintf(c.out, "job %s is over (%s): %s %s, %s refused\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Number(job.Value.Replayed), operate.Done(job.Value.Kind), operate.Number(job.Value.RefusedCount))
 	if err := c.printRefused(job.Value.Refused); err != nil {
 		return err
 	}

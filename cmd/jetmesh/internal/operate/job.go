@@ -15,6 +15,17 @@ func Done(kind client.JobKind) string {
 	return "replayed"
 }
 
+// State is a job's state for people. The state succeeded only means that a job ran to its end, so refusals take its place.
+func State(job client.Job) string {
+	switch {
+	case job.State != client.JobStateSucceeded || job.RefusedCount == 0:
+		return string(job.State)
+	case job.Replayed == 0:
+		return "all refused"
+	}
+	return "partly refused"
+}
+
 // Verdict is the error of a job that has ended, nil if everything was done.
 func Verdict(job client.Job) error {
 	done := Number(job.Replayed) + " of " + Number(job.Total) + " were " + Done(job.Kind)

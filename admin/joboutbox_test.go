@@ -1,0 +1,209 @@
+package admin
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/internal/upkeep"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// A jobsOutbox is a database with an admin server that claims jobs only when the test says so.
+type jobsOutbox struct {
+	*meshtest.Env
+	*service
+	t         *testing.T
+	stopRelay func()
+}
+
+func newJobsOutbox(t *testing.T, env *meshtest.Env) *jobsOutbox {
+	return &jobsOutbox{Env: env, service: &service{Service: jobsService(t, env)}, t: t}
+}
+
+// besideIt is another database on the same NATS.
+func (o *jobsOutbox) besideIt() *jobsOutbox {
+	return newJobsOutbox(o.t, meshtest.On(o.t, pgtest.Pool(o.t, meshtest.Migrate), o.NC))
+}
+
+// relayed runs a relay until it has handled an event, so that the mesh knows the outbox.
+func (o *jobsOutbox) relayed(consumer string) *jobsOutbox {
+	_, o.stopRelay = o.Relay(outbox.RelayConfig{})
+	o.Handle(new(firstFails).on(consumer))
+	failed(o.t, o.Env, consumer, 1)
+	return o
+}
+
+// work runs the jobs that the server claims now, to their end.
+func (o *jobsOutbox) work() {
+	o.t.Helper()
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	if err := o.Jobs.look(o.t.Context(), &workers); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+func (o *jobsOutbox) pending() string { return o.Write(meshtest.Event("nobody"))[0].Row.ID }
+
+func (o *jobsOutbox) skip(ids ...string) string {
+	o.t.Helper()
+	done, err := o.skipEvents(o.t.Context(), eventBatch{Body: &batch[client.EventFilter]{Ids: ids}})
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return done.Body.(client.Job).Id
+}
+
+func (o *jobsOutbox) job(id string) client.Job {
+	o.t.Helper()
+	done, err := o.getJob(o.t.Context(), in[none, none]{Id: id})
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return done.Body.(client.Job)
+}
+
+// expect compares a job's result; "" means that it has not ended.
+func (o *jobsOutbox) expect(id string, want client.JobResult) {
+	o.t.Helper()
+	if j := o.job(id); j.Result != want || j.FinishedAt.IsZero() != (want == "") {
+		o.t.Fatalf("want the result %q of %+v", want, j)
+	}
+}
+
+func TestJobRunsOnlyAtItsOutbox(t *testing.T) {
+	t.Parallel()
+	shop := newJobsOutbox(t, meshtest.New(t))
+	billing := shop.besideIt()
+	waiting := []string{shop.skip(shop.pending()), shop.skip(shop.pending(), uuid.NewString())}
+	behind := billing.skip(uuid.NewString())
+	for _, key := range []string{"jobs", "batches"} {
+		var list []queued
+		if _, _, err := shop.Jobs.get(t.Context(), key, &list); err != nil || len(list) > 0 {
+			t.Errorf("released servers find %+v under %s, %v", list, key, err)
+		}
+	}
+	billing.work()
+	billing.expect(waiting[0], "")
+	billing.expect(behind, client.JobResultRefused)
+	if j := billing.job(behind); j.State != client.JobStateSucceeded || j.Outbox == billing.job(waiting[0]).Outbox {
+		t.Errorf("job %+v", j)
+	}
+	shop.relayed("orders") // gives the outbox its source id
+	shop.work()
+	shop.expect(waiting[0], client.JobResultComplete)
+	shop.expect(waiting[1], client.JobResultPartial)
+
+	// Commands belong to the mesh.
+	done, err := shop.skipCommands(t.Context(), commandBatch{Body: &batch[client.CommandFilter]{Ids: []string{uuid.NewString()}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	billing.work()
+	billing.expect(done.Body.(client.Job).Id, client.JobResultRefused)
+}
+
+func TestJobFollowsAnAdoptionAndNoClone(t *testing.T) {
+	t.Parallel()
+	original := newJobsOutbox(t, meshtest.New(t)).relayed("orders")
+	id := original.skip(original.pending())
+	original.stopRelay()
+	copied := newJobsOutbox(t, original.Copy())
+	copied.work()
+	copied.expect(id, "")
+	meshtest.Await(t, "the adoption", func() bool {
+		a, err := copied.Operator.Adoption(t.Context())
+		return err == nil && copied.Operator.Adopt(t.Context(), a) == nil
+	})
+	copied.work()
+	copied.expect(id, client.JobResultComplete)
+}
+
+func TestJobOfTheSecondReleaseRunsWhereItsEventsAre(t *testing.T) {
+	t.Parallel()
+	shop := newJobsOutbox(t, meshtest.New(t)).relayed("orders")
+	billing := shop.besideIt().relayed("invoices")
+	store := func(event string) string {
+		id, now := uuid.NewString(), time.Now().UTC()
+		doc := fmt.Sprintf(`{"id":%q,"kind":"skip-events","state":"running","ready":true,"canPause":true,"total":1,"chunks":1,"createdAt":%[2]q,"updatedAt":%[2]q}`, id, now.Format(time.RFC3339))
+		for key, text := range map[string]string{"job." + id + ".chunk.0": `{"targets":[{"id":"` + event + `"}]}`, "job." + id: doc} {
+			if _, err := shop.Jobs.bucket.Put(t.Context(), key, []byte(text), 0, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := shop.Jobs.changeQueue(t.Context(), "batches", func(list []queued) ([]queued, error) { return append(list, queued{ID: id, At: now}), nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	ofShop, ofNobody := store(shop.pending()), store(uuid.NewString())
+	billing.work()
+	billing.expect(ofShop, "")
+	billing.expect(ofNobody, "")
+	shop.work()
+	shop.expect(ofShop, client.JobResultComplete)
+	shop.expect(ofNobody, client.JobResultRefused)
+}
+
+func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
+	t.Parallel()
+	gone, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
+	other, id := gone.besideIt(), gone.skip(gone.pending())
+	stalled := func() []upkeep.StalledJob {
+		list, err := upkeep.StalledJobs(ctx, other.service.Mesh, 10*time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	if list := stalled(); len(list) > 0 {
+		t.Errorf("a new job is stalled: %+v", list)
+	}
+	doc, revision, err := gone.Jobs.load(ctx, id)
+	if doc.Holder, doc.UpdatedAt = "killed", doc.UpdatedAt.Add(-time.Hour); err == nil {
+		_, err = gone.Jobs.put(ctx, jobKey(id), doc, revision, 0)
+	}
+	if list := stalled(); err != nil || len(list) != 1 || list[0].ID != id || list[0].OutboxName != doc.OutboxName || list[0].Held {
+		t.Errorf("stalled are %+v, %v", list, err)
+	}
+	if doc, err := other.Jobs.cancel(ctx, id); err != nil || !doc.finished() || len(stalled()) > 0 {
+		t.Errorf("cancelled: %+v, %v", doc, err)
+	}
+}
+
+func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	envs := []*meshtest.Env{env, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)}
+	begin := time.Now().Add(-5 * time.Minute)
+	for n, env := range envs {
+		m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, err := New(Config{DB: env.Pool, Mesh: m, Logger: env.Log})
+		if err != nil {
+			t.Fatal(err)
+		}
+		env.Run("rates", a.service.rates.run)
+		for i := range 2 {
+			a.service.rates.take(t.Context(), &sight{at: begin.Add(time.Duration(i) * time.Minute)})
+			for range n + 1 {
+				env.Write(meshtest.Event("mail"))
+			}
+		}
+		meshtest.Await(t, "the outbox's own rate", func() bool {
+			done, err := a.service.listRates(t.Context(), in[client.ListRatesParams, none]{})
+			return err == nil && len(done.Body.(client.RateList).Items) == 1 && done.Body.(client.RateList).Items[0].Written == n+1
+		})
+	}
+}

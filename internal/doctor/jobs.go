@@ -1,0 +1,49 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"jetmesh/internal/upkeep"
+)
+
+const (
+	jobStalledAfter = 30 * time.Second // three leases: a takeover is over by then
+	namedJobs       = 20
+)
+
+// checkJobs names the bulk jobs of all outboxes that make no progress. Only the NATS user admin may read jobs.
+var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) ([]Finding, error) {
+	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
+	defer cancel()
+	info, unknown := askUserInfo(asking, e.m.Conn())
+	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.All("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
+		return nil, nil
+	}
+	jobs, err := upkeep.StalledJobs(ctx, e.m, jobStalledAfter)
+	var findings []Finding
+	for _, j := range jobs[:min(len(jobs), namedJobs)] {
+		f := stalledJob(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.For))
+		f.Subject = j.ID
+		findings = append(findings, f)
+	}
+	if more := len(jobs) - namedJobs; more > 0 {
+		findings = append(findings, ok("and %d more jobs", more).level(Warning, "`jetmesh jobs ls` lists all"))
+	}
+	return findings, err
+}}
+
+func stalledJob(j upkeep.StalledJob) Finding {
+	outbox := "its outbox"
+	if j.Outbox != "" {
+		outbox = "outbox " + cmp.Or(j.OutboxName, j.Outbox)
+	}
+	if j.Held {
+		return ok("a %s job has retried one step for %s", j.Kind, age(j.For)).
+			level(Warning, "see \"job cannot continue\" in the log of the admin server of %s", outbox)
+	}
+	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, age(j.For), outbox).
+		level(Warning, "run `jetmesh serve` of this release with the role admin on that database; if the database has moved, `jetmesh outbox adopt`; "+
+			"if it is gone, `jetmesh jobs cancel %s`", j.ID)
+}
