@@ -82,10 +82,10 @@ func (h handled) has(seq uint64, stored time.Time) bool {
 	return !open
 }
 
-// skips reports whether a message was handled before a move, or belongs to a consumer that has another owner now.
+// skips reports whether a message was handled before a move, belongs to a consumer that has another owner now, or is for taps alone.
 func (d *delivery) skips() bool {
 	a := &d.r.sub.assigned
-	return a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].has(d.meta.Sequence.Stream, d.meta.Timestamp))
+	return d.forTaps() || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].has(d.meta.Sequence.Stream, d.meta.Timestamp))
 }
 
 // sequences ascend. They are stored as differences, so that the 100,000 that a durable may have unacked fit into one message.

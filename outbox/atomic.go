@@ -228,6 +228,9 @@ func (p *publisher) startAll(list []outgoing, atomic bool) error {
 	}
 	for i, o := range list {
 		p.s.m.Engine(sibling.Only).SetHeaders(buffer, &o.it.event, o.it.msgID)
+		if o.it.unowned {
+			buffer.Set(sibling.HeaderUnowned, "1")
+		}
 		publish, answered := p.acks.publish, o.msg
 		if atomic {
 			buffer.Set("Nats-Batch-Id", batchID)

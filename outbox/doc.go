@@ -13,8 +13,8 @@
 //	      can never be         │
 //	      published            └─ next_retry_at empty: exhausted
 //
-// Two kinds of events leave dispatched: that of a compensation command which was lost, and one that its owner was given again
-// ([Operator.Refill]) and that failed then. An operator moves a row, too: replay takes it from failed or skipped back to pending, skip to
+// Three kinds of events leave dispatched: that of a compensation command which was lost, one that its owner was given again
+// ([Operator.Refill]) and that failed then, and an unowned one when its consumer gets an owner. An operator moves a row, too: replay takes it from failed or skipped back to pending, skip to
 // skipped, and the marks to failed or dispatched; see [Operator].
 //
 // A row is pending until it is known to be published, and dispatching until its owner's
@@ -55,6 +55,12 @@
 // them in the background. The relay trims the stream up to the first message that is still needed
 // or that is younger than StreamRetention. When the stream is over 80% full, the relay
 // trims further and republishes the unacked events from their rows.
+//
+// # Consumers without an owner
+//
+// If only taps take a consumer, its rows are dispatched once they are published, with [Row].Unowned set. When an owner appears, the
+// relay makes these rows pending again, in their next generation, and publishes them to the owner alone. Newer events of an ordered owner
+// wait behind them. The owner skips the messages that were published for the taps.
 //
 // # Order
 //

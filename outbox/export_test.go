@@ -64,7 +64,7 @@ type Purger struct{ p *purger }
 
 func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger {
 	r.cfg.Retention, r.cfg.InboxRetention = retention, inbox
-	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r}, sourceID: source}}}
+	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r}, sourceID: source}, handingOver: new(routes).handingOver}}
 }
 
 // join acts in the name of whoever holds the lease.

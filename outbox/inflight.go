@@ -16,7 +16,7 @@ type inFlightRow struct {
 	streamSeq               uint64    // of the acked message
 	publishedAt             time.Time // zero: not acked yet
 	settled                 bool      // an outcome came before the mark
-	done                    bool      // nobody owns its consumer: taps only, which send no outcome
+	unowned                 string    // its consumer, if the message is for taps alone, which send no outcome
 }
 
 // track makes an item known before its publish, since its outcome may overtake the ack.

@@ -23,6 +23,8 @@ type item struct {
 	streamSeq uint64 // of its latest message
 	lost      uint64 // the message that it is published in place of; 0: none
 	ordered   bool   // its consumer's owner keeps the order
+	unowned   bool   // its message is for taps alone
+	owner     string // the subscription that owned its consumer last
 	leads     bool   // it is the first in a batch of its aggregate
 
 	row *inFlightRow // set when the publisher takes the item

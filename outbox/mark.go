@@ -13,7 +13,7 @@ const markRows = `
 update {{schema}}.outbox o set
 	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
 	tracked_status = case when u.done or o.tracked_status is null then null when o.status in ('pending', 'dispatching') then 'dispatching' else 'failed' end,
-	settled_at = case when u.done then now() end,
+	settled_at = case when u.done then now() end, unowned = case when u.done then true else o.unowned end,
 	stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
 from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]))
 	as u (seq, stream_seq, age, generation, done, id)
@@ -36,7 +36,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 		now := time.Now()
 		for i, row := range chunk {
 			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), float64(now.Sub(row.publishedAt))/float64(time.Millisecond)
-			generations[i], done[i], ids[i] = row.generation, row.done, row.id
+			generations[i], done[i], ids[i] = row.generation, row.unowned != "", row.id
 		}
 		s.marked.Store(max(s.marked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {
@@ -45,7 +45,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			batch := s.lease.fenced(time.Second)
 			batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
 			batch.Queue(s.cfg.Schema.sql(statement), seqs, streamSeqs, ages, generations, done, uuids(ids))
-			return s.lease.commit(ctx, batch)
+			return s.commitMarks(ctx, batch, chunk)
 		}
 		err := update(markRows)
 		if lockTimeout(err) {

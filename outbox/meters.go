@@ -10,7 +10,7 @@ import (
 
 // meters are a relay's metrics beside [RelayStats].
 type meters struct {
-	publishErrors, epoch                                                           atomic.Int64
+	publishErrors, epoch, handedOver                                               atomic.Int64
 	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64
 	succeeded, failed, exhausted                                                   atomic.Int64
 }
@@ -73,6 +73,7 @@ func (r *Relay) meters() (list []meter) {
 	count(desc("jetmesh_outbox_settled_rows_total", "Rows that an outcome changed."), &st.settled)
 	count(desc("jetmesh_outbox_ignored_outcomes_total", "Outcomes that changed no row: duplicate, superseded, or for a purged row."), &st.ignored)
 	count(desc("jetmesh_outbox_republished_total", "Events published again because their message or its outcome was lost."), &st.republished)
+	count(desc("jetmesh_outbox_handed_over_total", "Events that only taps had received, and that went to an owner which started later."), &st.handedOver)
 	count(desc("jetmesh_outbox_stranded_total", "Events stranded by a reset of the outbox's sequence, which the relay found and publishes."), &st.stranded)
 	count(desc("jetmesh_outbox_purged_rows_total", "Rows deleted past their retention."), &st.purged)
 	return list

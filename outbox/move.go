@@ -76,6 +76,11 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 		for _, id := range append(ids.Former, ids.Source) {
 			s.sources[id] = d
 		}
+		if from.Ordered {
+			if err := s.awaitHandover(ctx, d, consumers); err != nil {
+				return err
+			}
+		}
 	}
 	if s.NoInbox {
 		return nil
@@ -161,23 +166,41 @@ func (s *moveStore) awaitOutcomes(ctx context.Context, source string, d Database
 	if s.current[source] {
 		return nil
 	}
-	names := s.op.Mesh.Names
-	stream, err := s.op.Mesh.JetStream().Stream(ctx, names.OutcomesStream())
-	if err != nil {
-		return fmt.Errorf("outbox: open stream %s: %w", names.OutcomesStream(), err)
+	waiting, cancel := context.WithTimeout(ctx, s.move.Wait)
+	defer cancel()
+	switch err := awaitOutcomes(waiting, s.op.Mesh, source); {
+	case err == nil:
+		s.current[source] = true
+		return nil
+	case waiting.Err() != nil && ctx.Err() == nil:
+		return refuseMove("the rows in %s lack outcomes: nothing was changed; start its relay, then try again", d.name())
+	default:
+		return fmt.Errorf("outbox: %w", err)
 	}
-	for began := time.Now(); time.Since(began) < s.move.Wait; {
-		c, err := stream.Consumer(ctx, names.OutcomesDurable(source))
-		if err != nil {
-			return fmt.Errorf("outbox: look up durable %s: %w", names.OutcomesDurable(source), err)
-		}
-		if info := c.CachedInfo(); info.AckFloor.Stream >= stream.CachedInfo().State.LastSeq || info.NumPending == 0 && info.NumAckPending == 0 {
-			s.current[source] = true
+}
+
+const handoverOpen = `
+select exists (select from {{schema}}.meta where unowned_from ?| $1::text[]) or exists (
+	select from {{schema}}.outbox o where o.tracked_status in ('pending', 'dispatching', 'failed', 'republish', 'redeliver') and o.consumer = any($1)
+		and o.unowned is false and (o.status <> 'failed' or o.next_retry_at is not null))`
+
+// awaitHandover waits until an ordered owner has settled the events that were handed over to it. They are published as replays, which
+// a move puts behind the newer events.
+func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []string) error {
+	for began := time.Now(); ; {
+		var open bool
+		looked := time.Now()
+		switch err := d.db().QueryRow(ctx, d.Schema.sql(handoverOpen), consumers).Scan(&open); {
+		case sqlState(err) == "42703", err == nil && !open: // a schema without the columns has no such events
 			return nil
+		case err != nil:
+			return fmt.Errorf("outbox: look for unowned events in %s: %w", d.name(), err)
+		case time.Since(began) > s.move.Wait:
+			return refuseMove("ordered subscription %s has not finished the events written to %s before it owned their consumer: nothing was changed; "+
+				"let it catch up, or skip those events, then try again", s.move.From, d.name())
 		}
-		if err := rest(ctx, 50*time.Millisecond); err != nil {
+		if err := rest(ctx, max(time.Since(looked), 100*time.Millisecond)); err != nil {
 			return err
 		}
 	}
-	return refuseMove("the rows in %s lack outcomes: nothing was changed; start its relay, then try again", d.name())
 }

@@ -103,6 +103,7 @@ func (p *publisher) knowsEarlier(it *item) bool {
 // publish sends an item, waiting for room in the pipeline.
 func (p *publisher) publish(ctx context.Context, it *item) error {
 	it.ordered = p.routes.inOrder(it.event.Consumer)
+	p.noteUnowned(it)
 	switch {
 	case it.replays() && it.event.Generation > 0:
 		it.msgID = p.replayID(it)
@@ -124,13 +125,19 @@ func (it *item) replays() bool {
 }
 
 func (p *publisher) replayID(it *item) string {
-	return replayID(&it.event, p.routes.subscription(it.event.Consumer))
+	return replayID(&it.event, p.ownerOf(it))
+}
+
+// ownerOf keeps the last known name while a move replaces the owner's durable.
+func (p *publisher) ownerOf(it *item) string {
+	it.owner = cmp.Or(p.routes.subscription(it.event.Consumer), it.owner)
+	return it.owner
 }
 
 func (p *publisher) subject(it *item) string {
 	names := p.s.m.Names
 	if it.replays() {
-		return names.ReplaySubject(p.routes.subscription(it.event.Consumer), it.event.Consumer, it.event.Type)
+		return names.ReplaySubject(p.ownerOf(it), it.event.Consumer, it.event.Type)
 	}
 	return names.EventSubject(it.event.Consumer, it.event.Type)
 }
@@ -279,7 +286,7 @@ func (p *publisher) stored(it *item) {
 		p.drop(it)
 		return
 	}
-	it.row.streamSeq, it.row.publishedAt, it.row.done = it.streamSeq, time.Now(), p.routes.tapsOnly(it.event.Consumer)
+	it.row.streamSeq, it.row.publishedAt = it.streamSeq, time.Now()
 	p.release(it)
 	p.inFlightRows = append(p.inFlightRows, it.row)
 }

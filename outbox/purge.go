@@ -39,6 +39,8 @@ const scarce = 10 * time.Minute
 // earlier when their bucket is nearly full: the room is for records that need an operator.
 type purger struct {
 	*session
+	handingOver func() []string // consumers whose unowned rows stay for their owner
+
 	place  int64     // up to this seq nothing is left to purge that a pass would find
 	walked time.Time // when it was at the bottom
 
@@ -75,6 +77,7 @@ held as materialized (
 	select o.seq from {{schema}}.outbox o
 	where o.seq = any(array(select l.seq from looked l, place where l.due and l.seq <= place.seq))
 		and o.status in ('dispatched', 'skipped') and o.settled_at < now() - $3::float8 * interval '1 s' and ` + commandOver + `
+		and not (o.consumer = any($4::text[]) and ` + awaitsOwner + `)
 	for update skip locked
 ),
 gone as (
@@ -94,7 +97,7 @@ func (p *purger) rows(ctx context.Context) error {
 		began := time.Now()
 		var place, looked, gone int64
 		var more bool
-		err := p.quietly(ctx, purgeRows, []any{p.place, purgeMost, p.cfg.Retention.Seconds()}, &place, &more, &looked, &gone)
+		err := p.quietly(ctx, purgeRows, []any{p.place, purgeMost, p.cfg.Retention.Seconds(), p.handingOver()}, &place, &more, &looked, &gone)
 		if err != nil {
 			return fmt.Errorf("purge rows: %w", err)
 		}

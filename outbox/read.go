@@ -199,7 +199,7 @@ func (r *reader) send(ctx context.Context, items []*item) error { return r.hand(
 // hand parks the rows that can never be published.
 func (r *reader) hand(ctx context.Context, items []*item, mayWait bool) error {
 	for _, it := range items {
-		if !it.publish || mayWait && (r.waitsForRetry(it) || r.unowned(it)) || r.publisher.knows(it.event.ID) {
+		if !it.publish || mayWait && r.waitsForRetry(it) || r.unowned(it) || r.publisher.knows(it.event.ID) {
 			continue
 		}
 		_, behind := r.waiting[it.event.Consumer]

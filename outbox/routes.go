@@ -26,6 +26,8 @@ type routes struct {
 	appeared []string          // consumers whose waiting rows may go since the last call of takeAppeared
 	missing  map[string]bool   // consumers whose rows wait, and that nobody takes
 	upTo     uint64            // the stream's last message when durables were listed
+
+	unowned unownedConsumers
 }
 
 // An owner is the durable that owns a consumer.
@@ -61,7 +63,7 @@ func (t *routes) takes(consumer string) bool {
 
 func (t *routes) takesLocked(consumer string) bool {
 	if o := t.owners[consumer]; o != nil {
-		return o.room > 0
+		return o.room > 0 && !t.heldLocked(consumer)
 	}
 	return t.tapped[consumer]
 }
@@ -70,8 +72,8 @@ func (t *routes) takesLocked(consumer string) bool {
 func (t *routes) open() (owned, tapped []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for consumer, o := range t.owners {
-		if o.room > 0 {
+	for consumer := range t.owners {
+		if t.takesLocked(consumer) {
 			owned = append(owned, consumer)
 		}
 	}
@@ -91,7 +93,7 @@ func (t *routes) admit(consumer string, bytes int) bool {
 			t.miss(consumer)
 		}
 		return t.tapped[consumer]
-	case o.room == 0:
+	case o.room == 0, t.heldLocked(consumer):
 		return false
 	default:
 		o.room--
@@ -154,13 +156,6 @@ func (t *routes) inOrder(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.ordered[consumer]
-}
-
-// tapsOnly reports whether no owner's outcome settles a consumer's events.
-func (t *routes) tapsOnly(consumer string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.tapped[consumer]
 }
 
 // subscription is the name of the subscription that owns a consumer, "" if none does.
@@ -280,7 +275,10 @@ func (t *routes) set(list []mesh.Durable, upTo uint64, claimed map[string]bool) 
 	}
 	for consumer, o := range owners {
 		delete(t.missing, consumer)
-		if o.room > 0 && !t.takesLocked(consumer) {
+		if t.owners != nil && t.owners[consumer] == nil { // rows for the owner alone have waited, even where taps took the others
+			t.rereadLocked(consumer, 0)
+		}
+		if o.room > 0 && (!t.takesLocked(consumer) || t.tapped[consumer]) {
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
@@ -336,15 +334,17 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	return true, opened, lags
 }
 
-// missed lists up to n consumers whose rows wait, and that no durable takes.
+// missed lists up to n consumers that need an owner: first those whose rows wait, then those that only taps take.
 func (t *routes) missed(n int) (consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for consumer := range t.missing { // in another order each time
-		if len(consumers) == n {
-			break
+	for _, set := range []map[string]bool{t.missing, t.tapped} {
+		for consumer := range set { // in another order each time
+			if len(consumers) == n {
+				return consumers
+			}
+			consumers = append(consumers, consumer)
 		}
-		consumers = append(consumers, consumer)
 	}
 	return consumers
 }

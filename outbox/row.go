@@ -38,6 +38,7 @@ type Row struct {
 	Duration     time.Duration
 	StreamSeq    int64  // of its message in the events stream; 0: none known
 	DuplicateOf  string // the event of another outbox that carries the same action
+	Unowned      bool   // dispatched to taps alone: no owner has handled it. One that starts while the row exists gets it
 	CreatedAt    time.Time
 	UpdatedAt    time.Time
 	PublishedAt  *time.Time
@@ -83,7 +84,7 @@ func queryOne(ctx context.Context, db querier, query string, args []any, dest ..
 const rowColumns = `o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''),
 	o.payload, o.content_type, o.headers, o.trace_id, o.max_retries, o.status, o.generation, o.attempt, o.retry_count, o.next_retry_at,
 	coalesce(o.error_code, ''), coalesce(o.error_message, ''), coalesce(o.locked_by, ''), o.locked_at, o.started_at,
-	coalesce(o.duration_ms, 0), coalesce(o.stream_seq, 0), coalesce(o.duplicate_of, ''),
+	coalesce(o.duration_ms, 0), coalesce(o.stream_seq, 0), coalesce(o.duplicate_of, ''), ` + unownedColumn + `,
 	coalesce(o.occurred_at, o.created_at), o.created_at, o.updated_at, o.published_at, o.settled_at`
 
 func scanRow(row pgx.CollectableRow) (Row, error)         { return scanColumns(row.Scan) }
@@ -98,7 +99,7 @@ func scanColumns(scan scanner) (Row, error) {
 	err := scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey,
 		&r.Payload, &r.ContentType, &headers, &r.TraceID, &maxRetries, &r.Status, &r.Generation, &r.Attempt, &r.RetryCount, &r.NextRetryAt,
 		&r.ErrorCode, &r.ErrorMessage, &r.LockedBy, &r.LockedAt, &r.StartedAt,
-		&durationMS, &r.StreamSeq, &r.DuplicateOf,
+		&durationMS, &r.StreamSeq, &r.DuplicateOf, &r.Unowned,
 		&r.Time, &r.CreatedAt, &r.UpdatedAt, &r.PublishedAt, &r.SettledAt)
 	if err != nil {
 		return r, err

@@ -161,6 +161,9 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.loadUnowned(ctx, routes); err != nil {
+		return nil, err
+	}
 	lookout := &lookout{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
 	if err := lookout.look(ctx, true); err != nil {
 		return nil, err
@@ -191,7 +194,8 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"reclaim":      reclaimer.reclaimLoop,
 		"trim":         (&trimmer{s: s, routes: routes, lookout: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
-		"purge":        (&purger{session: s}).purgeLoop,
+		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
+		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,
 		"commands":     (&commandsKeeper{session: s}).commandsLoop,
 		"stranded":     stranded.strandedLoop,
 		"memory":       recovery.memoryLoop,

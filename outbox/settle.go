@@ -15,6 +15,7 @@ import (
 // settleRows applies the last outcome of each event. Of two runs of one attempt the success wins. An outcome of
 // an older generation or attempt changes nothing, and neither does any outcome of a row that is skipped, or dispatched: but for the failure of a
 // later generation, of an event that its owner was given again by [Operator.Refill].
+// An unowned row takes any outcome: an owner of an older release handles the message that was published for taps.
 // A failure of a message that is lost, told late, does not keep its row from being published again; and what was published
 // again and marked stays where it is. A postponed event waits here alone, and is published to its owner when it is due. What a success sets leaves tracked_status and the error columns as they are unless the event had
 // failed: see the table's indexes. In a from clause, unnest would first copy each array into a table, for a tenth of the statement's time.
@@ -29,7 +30,7 @@ update {{schema}}.outbox o set
 	locked_by = ($13::text[])[u.instance], locked_at = u.started_at, started_at = u.started_at, duration_ms = u.duration_ms,
 	stream_seq = case when u.generation = o.generation and o.tracked_status in ('dispatching', 'failed') then coalesce(o.stream_seq, u.stream_seq) else u.stream_seq end,
 	published_at = coalesce(o.published_at, u.published_at), updated_at = now(),
-	settled_at = case when u.status = 'dispatched' then now() end
+	settled_at = case when u.status = 'dispatched' then now() end, unowned = nullif(o.unowned, true)
 from (
 	select id, coalesce(generation, 0) as generation, attempt, case when code is null then 'dispatched' else 'failed' end as status,
 		coalesce(retry_count, 0) as retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed
@@ -39,7 +40,8 @@ from (
 ) u
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
 		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
-	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation)`
+	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
+	or ` + awaitsOwner + ` and u.generation >= o.generation)`
 
 // settleFresh is settleRows for the usual case, at less cost to Postgres: first attempts that succeeded, of rows that are
 // not marked yet. It finds them by seq, whose index the read has just used. The case hides the other conditions from the planner,

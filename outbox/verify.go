@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -56,9 +57,17 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	switch {
 	case parseErr == nil && other.ID == it.event.ID && other.Generation < it.event.Generation:
 		// The event was published before the operator's decision, but not marked.
-		it.published = true
 		p.s.stats.duplicateOwn.Add(1)
+		if it.unowned {
+			return again(own)
+		}
+		it.published = true
 		return again(p.replayID(it))
+	case parseErr == nil && other.ID == it.event.ID && raw.Header.Get(sibling.HeaderUnowned) != "" && !it.unowned && p.ownerOf(it) != "":
+		// An earlier relay published the event for taps and did not mark its row. The owner skips that message.
+		it.tracked = trackRedeliver
+		p.s.stats.duplicateOwn.Add(1)
+		return again(own)
 	case parseErr == nil && other.ID == it.event.ID:
 		p.s.stats.duplicateOwn.Add(1)
 		again, err := p.recovery.reconsider(ctx, it)

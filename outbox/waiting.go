@@ -47,6 +47,7 @@ func (r *reader) passing() []string {
 
 // readAllWaiting publishes the next rows of each consumer that is taken again.
 func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
+	r.rewind()
 	for _, consumer := range r.routes.takeAppeared() {
 		r.leave(consumer)
 		r.waiting[consumer] = 0
