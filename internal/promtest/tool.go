@@ -7,8 +7,12 @@ import (
 )
 
 // Program finds prometheus or promtool, installed or where scripts/prometheus.sh unpacks them. root is the module's folder.
+// With -short it skips the test: make publish runs the short tests on machines that have only Go and git.
 func Program(tb testing.TB, root, name string) string {
 	tb.Helper()
+	if testing.Short() {
+		tb.Skipf("needs %s", name)
+	}
 	if path, err := exec.LookPath(name); err == nil {
 		return path
 	}

@@ -18,7 +18,7 @@ import (
 	"syscall"
 )
 
-// quickChecks need no servers.
+// quickChecks need no server, and no program but Go and git.
 var quickChecks = []string{
 	"go build ./...",
 	"go vet ./...",
