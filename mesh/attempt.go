@@ -118,6 +118,9 @@ func (d *delivery) base() *Record {
 		if rec.Generation == d.event.Generation {
 			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record made anew after a loss knows fewer
 		}
+		if rec.Generation < d.event.Generation && rec.Closed() {
+			rec.Status = RecordStarted // the earlier result must not answer for this generation
+		}
 	}
 	rec.Generation = d.event.Generation
 	rec.UpdatedAt = now
