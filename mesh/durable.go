@@ -61,6 +61,7 @@ func (r *runner) bind(ctx context.Context) error {
 			return err
 		},
 		func() error { r.noteRetries(ctx); return nil },
+		func() error { return r.noteTypes(ctx) },
 	); err != nil {
 		return err
 	}

@@ -31,6 +31,7 @@ type meters struct {
 	duration                       *prometheus.HistogramVec
 	outcomes                       *prometheus.CounterVec
 	deliveries, redeliveries, dead *prometheus.CounterVec
+	passed                         *prometheus.CounterVec
 
 	folded map[string]bool // subscriptions that report their types as allTypes
 }
@@ -52,11 +53,12 @@ func newMeters() meters {
 		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
+		passed:       counter("jetmesh_passed_over_total", "Events that a tap passed over, because it has never handled their type.", "subscription"),
 	}
 }
 
 func (m *meters) all() []prometheus.Collector {
-	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead}
+	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed}
 }
 
 // limit folds the subscriptions with the most event types until at most so many types have their own label. The choice
@@ -87,6 +89,7 @@ type subscriptionMeters struct {
 	routes                         map[route]*routeMeters
 	other                          *routeMeters // of events that no handler is registered for
 	deliveries, redeliveries, dead prometheus.Counter
+	passed                         prometheus.Counter // nil unless it passes over events
 }
 
 type routeMeters struct {
@@ -99,6 +102,9 @@ func (m *meters) of(sub *Subscription) subscriptionMeters {
 		routes:     map[route]*routeMeters{},
 		other:      m.route(sub.Name, noRoute),
 		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
+	}
+	if sub.passer != nil {
+		s.passed = m.passed.WithLabelValues(sub.Name)
 	}
 	for r := range sub.routes {
 		label := r.eventType

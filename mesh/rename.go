@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/kv"
 	"jetmesh/internal/read"
+	"jetmesh/internal/taptypes"
 )
 
 // RenameSubscription gives a subscription another name. Its place, failure records, open decisions
@@ -83,6 +84,9 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		if _, err := m.assign(ctx, to, func(next *assignment) { *next = a }); err != nil {
 			return err
 		}
+	}
+	if err := taptypes.Rename(ctx, m.checkpoints.Bucket, from, to); err != nil {
+		return err
 	}
 
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""

@@ -84,12 +84,13 @@ type Subscription struct {
 	// change it with [Mesh.SetSubscription] or jetmesh subs set.
 	Ordered bool
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for its type, as during
-	// a deploy; then it fails. Default 10 min.
+	// a deploy; then it fails. Default 10 min. A tap that leaves it unset passes over the types that it has never handled, see [Tap].
 	AwaitHandler time.Duration
 	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in it.
 	Payloads Payloads
 
 	tap    bool
+	passer *passer // nil unless it is a tap that passes over event types
 	until  time.Time
 	typed  bool // its handler decodes by Payloads
 	routes map[route]Handler
@@ -281,6 +282,9 @@ func (s *Subscription) complete() error {
 	s.Concurrency = cmp.Or(s.Concurrency, 16)
 	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute)
 	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
+	if s.passesOver() {
+		s.passer = new(passer)
+	}
 	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
 	s.Backoff = s.Backoff.withDefaults()
 	check(validName(s.Name, maxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/kv"
+	"jetmesh/internal/taptypes"
 )
 
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
@@ -165,7 +166,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := m.checkpoints.Delete(ctx, m.Names.durableName(s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name)); err != nil {
+		if err := m.checkpoints.Delete(ctx, m.Names.durableName(s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
 	}

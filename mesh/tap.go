@@ -14,6 +14,10 @@ import (
 //
 //	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
 //
+// A tap passes over, at once, the event types that it has never had a handler for, and records when. Once it gets a handler for such
+// a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap handles, or has handled,
+// is not passed over: its events wait for a handler and then fail, as do all unhandled events if [Subscription.AwaitHandler] is set.
+//
 // Nothing is held back for a tap: messages that its owner has settled are trimmed, see [Gap]. The
 // number of retries that an event brings along binds its owner only.
 func Tap(name string, s Subscription) Subscription {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/sibling"
+	"jetmesh/internal/taptypes"
 	"jetmesh/mesh"
 )
 
@@ -21,15 +23,25 @@ type Refilled struct {
 	Duplicate int // events that were published to the subscription moments ago
 	Missing   int // events whose row has no payload any more
 	Forgotten int // notes of the inbox that were deleted
+
+	// With CountIgnored, of the published events:
+	Noted    int // those that a [Once] handler will skip, since the inbox has their note
+	Recorded int // those that a tap will skip, since its failure record has their result
+
+	// OutOfOrder says that the subscription is ordered, and gets these events after newer ones; see [mesh.Event].Sequence.
+	OutOfOrder bool
 }
 
 // RefillOptions of [Operator.RefillWith]. Filters that are set must all match.
 type RefillOptions struct {
 	Types                      []string
 	AggregateType, AggregateID string
-	// ForgetNotes deletes the events' notes from Inbox, so that the owner's [Once] handlers have their effect again, with each call.
+	// ForgetNotes deletes the events' notes from Inbox, so that [Once] handlers have their effect again, with each call. For a tap
+	// it is refused if Inbox has no note of that tap at all.
 	ForgetNotes bool
 	Inbox       Database
+	// CountIgnored counts the events that will not reach the handler, see [Refilled]. It costs further reads.
+	CountIgnored bool
 }
 
 // refillBatch bounds the rows that are read, and published, at once; readBytes their payloads.
@@ -48,16 +60,16 @@ select ` + rowColumns + ` from (
 // Refill publishes a consumer's events once more, to one subscription alone. The events are those of this outbox that were
 // written before to and published at from or later. The rows do not change by it.
 //
-// A tap gets the events that it missed because the stream was trimmed, see [mesh.Gap], or events that it should see
-// once more. If an event has a failure record, the record decides; other events are handled again.
+// A tap gets the events that it missed because the stream was trimmed, see [mesh.Gap], events that it passed over, or events that
+// it should see once more. If an event has a failure record, the record decides; other events are handled again.
 //
 // The owner of the consumer gets the events that it has handled, in case their effects are lost, as when its
 // database was restored from a backup. Its handler runs for each event, also for one that had failed before it
 // succeeded; only events that an operator settled stay settled. A handler made with [Once] skips events whose inbox
 // notes still exist. An event that fails this time is failed like any other.
 //
-// When all is published, gaps of the tap within the span are closed for the consumer. After an error Refill may be
-// run again: an event published within the server's dedupe window is not published twice.
+// When all is published, the tap's gaps within the span are closed for the consumer, and so are its records of passed-over types
+// that have a handler now. After an error Refill may be run again: an event published within the server's dedupe window is not published twice.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time) (Refilled, error) {
 	return o.RefillWith(ctx, subscription, consumer, from, to, RefillOptions{})
 }
@@ -82,11 +94,20 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	}
 	tap := s.Kind == mesh.KindTap
 	inbox, run := opts.Inbox.or(o.database()), "refill"
-	if opts.ForgetNotes {
-		if tap {
-			return done, &mesh.FieldError{Field: "forgetNotes", Reason: fmt.Sprintf("is for owners, and %s is a tap: leave it out", subscription)}
+	var types taptypes.Types
+	if tap {
+		if types, err = taptypes.Current(ctx, o.floors(), subscription, o.Mesh.Now()); err != nil {
+			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
-		if err := inbox.require(ctx, "inbox", "select", "delete"); err != nil {
+		if types.Round > 0 {
+			run += strconv.Itoa(types.Round)
+		}
+	}
+	if opts.ForgetNotes {
+		if err = inbox.require(ctx, "inbox", "select", "delete"); err == nil && tap {
+			err = inbox.requireNotes(ctx, subscription)
+		}
+		if err != nil {
 			return done, err
 		}
 		run = uuid.NewString() // an event without its note must not be dropped as a duplicate of an earlier refill
@@ -101,22 +122,23 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
 		if len(batch) == 0 {
-			if tap && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
-				err = o.Mesh.Engine(sibling.Only).MarkRefilled(ctx, subscription, consumer, from, to)
+			if tap {
+				err = o.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
 			}
 			return done, err
 		}
 		seq = batch[len(batch)-1].Seq
 		for i := range batch {
 			batch[i].Source, batch[i].Sequence, batch[i].Failures = state.Source, batch[i].Seq, 0
-			if tap {
-				batch[i].Generation = 0 // its own, not the row's
-			}
 		}
-		if !tap {
-			if batch, err = o.pastSuccess(ctx, subscription, batch); err != nil {
-				return done, err
-			}
+		recorded := 0
+		if tap {
+			recorded, err = o.atTap(ctx, subscription, batch, opts)
+		} else {
+			batch, err = o.pastSuccess(ctx, subscription, batch)
+		}
+		if done.Recorded += recorded; err != nil {
+			return done, err
 		}
 		if opts.ForgetNotes {
 			n, err := inbox.forgetNotes(ctx, subscription, batch)
@@ -131,7 +153,15 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			}
 		}
 		done.Missing += len(batch) - len(events)
-		if err := o.sendTo(ctx, &s, run, &done, events...); err != nil {
+		if opts.CountIgnored && !opts.ForgetNotes {
+			n, err := inbox.countNotes(ctx, subscription, consumer, events)
+			if done.Noted += n; err != nil {
+				return done, err
+			}
+		}
+		err = o.sendTo(ctx, &s, run, &done, events...)
+		done.OutOfOrder = done.Published > 0 && s.Durable != nil && s.Durable.Ordered
+		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
 	}

@@ -16,17 +16,20 @@ import (
 )
 
 func newSubsRefill(s *settings) *cobra.Command {
-	var opts outbox.RefillOptions
+	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
-	var owner bool
+	var owner, dismiss bool
 	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription once more, from the outbox", Args: usage(cobra.ExactArgs(1)),
 		Long: `Publish a consumer's events to one subscription once more, from the outbox.
 
 The events are those that were written before --to and published at --from or later. Their rows do
 not change, and no other subscription gets them. Use it to fill a tap's gap (jetmesh subs show has
-the times), or to give a new tap the past.
+the times), to give a new tap the past, or to give a tap the events that it passed over before it
+had their handler (jetmesh doctor prints the command). An ordered subscription gets them after
+newer events: its handler can tell them apart by Delivery.Sequence.
 
 With --owner the consumer's owner gets the events that it has handled, as after a restored backup.
+
 A handler made with outbox.Once ignores those that its inbox knows. If it handled them wrongly,
 --forget-notes deletes their notes, and it runs again: once for each time that you run the command.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -44,6 +47,22 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 			if inbox != "" && !opts.ForgetNotes {
 				return usageError{errors.New("--inbox-url is for --forget-notes: give that too, or neither")}
 			}
+			if dismiss {
+				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
+					return usageError{errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id")}
+				}
+				return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+					n, err := outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
+					if err != nil {
+						return err
+					}
+					if n == 0 {
+						return fmt.Errorf("no refill of passed-over events of %s lies within these types and times: see `jetmesh doctor`", args[0])
+					}
+					fmt.Fprintf(cmd.OutOrStdout(), "dismissed: %s does not get the events that it passed over\n", args[0])
+					return nil
+				})
+			}
 			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
 				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
 					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
@@ -56,6 +75,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				done, err := op.RefillWith(ctx, args[0], consumer, since, until, opts)
 				if err == nil || done != (outbox.Refilled{}) {
 					printRefilled(cmd.OutOrStdout(), args[0], done, opts)
+					warnOfRefill(cmd.ErrOrStderr(), args[0], done)
 				}
 				if err != nil {
 					return err
@@ -79,9 +99,10 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 	flags.StringVar(&opts.AggregateType, "aggregate-type", "", "only events of this type of aggregate")
 	flags.StringVar(&opts.AggregateID, "aggregate-id", "", "only events of this aggregate")
 	flags.BoolVar(&owner, "owner", false, "also if it owns the consumer: its handler runs again for each event")
-	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "with --owner: handlers made with outbox.Once run again, too")
+	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "handlers made with outbox.Once run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
-	argument(cmd, "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
+	flags.BoolVar(&dismiss, "dismiss", false, "publish nothing, and end doctor's advice to refill passed-over events")
+	argument(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
 	return cmd
 }
 
@@ -92,6 +113,21 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 		fmt.Fprintf(w, "%d inbox notes deleted\n", done.Forgotten)
 	case opts.ForgetNotes && done.Published > 0:
 		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it by --inbox-url")
+	case done.Noted == 0 && done.Published > 0: // its inbox may be in another database
+		fmt.Fprintln(w, "a handler made with outbox.Once skips events that it has handled: see --forget-notes and --inbox-url")
+	}
+}
+
+func warnOfRefill(w io.Writer, name string, done outbox.Refilled) {
+	if done.Noted > 0 {
+		fmt.Fprintf(w, "warning: %d events have an inbox note, so their handler does not run again;\n  add --forget-notes to run it\n", done.Noted)
+	}
+	if done.Recorded > 0 {
+		fmt.Fprintf(w, "warning: %d events have a failure record with their result, so their handler does not run again;\n"+
+			"  replay those that were given up with `jetmesh dead replay`\n", done.Recorded)
+	}
+	if done.OutOfOrder {
+		fmt.Fprintf(w, "warning: %s is ordered, but gets these events after newer ones;\n  its handler can tell older from newer by Delivery.Sequence\n", name)
 	}
 }
 

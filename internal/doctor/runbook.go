@@ -23,6 +23,8 @@ func runbook(check string) string {
 		return "docs/runbook.md#failing-webhooks"
 	case "subscription.lag":
 		return "docs/runbook.md#subscription-lag"
+	case "subscription.passed_over":
+		return "docs/runbook.md#a-tap-passed-over-events"
 	case "subscription.gap":
 		return "docs/runbook.md#a-tap-missed-events"
 	default:

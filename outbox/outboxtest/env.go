@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/logtest"
 	"jetmesh/internal/natstest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -22,7 +23,7 @@ import (
 type Config struct {
 	Schema outbox.Schema // default "mesh"; another one is migrated for each test
 	// RealDelays keeps the subscriptions' Backoff and AwaitHandler. By default a failed event is retried at once, and an event
-	// without a handler fails at once.
+	// without a handler fails at once, unless a tap passes it over.
 	RealDelays bool
 }
 
@@ -101,7 +102,10 @@ func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 func (e *Env) Handle(subs ...mesh.Subscription) {
 	for _, s := range subs {
 		if !e.cfg.RealDelays {
-			s.Backoff, s.AwaitHandler = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}, time.Millisecond
+			s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+			if !e.Mesh.Engine(sibling.Only).PassesOver(s) {
+				s.AwaitHandler = time.Millisecond
+			}
 		}
 		e.unstarted = append(e.unstarted, s)
 	}

@@ -1,0 +1,130 @@
+package mesh
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/internal/kv"
+	"jetmesh/internal/roster"
+	"jetmesh/internal/taptypes"
+)
+
+// A passer decides which events a tap passes over: those of types that none of its processes has ever handled.
+type passer struct {
+	mu     sync.Mutex
+	types  taptypes.Types
+	readAt time.Time // when the read of types began
+	warned time.Time
+}
+
+// typesEvery is how often a tap that works off a backlog looks for new handlers.
+const typesEvery = time.Second
+
+// passesOver applies before defaults are filled in.
+func (s *Subscription) passesOver() bool { return s.tap && s.AwaitHandler == 0 }
+
+// PassesOver reports whether a subscription passes over the event types that it has never handled.
+func (engine) PassesOver(s Subscription) bool { return s.passesOver() }
+
+// passOver acks an event that the tap has no use for, and reports whether the message was dealt with. An event that has failed here,
+// or that an operator replays, keeps to its failure record.
+func (d *delivery) passOver(ctx context.Context) bool {
+	p := d.r.sub.passer
+	if p == nil || d.record != nil && d.record.Status != RecordStarted {
+		return false
+	}
+	if _, handled := d.r.sub.handler(&d.event); handled {
+		return false
+	}
+	switch pass, err := p.record(ctx, d); {
+	case err != nil:
+		d.finish(ctx, settled{answer: nakAfter(elsewhere)})
+	case pass:
+		d.r.meters.passed.Inc()
+		d.finish(ctx, settled{answer: message.Ack})
+	default:
+		return false
+	}
+	return true
+}
+
+// record reports whether an event may be passed over. If so, a stored span covers it.
+func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error) {
+	r, e, stored := d.r, &d.event, d.meta.Timestamp
+	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
+	if d.publishedAt().IsZero() { // a refill
+		span.Since = taptypes.Beginning
+	}
+	asked := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.types.Handles(e.Consumer, e.Type) {
+		return false, nil
+	}
+	if p.types.Covers(span) && (p.readAt.After(asked) || r.m.readSince(p.readAt, stored)) {
+		return true, nil
+	}
+	began, first := time.Now(), false
+	reading, cancel := context.WithTimeout(ctx, 2*documentTimeout)
+	defer cancel()
+	types, err := kv.Change(reading, r.m.checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
+		if first = false; t.Handles(e.Consumer, e.Type) || t.Covers(span) {
+			return false
+		}
+		if t.LearnFrom(r.m.otherProcesses(reading, stored), r.sub.Name); !t.Handles(e.Consumer, e.Type) {
+			first = t.Pass(span, r.m.Now())
+		}
+		return true
+	})
+	if err != nil {
+		if ctx.Err() == nil && time.Since(p.warned) > time.Minute {
+			p.warned = time.Now()
+			logFault(r.log, err).Str("type", e.Type).Msg("cannot record the event types that the tap passes over; their events wait")
+		}
+		return false, err
+	}
+	if first {
+		r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("the tap passes over this event type, which it has never handled")
+	}
+	p.types, p.readAt = types, began
+	return !types.Handles(e.Consumer, e.Type), nil
+}
+
+// readSince reports whether a read is recent, and has seen every handler that started before the stream stored an event.
+func (m *Mesh) readSince(read, stored time.Time) bool {
+	age := time.Since(read)
+	return age < typesEvery && m.Now().Add(-age).After(stored)
+}
+
+// otherProcesses returns the last known list if the bucket cannot be listed: an event that is passed over by mistake can be refilled.
+func (m *Mesh) otherProcesses(ctx context.Context, since time.Time) []roster.Process {
+	h := &m.handlers
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !m.readSince(h.at, since) {
+		if err := h.read(ctx, m); err != nil && ctx.Err() == nil {
+			logRare(m.log, err).Msg("cannot read the event types that other processes handle")
+		}
+	}
+	return slices.Clone(h.others)
+}
+
+// noteTypes adds a tap's handlers to its document, before the process takes events. A full bucket does not keep the tap from
+// starting: the list of processes has the handlers too.
+func (r *runner) noteTypes(ctx context.Context) error {
+	if !r.sub.tap {
+		return nil
+	}
+	routes := taptypes.Routes{}
+	for route := range r.sub.routes {
+		routes[route.consumer] = append(routes[route.consumer], route.eventType)
+	}
+	_, err := kv.Change(ctx, r.m.checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.m.Now()) })
+	if err != nil && !Unreachable(err) {
+		logRare(r.log, err).Msg("cannot store the event types that the tap handles")
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/kv"
+	"jetmesh/internal/sibling"
+	"jetmesh/internal/taptypes"
+	"jetmesh/mesh"
+)
+
+func (o Operator) floors() *kv.Bucket {
+	return kv.Open(o.Mesh.JetStream(), o.Mesh.Names.FloorsBucket())
+}
+
+// passedWithin lists the due spans that a refill covers, whichever outbox they are of.
+func passedWithin(t taptypes.Types, consumer string, from, to time.Time, types []string) []taptypes.Span {
+	return slices.DeleteFunc(t.Due(), func(s taptypes.Span) bool {
+		return s.Consumer != consumer || len(types) > 0 && !slices.Contains(types, s.Type) || s.Since.Before(from) || s.Until.After(to)
+	})
+}
+
+// closeRefilled closes the gaps and the passed-over spans that a complete refill has covered. before is the tap's document when
+// the refill began: events of a type that had no handler then were passed over again.
+func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from, to time.Time, opts RefillOptions, before taptypes.Types) error {
+	if opts.AggregateType+opts.AggregateID != "" {
+		return nil
+	}
+	if len(opts.Types) == 0 {
+		if err := o.Mesh.Engine(sibling.Only).MarkRefilled(ctx, tap, consumer, from, to); err != nil {
+			return err
+		}
+	}
+	spans := passedWithin(before, consumer, from, to, opts.Types)
+	if len(spans) == 0 {
+		return nil
+	}
+	ids, err := o.schema().Sources(ctx, o.db())
+	if err != nil {
+		return err
+	}
+	return taptypes.Close(ctx, o.floors(), tap, slices.DeleteFunc(spans, func(s taptypes.Span) bool { return s.Source != "" && !ids.Owns(s.Source) }))
+}
+
+// DismissPassed declares that a tap does not need the events that it passed over before it had a handler for them, so that jetmesh
+// doctor stops advising their refill. It applies to the events of all outboxes; without types, to all types. It returns the
+// number of records removed, one for each type and outbox, and does not use the database.
+func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from, to time.Time, types ...string) (int, error) {
+	if _, err := o.Mesh.Subscription(ctx, tap); err != nil {
+		return 0, err
+	}
+	t, err := taptypes.Current(ctx, o.floors(), tap, o.Mesh.Now())
+	if err != nil {
+		return 0, err
+	}
+	spans := passedWithin(t, consumer, from, to, types)
+	if err := taptypes.Close(ctx, o.floors(), tap, spans); err != nil {
+		return 0, err
+	}
+	return len(spans), nil
+}
+
+// atTap gives events the generation that they have at a tap, and counts those whose failure record answers in the handler's place.
+// With ForgetNotes an event that has succeeded after a failure runs again, like one without a record.
+func (o Operator) atTap(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
+	ids := make([]string, len(batch))
+	for i := range batch {
+		ids[i], batch[i].Generation = batch[i].ID, 0
+	}
+	if !opts.ForgetNotes && !opts.CountIgnored {
+		return 0, nil
+	}
+	records, err := o.Mesh.Engine(sibling.Only).Records(ctx, tap, ids)
+	if err != nil {
+		return 0, err
+	}
+	for i, r := range records {
+		switch rec := r.Record; {
+		case rec == nil, batch[i].Purged():
+		case opts.ForgetNotes && succeeded(rec):
+			batch[i].Generation = rec.Generation + 1
+		case opts.CountIgnored && (rec.Closed() || rec.Exhausted):
+			recorded++
+		}
+	}
+	return recorded, nil
+}
+
+// requireNotes refuses an inbox that the tap's handlers do not seem to use: the refill would have no effect.
+func (d Database) requireNotes(ctx context.Context, tap string) error {
+	var found bool
+	err := d.db().QueryRow(ctx, d.Schema.sql(`select exists (select from {{schema}}.inbox where subscription = $1)`), tap).Scan(&found)
+	if err != nil {
+		return fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
+	}
+	if !found {
+		return &mesh.FieldError{Field: "forgetNotes", Reason: fmt.Sprintf(
+			"finds no inbox note of %s in %s: name the database of its Once handlers (--inbox-url), or refill without --forget-notes", tap, d.name())}
+	}
+	return nil
+}
+
+const countNotes = `
+select count(*) from {{schema}}.inbox i join unnest($3::text[], $4::text[]) as u (event_type, key) using (event_type, key)
+where i.subscription = $1 and i.consumer = $2`
+
+// countNotes counts the events that a subscription's [Once] handlers will skip.
+func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
+	types, keys := make([]string, len(events)), make([]string, len(events))
+	for i := range events {
+		types[i], keys[i] = events[i].Type, inboxKey(&events[i])
+	}
+	err = d.db().QueryRow(ctx, d.Schema.sql(countNotes), subscription, consumer, types, keys).Scan(&n)
+	if err != nil && sqlState(err) != "42501" { // insufficient_privilege: a refill needs no right on the inbox
+		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
+	}
+	return n, nil
+}
