@@ -28,6 +28,7 @@ type delivery struct {
 	failure   *Failure     // what the handler came to; nil for success
 	held      *held        // msg, of an ordered subscription
 	lane      *lane        // its place there
+	permit    *permit      // of the subscription's Limit, while it holds one
 	note      string       // of the handler, see [Delivery.Note]
 	span      trace.Span   // of the handler's run; nil without tracing
 
@@ -51,12 +52,14 @@ func (d *delivery) run(handlers context.Context, w worker) (next task) {
 
 // end settles the handler's result, unless the delivery is already settled, and frees its slot.
 func (d *delivery) end(handlers context.Context, called bool, left worker) task {
+	d.releasePermit()
 	d.mu.Lock()
 	late, standing := d.over, d.standing
 	d.over = true
 	d.mu.Unlock()
 	switch {
 	case late:
+		d.r.noteHung(d, false)
 		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		fault("handled")
@@ -82,6 +85,7 @@ func (d *delivery) abandon(handlers context.Context) {
 		return
 	}
 	d.over = true
+	d.r.noteHung(d, true)
 	if d.r.giveUp(handlers) {
 		d.standing = givenUp
 	}
@@ -116,14 +120,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 	}
 	d.adapt()
 	d.attempt = d.event.LastAttempt + 1
-	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.m.decided.has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
-		return true
-	}
-	// An earlier attempt may have come to something, or an operator decided.
-	if !d.loadRecord(ctx) || d.decided(ctx) {
-		return false
-	}
-	return d.meta.NumDelivered == 1 || d.begin(ctx)
+	return d.admit(ctx)
 }
 
 // call runs the handler and turns whatever it does into a failure or none.
@@ -141,6 +138,9 @@ func (d *delivery) call(handlers context.Context) {
 	if d.held != nil && !d.r.order.mayCall(d) {
 		d.failure = Failed(CodeError, "not started: another process may be the active one") // cut off, no attempt
 		return
+	}
+	if d.permit != nil {
+		d.permit.used = true
 	}
 	ctx := d.startSpan(d.event.TraceContext(handlers))
 	defer d.ran()

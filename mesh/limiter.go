@@ -16,10 +16,10 @@ import (
 // limit spends no attempt and none of its Timeout. While a process cannot reach NATS, it starts no handler.
 type Limit struct {
 	// Concurrency is how many handlers run at once. It is exact while every process reaches NATS. The slots of a process that
-	// has been silent for AckWait go to the others, as its events do.
+	// has been silent for AckWait go to the others, as its events do. A handler that ignores its Timeout keeps its slot.
 	Concurrency int
-	// Rate is how many handlers start in the time Per (default 1 s), retries included. Starts are evenly spaced, and idle time
-	// earns no burst. A process that stalls may catch up on 100 ms worth of starts at once.
+	// Rate is how many handlers start in the time Per (default 1 s), retries included; skipped events do not count. Starts are evenly
+	// spaced, and idle time earns no burst. A process that stalls may catch up on 100 ms worth of starts at once.
 	Rate int
 	Per  time.Duration
 }
@@ -40,6 +40,11 @@ const (
 	limitHorizon = 100 * time.Millisecond // how far ahead a process reserves starts
 	limitRenewal = time.Second            // at most, between the writes of a process that runs or waits
 	limitReturn  = 5 * time.Second        // after an outage, for the other processes to reconnect and renew their slots
+
+	// A turn lasts turnRequests times as long as the exchange with NATS that began it, so that passing slots on costs a small share.
+	turnRequests = 10
+	minTurn      = 100 * time.Millisecond
+	maxTurn      = 5 * time.Second
 )
 
 func limitKey(subscription string) string { return "limit." + subscription }
@@ -57,6 +62,29 @@ type limitUser struct {
 	Seen    time.Time `json:"seen"`
 }
 
+// present reports whether a process keeps its place in the queue. A killed one soon loses it.
+func (u limitUser) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewal }
+
+// refund takes back a start that no handler used, unless a later one is reserved.
+func (s *limitState) refund(l Limit, start time.Time) bool {
+	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
+		return false
+	}
+	s.LastStart = start.Add(-l.interval())
+	return true
+}
+
+// uncontested reports whether a process may go on using its slots: no other waits, and the limit is kept.
+func (s *limitState) uncontested(l Limit, me limitUser) bool {
+	running := 0
+	for _, u := range s.Queue {
+		if running += u.Running; u.ID != me.ID && u.Waiting > 0 && u.present(me.Seen) {
+			return false
+		}
+	}
+	return running <= l.Concurrency
+}
+
 // reserve enters a process and gives it n starts, the first at the time returned. changed says whether the state must be stored.
 func (s *limitState) reserve(l Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
 	now, interval := me.Seen, l.interval()
@@ -70,7 +98,7 @@ func (s *limitState) reserve(l Limit, me limitUser, lease time.Duration) (n int,
 	}
 	running, ahead := me.Running, 0
 	for i, u := range s.Queue {
-		if running += u.Running; i < place && now.Sub(u.Seen) < 2*limitRenewal { // a killed process soon loses its turn
+		if running += u.Running; i < place && u.present(now) {
 			ahead += u.Waiting
 		}
 	}
@@ -97,39 +125,43 @@ func (s *limitState) reserve(l Limit, me limitUser, lease time.Duration) (n int,
 	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewal, lease/4)
 }
 
-// A limiter starts the handlers of a runner whose subscription has a [Limit]. Events wait for it as they do for a free slot.
+// A limiter reserves slots and starts in the shared state, for the deliveries of a runner whose subscription has a [Limit].
 type limiter struct {
-	r     *runner
-	id    string
-	wake  chan struct{}
-	slots int // 0, except while the limiter starts a handler; guarded by the runner's mutex
+	r  *runner
+	id string
+	permits
 
 	failed     bool      // the last request to NATS
 	reconnects uint64    // of the connection, at the last answer
 	returned   time.Time // when NATS first answered after an outage
 }
 
-func newLimiter(r *runner) *limiter {
-	return &limiter{r: r, id: uuid.NewString(), wake: make(chan struct{}, 1)}
+// A reservation is the result of one exchange with the shared state.
+type reservation struct {
+	n           int       // starts
+	first       time.Time // of those, by the server's clock
+	asked       time.Time
+	uncontested bool
 }
 
-// slotsLocked is how many slots may be busy now. It tells the limiter that an event has come or a handler has ended.
-func (r *runner) slotsLocked() int {
-	if r.limiter == nil {
-		return r.sub.Concurrency
-	}
-	if r.limiter.slots == 0 {
-		trySend(r.limiter.wake, struct{}{})
-	}
-	return r.limiter.slots
+func newLimiter(r *runner) *limiter {
+	l := &limiter{r: r, id: uuid.NewString()}
+	l.wake = make(chan struct{}, 1)
+	l.linger = time.AfterFunc(maxWait, func() { trySend(l.wake, struct{}{}) })
+	l.linger.Stop()
+	return l
 }
 
 // run polls while events wait, since a handler's NATS user may not watch the bucket. An idle runner asks nothing.
-func (l *limiter) run(ctx, handlers context.Context) {
+func (l *limiter) run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		l.reserve(ctx, l.demand()) // if this fails, the slots are free after AckWait
+		l.mu.Lock()
+		l.turn = time.Time{}
+		l.mu.Unlock()
+		me, unused := l.demand()
+		l.reserve(ctx, me, unused) // if this fails, the slots are free after AckWait
 	}()
 	var again <-chan time.Time
 	for served := time.Now(); ; {
@@ -139,13 +171,16 @@ func (l *limiter) run(ctx, handlers context.Context) {
 		case <-l.wake:
 		case <-again:
 		}
-		me, asked := l.demand(), time.Now()
-		n, first, err := l.reserve(ctx, me)
+		me, unused := l.demand()
+		got, err := l.reserve(ctx, me, unused)
+		if err == nil {
+			l.start(got)
+		}
 		switch {
 		case err != nil && !errors.Is(err, ErrConflict) && ctx.Err() == nil:
 			logFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
 			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
-		case err == nil && n > 0 && l.start(handlers, n, first, asked):
+		case err == nil && got.n > 0:
 			served, again = time.Now(), time.After(0)
 		case err != nil || me.Waiting > 0:
 			again = time.After(min(5*time.Millisecond+time.Since(served)/8, limitHorizon))
@@ -157,36 +192,23 @@ func (l *limiter) run(ctx, handlers context.Context) {
 	}
 }
 
-func (l *limiter) demand() limitUser {
-	r := l.r
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	me := limitUser{ID: l.id, Running: r.busy + r.abandoned}
-	// A start that is reserved and cannot be used still counts against the rate.
-	if !r.stopped && (r.order == nil || r.order.takeover == nil && r.order.liveLocked()) {
-		me.Waiting = len(r.waiting)
-	}
-	if !r.stopped && r.suspect == nil && len(r.suspects) > 0 {
-		me.Waiting++ // suspects run one at a time
-	}
-	me.Waiting = max(min(me.Waiting, r.sub.Concurrency-r.busy), 0)
-	return me
-}
-
 // reserve may be repeated after a write of unknown outcome: a process states its totals.
-func (l *limiter) reserve(ctx context.Context, me limitUser) (n int, first time.Time, err error) {
+func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (reservation, error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	_, err = kv.Change(ctx, l.r.m.checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
+	_, err := kv.Change(ctx, l.r.m.checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.m.Now()
 		if !l.justReturned() {
-			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > l.r.sub.AckWait })
+			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
 		}
-		n, first, changed = s.reserve(l.r.sub.Limit, me, l.r.sub.AckWait)
-		return changed
+		refunded := s.refund(limit, unused)
+		got.n, got.first, changed = s.reserve(limit, me, lease)
+		got.uncontested = s.uncontested(limit, me)
+		return changed || refunded
 	})
 	l.failed = err != nil && !errors.Is(err, ErrConflict)
-	return n, first, err
+	return got, err
 }
 
 // justReturned is called when NATS has answered, and reports whether an outage has only just ended. No process could renew its slots
@@ -198,18 +220,27 @@ func (l *limiter) justReturned() bool {
 	return time.Since(l.returned) < limitReturn
 }
 
-// start starts n handlers, each at its time, and reports whether it could. It drops a reservation that may be about to expire.
-func (l *limiter) start(handlers context.Context, n int, first, asked time.Time) bool {
-	r, started := l.r, true
-	for i := 0; i < n && started; i++ {
-		time.Sleep(min(first.Add(time.Duration(i)*r.sub.Limit.interval()).Sub(r.m.Now()), limitHorizon))
-		r.mu.Lock()
-		if started = r.busy < r.sub.Concurrency && time.Since(asked) < r.sub.AckWait/2; started {
-			l.slots = r.busy + 1
-			r.startLocked(handlers)
-			started, l.slots = r.busy >= l.slots, 0
-		}
-		r.mu.Unlock()
+// start grants the reserved starts, each at its time, and begins or extends the process's turn. It drops a reservation that may be
+// about to expire. Under a rate there are no turns, since every start needs a reservation.
+func (l *limiter) start(got reservation) {
+	interval, expires := l.r.sub.Limit.interval(), got.asked.Add(l.r.sub.AckWait/2)
+	if interval == 0 && (got.n > 0 || got.uncontested) {
+		turn := min(max(turnRequests*time.Since(got.asked), minTurn), maxTurn)
+		l.mu.Lock()
+		l.turn = minTime(time.Now().Add(turn), expires)
+		l.reuseLocked()
+		l.mu.Unlock()
 	}
-	return started
+	for i := range got.n {
+		at := got.first.Add(time.Duration(i) * interval)
+		time.Sleep(min(at.Sub(l.r.m.Now()), limitHorizon))
+		l.mu.Lock()
+		if len(l.waiting) > 0 && time.Now().Before(expires) {
+			l.slots++
+			l.grantLocked(at)
+		} else {
+			l.unused = at
+		}
+		l.mu.Unlock()
+	}
 }

@@ -34,24 +34,39 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 	}
 }
 
-func TestWaitingSuspectStartsOnlyWhenTheLimitAllows(t *testing.T) {
+func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 	t.Parallel()
-	first, next := new(delivery), new(delivery)
-	r := &runner{m: new(Mesh), suspect: first, suspects: []waitingSuspect{{next, make(chan struct{})}, {new(delivery), make(chan struct{})}}}
-	r.sub = &Subscription{Concurrency: 4}
-	r.limiter = newLimiter(r)
-	if me := r.limiter.demand(); me.Running != 0 || me.Waiting != 0 {
-		t.Errorf("suspects that cannot run use the limit: %+v", me)
+	var state limitState
+	limit, now := Limit{Rate: 1, Per: time.Hour}, time.Now()
+	reserve := func(at time.Time) (int, time.Time) {
+		n, first, _ := state.reserve(limit, limitUser{ID: "a", Waiting: 1, Seen: at}, time.Minute)
+		return n, first
 	}
-	r.forget(first)
-	if r.suspect != nil {
-		t.Fatal("a suspect started without the limiter")
+	_, first := reserve(now)
+	state.refund(limit, first)
+	if n, _ := reserve(now.Add(time.Second)); n != 1 {
+		t.Error("the refunded start was not given out again")
 	}
-	if me := r.limiter.demand(); me.Waiting != 1 || len(r.limiter.wake) != 1 {
-		t.Errorf("the limiter was not asked for one start: %+v", me)
+	state.refund(limit, first)
+	if n, _ := reserve(now.Add(2 * time.Second)); n != 0 {
+		t.Error("a start was refunded twice")
 	}
-	r.limiter.slots = 1
-	if r.startLocked(t.Context()); r.suspect != next || r.busy != 1 {
-		t.Error("the next suspect did not take the limiter's slot")
+}
+
+// A process that was taken for dead returns with its handlers, while another has its slots.
+func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	me := limitUser{ID: "a", Running: 2, Waiting: 3, Seen: now}
+	for other, want := range map[limitUser]bool{
+		{Running: 1, Seen: now}:                   true,
+		{Running: 2, Seen: now}:                   false,
+		{Waiting: 1, Seen: now}:                   false,
+		{Waiting: 1, Seen: now.Add(-time.Minute)}: true,
+	} {
+		state := limitState{Queue: []limitUser{me, other}}
+		if got := state.uncontested(Limit{Concurrency: 3}, me); got != want {
+			t.Errorf("beside %+v: %t", other, got)
+		}
 	}
 }

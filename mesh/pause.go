@@ -16,8 +16,8 @@ const MaxPause = 366 * 24 * time.Hour
 
 // PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across their
 // restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's bound.
-// Events already delivered finish, and those that fail are retried after the pause (of an ordered
-// subscription, while its active process holds it). A new pause replaces the current one.
+// Running handlers finish. Within two seconds no process starts another, not even for an event that it has already fetched, and an
+// ordered subscription keeps its order. A new pause replaces the current one.
 //
 // The pause is kept in the checkpoint, and the durable follows it even after being recreated, or paused or resumed by another
 // client: the admin API sees to that. The error is [ErrNoSubscription] where no durable is there to pause.

@@ -104,6 +104,9 @@ func (r *runner) roomLocked() int {
 	if r.order != nil && r.order.takeover != nil {
 		return r.windowLocked() // no handler starts, and makes room, before the missing messages are here
 	}
+	if r.gate.paused.Load() {
+		return r.windowLocked() // an open request brings nothing, but notices the resume, or the loss of the durable
+	}
 	return r.windowLocked() - r.busy - r.storing - len(r.waiting)
 }
 

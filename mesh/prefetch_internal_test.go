@@ -44,7 +44,7 @@ func TestSlowHandlersThatEndTogetherDoNotLookFast(t *testing.T) {
 
 // Handlers that were fast and have become slow are given no more than slow ones.
 func TestSlowHandlersAreGivenNoMoreThanTheyNeed(t *testing.T) {
-	r := &runner{sub: &Subscription{Concurrency: 100}, freed: make(chan struct{}, 1)}
+	r := &runner{sub: &Subscription{Concurrency: 100}, gate: new(pauseGate), freed: make(chan struct{}, 1)}
 	r.prefetch = prefetch{handled: 1, resized: time.Now().Add(-time.Hour), recent: 800, more: 700}
 	if room := r.awaitPrefetch(t.Context()); room != 200 {
 		t.Errorf("%d messages are asked for, want 200", room)

@@ -42,23 +42,30 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 		})
 	}
 	key := roster.KeyPrefix + KeyToken(m.cfg.Instance)
-	tick := time.NewTicker(roster.Every)
+	tick := time.NewTicker(hungLook)
 	defer tick.Stop()
 	deployed := time.NewTimer(roster.Deploying + roster.Every)
 	defer deployed.Stop()
+	var written time.Time
 	for shown := false; ; {
-		p.SeenAt = m.Now().UTC()
-		err := errNotForProcesses
-		if shown = shown || !m.checkpoints.halfFull(ctx); shown {
-			err = m.checkpoints.Set(ctx, key, p)
+		hung, every := m.hungHandlers(), roster.Every
+		if len(hung) > 0 {
+			every = roster.HungEvery
 		}
-		if err != nil && ctx.Err() == nil {
-			m.log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
+		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) {
+			p.SeenAt, p.Hung, written = m.Now().UTC(), hung, time.Now()
+			err := errNotForProcesses
+			if shown = shown || !m.checkpoints.halfFull(ctx); shown {
+				err = m.checkpoints.Set(ctx, key, p)
+			}
+			if err != nil && ctx.Err() == nil {
+				m.log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
+			}
 		}
 		select {
 		case <-tick.C:
 		case <-stopping:
-			p.Stopping, stopping = true, nil
+			p.Stopping, stopping, written = true, nil, time.Time{}
 		case <-deployed.C:
 			m.warnOfClashes(ctx, p)
 			deployed.Reset(24 * time.Hour)

@@ -123,6 +123,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 	switch {
 	case msg.Reply != "": // an event may have a header named Status, too
 		p.r.taken.Add(1)
+		p.r.gate.notPaused()
 		p.r.take(handlers, msg)
 		if p.due.Add(-1) == 0 {
 			trySend(p.filled, struct{}{})

@@ -93,6 +93,10 @@ func (d *delivery) begin(ctx context.Context) bool {
 		if rec.Starts >= crashSuspect && !d.awaitTurn(ctx) {
 			return false
 		}
+		if !d.awaitLimit(ctx) {
+			return false
+		}
+		rec = d.base()
 		rec.Starts++
 		switch d.put(ctx, rec) {
 		case putNever:
@@ -109,6 +113,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 			d.finish(ctx, settled{answer: nakAfter(delay)})
 			return false
 		}
+		d.releasePermit() // a suspect must not wait for its turn with one
 		if !d.loadRecord(ctx) || d.decided(ctx) {
 			return false
 		}

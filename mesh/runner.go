@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 )
 
 // abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.
@@ -27,6 +28,7 @@ type runner struct {
 	failedIDs failedIDs
 	order     *order   // nil unless the subscription is ordered
 	limiter   *limiter // nil unless it has a Limit
+	gate      *pauseGate
 	meters    subscriptionMeters
 
 	running  sync.WaitGroup  // what was started and is not settled
@@ -45,10 +47,11 @@ type runner struct {
 	busy      int         // slots that are taken, of Concurrency
 	storing   int         // deliveries that have left their slot and store their record
 	workers   workers
-	abandoned int              // handlers that ignored their timeout and still run, without a slot
-	stream    time.Time        // when the stream was created that the durable is bound in
-	suspect   *delivery        // the one that may kill this process
-	suspects  []waitingSuspect // wait for their turn, without a slot
+	abandoned int                    // handlers that ignored their timeout and still run, without a slot
+	hung      map[*delivery]struct{} // those, and the ones that keep their slot
+	stream    time.Time              // when the stream was created that the durable is bound in
+	suspect   *delivery              // the one that may kill this process
+	suspects  []waitingSuspect       // wait for their turn, without a slot
 	stopped   bool
 	lastBeat  time.Time
 	lapses    uint64 // times that lastBeat lay further back than AckWait
@@ -63,7 +66,9 @@ func newRunner(m *Mesh, sub *Subscription) *runner {
 		outdated: make(chan struct{}, 1),
 		lastBeat: time.Now(),
 		meters:   m.meters.of(sub),
+		hung:     map[*delivery]struct{}{},
 	}
+	r.gate = newPauseGate(r)
 	if sub.Limit != (Limit{}) {
 		r.limiter = newLimiter(r)
 	}
@@ -77,18 +82,19 @@ func newRunner(m *Mesh, sub *Subscription) *runner {
 // run takes messages until ctx ends and returns when every handler did, or DrainTimeout
 // after that.
 func (r *runner) run(ctx context.Context) {
-	handlers, cutOff := context.WithCancel(context.WithoutCancel(ctx))
+	handlers, cutOff := context.WithCancel(sibling.WithPaused(context.WithoutCancel(ctx), r.gate.closed))
 	defer cutOff()
 	r.stopping = ctx.Done()
 	watching, stopWatching := context.WithCancel(handlers)
 	var watch sync.WaitGroup
 	watch.Go(func() { r.heartbeat(watching, handlers) })
 	watch.Go(func() { r.supervise(watching) })
+	watch.Go(func() { r.gate.run(watching, handlers) })
 	if r.order != nil {
 		watch.Go(func() { r.order.keep(watching, handlers) })
 	}
 	if r.limiter != nil {
-		watch.Go(func() { r.limiter.run(watching, handlers) })
+		watch.Go(func() { r.limiter.run(watching) })
 	}
 	defer watch.Wait()
 	defer stopWatching()

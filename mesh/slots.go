@@ -59,7 +59,7 @@ func (r *runner) startLocked(handlers context.Context) {
 // fillSlotsLocked turns waiting deliveries into tasks. The caller sees to a worker.
 func (r *runner) fillSlotsLocked(handlers context.Context) {
 	r.nextSuspectLocked()
-	for r.busy < r.slotsLocked() && !r.stopped && len(r.waiting) > 0 {
+	for len(r.waiting) > 0 && r.hasSlotLocked() {
 		if r.order != nil && (r.order.takeover != nil || !r.order.liveLocked()) {
 			return
 		}
@@ -73,6 +73,11 @@ func (r *runner) fillSlotsLocked(handlers context.Context) {
 		r.running.Add(1)
 		r.workers.tasks = append(r.workers.tasks, t)
 	}
+}
+
+// hasSlotLocked reports whether a delivery that waits may take a slot now.
+func (r *runner) hasSlotLocked() bool {
+	return r.busy < r.sub.Concurrency && !r.stopped && r.gate.open()
 }
 
 // leaveSlot frees the slot of a delivery whose handler has returned, while its record is stored. The message still counts as taken,

@@ -53,9 +53,9 @@ func (d *delivery) awaitTurn(handlers context.Context) bool {
 	return false
 }
 
-// nextSuspectLocked starts the first waiting suspect, if none runs and a slot is free. Under a [Limit], only the limiter frees one.
+// nextSuspectLocked starts the first waiting suspect, if none runs and a slot is free.
 func (r *runner) nextSuspectLocked() {
-	if len(r.suspects) == 0 || r.suspect != nil || r.stopped || r.busy >= r.slotsLocked() {
+	if len(r.suspects) == 0 || r.suspect != nil || !r.hasSlotLocked() {
 		return
 	}
 	w := r.suspects[0]

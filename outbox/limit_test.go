@@ -148,6 +148,7 @@ func TestLimitHoldsThroughAnOutageOfNATS(t *testing.T) {
 	writePartnerEvents(e, 6)
 	meshtest.Await(t, "the first handler", func() bool { return calls.Load() > 0 })
 	server.Kill()
+	meshtest.Await(t, "the process to notice", func() bool { return !e.NC.IsConnected() })
 	away.Store(true)
 	release()
 	time.Sleep(s.AckWait + time.Second) // the outage

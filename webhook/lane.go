@@ -11,6 +11,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 	"golang.org/x/time/rate"
 
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -125,6 +126,9 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 		return nil, ctx.Err()
 	} else if err != nil { // the handler's time would be over before its turn comes
 		return nil, putOff(l.turn(), CodeBusy, "endpoint %s is at its rate limit", l.key)
+	}
+	if sibling.Paused(ctx) { // the waits above, or those of the handler, may have outlasted the start of a pause
+		return nil, putOff(leastPutOff, CodeUnavailable, "subscription %s is paused, or NATS does not answer", l.subscription)
 	}
 	a, err := l.breaker.Execute(func() (*Attempt, error) {
 		a := send()

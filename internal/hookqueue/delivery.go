@@ -43,6 +43,7 @@ func (d *delivery) run(taking, ctx context.Context) sibling.QueueResult {
 		_, wait := d.r.standing(d.Queue)
 		return wait <= 0 && taking.Err() == nil
 	}
+	ctx = sibling.WithPaused(ctx, func(context.Context) bool { return d.r.isPaused(d.Queue) })
 	result, err := d.r.m.Engine(sibling.Only).HandleQueued(ctx, &d.Queued, d.Event, d.handler.Handle, d.handler.Backoff)
 	if err != nil {
 		d.r.failed(err)

@@ -250,3 +250,9 @@ func (r *Runner) standing(name string) (last uint64, wait time.Duration) {
 	}
 	return r.last[name], wait
 }
+
+func (r *Runner) isPaused(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.paused[name].After(r.m.Now())
+}

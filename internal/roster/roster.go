@@ -26,6 +26,7 @@ type Process struct {
 	SeenAt        time.Time    `json:"seenAt"`
 	Stopping      bool         `json:"stopping,omitempty"` // it takes no more events, and waits for its handlers
 	Subscriptions []Subscribed `json:"subscriptions"`
+	Hung          []Hung       `json:"hung,omitempty"`
 }
 
 // Subscribed is a subscription of a [Process].

@@ -1,0 +1,153 @@
+package mesh_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+)
+
+// pauseBound is the time within which a pause reaches every process.
+const pauseBound = 2 * time.Second
+
+func (e *env) pause(subscription string, d time.Duration) {
+	e.t.Helper()
+	if _, err := e.mesh(mesh.Config{}).PauseSubscription(e.t.Context(), subscription, time.Now().Add(d)); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+func (e *env) resume(subscription string) {
+	e.t.Helper()
+	if _, err := e.mesh(mesh.Config{}).ResumeSubscription(e.t.Context(), subscription); err != nil {
+		e.t.Fatal(err)
+	}
+}
+
+// In each case one handler runs when the pause begins, and the process holds the other events. It has the first release's permissions.
+//
+//test:race
+func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
+	t.Parallel()
+	for reason, c := range map[string]struct {
+		events int
+		set    func(*mesh.Subscription)
+	}{
+		"prefetch":  {2, func(s *mesh.Subscription) { s.Concurrency = 1 }},
+		"followers": {40, func(s *mesh.Subscription) { s.Ordered = true }},
+		"retry":     {3, func(s *mesh.Subscription) { s.Ordered, s.MaxRetries = true, 2 }},
+		"limit":     {6, func(s *mesh.Subscription) { s.Limit.Concurrency, s.Concurrency = 1, 4 }},
+		"suspects":  {4, func(*mesh.Subscription) {}},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			roles := meshtest.StartFirstReleaseRoles(t)
+			as := func(role mesh.Role) func(...nats.Option) (*nats.Conn, error) {
+				return func(opts ...nats.Option) (*nats.Conn, error) { return mesh.Connect(roles.URL(role), opts...) }
+			}
+			admin := &env{t: t, connect: as(mesh.RoleAdmin)}
+			if err := admin.mesh(mesh.Config{}).ApplyTopology(t.Context(), small); err != nil {
+				t.Fatal(err)
+			}
+			e := &env{t: t, connect: as(mesh.RoleHandler)}
+			m := e.mesh(mesh.Config{})
+			e.Names, e.js = m.Names, m.JetStream()
+			relay := &env{t: t, Names: m.Names, connect: as(mesh.RoleRelay)}
+			relay.js = relay.mesh(mesh.Config{}).JetStream()
+
+			g, r := newGate(), newRuns()
+			sub := withoutAckWait(orders(r.around(func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+				if err := g.handle(ctx, d); err != nil || reason != "retry" || d.Attempt > 1 {
+					return err
+				}
+				return errBoom
+			})))
+			c.set(&sub)
+			e.bind(sub)
+			events := relay.publishMany(c.events, "orders")
+			if reason == "suspects" {
+				for _, ev := range events {
+					e.putRecord(mesh.Record{Subscription: "orders", EventID: ev.ID, Status: mesh.RecordStarted, Starts: 2})
+				}
+				e.takeAndHandBack("orders", c.events)
+			}
+			e.handleOn(m, sub)
+			receive(t, "the first handler", g.started)
+			await(t, "the process to hold all events", func() bool { return m.Taken() >= c.events })
+
+			admin.pause("orders", time.Hour)
+			time.Sleep(pauseBound)
+			close(g.open)
+			await(t, "the process to notice the pause", func() bool { return m.SawPause() || len(g.started) > 0 })
+			time.Sleep(4 * soon)
+			if n := len(g.started); n > 0 {
+				t.Fatalf("%d handlers started during the pause", n)
+			}
+
+			admin.resume("orders")
+			e.awaitSettled("orders", uint64(c.events))
+			if got := r.of("O-1"); len(got) != c.events || sub.Ordered && !slices.Equal(got, ids(events)) {
+				t.Errorf("handled %v of %v", got, ids(events))
+			}
+			for len(g.started) > 0 {
+				if d := <-g.started; d.Attempt > 1 && reason != "retry" {
+					t.Errorf("the pause cost an attempt: %+v", d)
+				}
+			}
+			if denied := roles.Denied(); len(denied) > 0 {
+				t.Errorf("denied: %v", denied)
+			}
+		})
+	}
+}
+
+// The checkpoint keeps the pause, which then ends by itself.
+func TestHeldEventsWaitOutAPauseWhoseDurableIsLost(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	g := newGate()
+	sub := withoutAckWait(orders(g.handle))
+	sub.Concurrency = 1
+	e.publishMany(5, "orders")
+	p := e.handle(sub)
+	receive(t, "the first handler", g.started)
+	await(t, "an event to be fetched ahead", func() bool { return p.Taken() == 2 })
+	e.pause("orders", time.Hour)
+	if err := e.js.DeleteConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(pauseBound)
+	close(g.open)
+	await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && p.SawPause() })
+	if n := len(g.started); n > 0 {
+		t.Fatalf("%d handlers started during the pause", n)
+	}
+	e.pause("orders", time.Second)
+	e.awaitSettled("orders", 5)
+}
+
+func TestIdleSubscriptionsDoNotAskWhetherTheyArePaused(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	var subs []mesh.Subscription
+	for i := range 10 {
+		subs = append(subs, mesh.OnRaw(fmt.Sprint("c", i), ordered, nothing))
+	}
+	e.handleOn(e.mesh(mesh.Config{CheckpointInterval: time.Hour}), subs...)
+	for _, s := range subs {
+		e.awaitSettled(s.Name, e.publish(e.event(s.Name)))
+	}
+	requests, err := e.js.Conn().SubscribeSync("$JS.API.CONSUMER.INFO." + e.EventsStream() + ".*")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if msg, err := requests.NextMsg(pauseBound); err == nil {
+		t.Errorf("an idle process sent %s", msg.Subject)
+	}
+}
