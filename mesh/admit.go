@@ -3,7 +3,7 @@ package mesh
 import "context"
 
 // admit is the only way to a handler. The event must be due, its subscription's [Limit] must allow the start, and the subscription must
-// not be paused. The pause comes last, since the other steps may take any time. If admit reports false, the message was dealt with.
+// not be paused. Every wait belongs before the check of the pause. If admit reports false, the message was dealt with.
 func (d *delivery) admit(ctx context.Context) bool {
 	if !d.due(ctx) {
 		return false

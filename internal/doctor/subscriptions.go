@@ -102,6 +102,15 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	case d.Lag() > e.Lag:
 		f = f.level(Warning, more)
 	}
+	if d.Paused {
+		f.Found += "; paused until " + d.PausedUntil.UTC().Format(time.RFC3339)
+		if d.Lag() > 0 && f.Level == OK {
+			f.Level = Warning
+		}
+		if f.Level != OK {
+			f = f.level(f.Level, "to end the pause sooner, run `jetmesh subs resume %s`", s.Name)
+		}
+	}
 	if served {
 		return f
 	}
