@@ -11,6 +11,7 @@ import (
 
 // Settle runs the relay and the handlers until every event is dispatched, skipped or given up, also at taps, and also the events
 // that handlers write. Events for a consumer without a subscription stay pending: they are another service's.
+// Scheduled events count once they are due, see [Env.Advance], unless another event has taken their key.
 //
 // After Env.Timeout it fails the test and lists the events.
 func (e *Env) Settle() {
@@ -23,6 +24,7 @@ func (e *Env) Settle() {
 		e.relaying = true
 	}
 	e.await(e.unsettled)
+	e.logTaken()
 }
 
 func (e *Env) startHandlers() {
@@ -45,8 +47,10 @@ func (e *Env) startHandlers() {
 	})
 }
 
+// countEvents reads both tables in one snapshot, so it cannot miss an event that the relay is moving.
 const countEvents = `
-select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null))
+select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)),
+	(select count(*) from ` + dueEvents + ` where not taken)
 from {{schema}}.outbox`
 
 // unsettled says what is still under way, "" if nothing is. It reads the table before and after the stream, because a tap may
@@ -56,11 +60,14 @@ func (e *Env) unsettled() string {
 	for _, d := range e.durables() {
 		consumers = append(consumers, d.Consumers...)
 	}
-	count := func() (all, open int) {
-		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers).Scan(&all, &open))
-		return all, open
+	count := func() (all, open, due int) {
+		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers).Scan(&all, &open, &due))
+		return all, open, due
 	}
-	before, open := count()
+	before, open, due := count()
+	if due > 0 {
+		return fmt.Sprintf("%d scheduled events are due but not in the outbox: end any transaction that has written their keys or changed them", due)
+	}
 	if open > 0 {
 		return fmt.Sprintf("%d of %d events are not settled", open, before)
 	}
@@ -69,7 +76,7 @@ func (e *Env) unsettled() string {
 			return fmt.Sprintf("subscription %s has not finished %d of its messages", d.Subscription, d.Lag())
 		}
 	}
-	if after, open := count(); after != before || open > 0 {
+	if after, open, due := count(); after != before || open+due > 0 {
 		return "events are still being written"
 	}
 	return ""
