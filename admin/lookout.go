@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/overdue"
 	"jetmesh/internal/roster"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -46,6 +47,7 @@ type sight struct {
 	waiting  []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	dead     saga.Page                // sagas
 	failures []outbox.FailureGroup    // of this outbox
+	overdue  []overdue.Group          // scheduled events
 
 	subscriptions []mesh.SubscriptionState
 	processes     []roster.Process
@@ -187,6 +189,10 @@ func (s *service) postgresQuestions(seen *sight) []question {
 		},
 		func(ctx context.Context) (err error) {
 			seen.failures, _, err = s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{})
+			return err
+		},
+		func(ctx context.Context) (err error) {
+			seen.overdue, err = s.overdueEvents(ctx)
 			return err
 		},
 		func(ctx context.Context) (err error) {

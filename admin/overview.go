@@ -109,9 +109,10 @@ func (s *service) relayCauses(o *client.Overview, seen *sight) {
 	}
 }
 
-// eventCauses are the failure groups of events that fail now. Events that only wait for an endpoint are reported once, under the
-// endpoint.
+// eventCauses are overdue scheduled events, and the failure groups of events that fail now. Events that only wait for an endpoint
+// are reported once, under the endpoint.
 func (s *service) eventCauses(o *client.Overview, seen *sight) {
+	o.Causes = append(o.Causes, overdueCauses(seen.overdue)...)
 	groups, _ := s.recordGroups(mesh.RecordFilter{Status: mesh.RecordFailed}, seen.own)
 	away := map[string]bool{}
 	for i := range seen.endpoints {

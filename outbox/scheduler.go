@@ -42,8 +42,10 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 	}
 }
 
+// anyDue tells whether the queue has a due event, and whether a blocked event is to be tried again.
 const anyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
-	(select blocked_by from {{schema}}.scheduled where blocked_by is not null order by blocked_by limit 1) is not null`
+	exists (select from unnest(array['key', 'transaction']) reason
+		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now())`
 
 // requeueBlocked takes a portion for each reason: many taken keys must not delay an event whose transaction has ended.
 const requeueBlocked = `

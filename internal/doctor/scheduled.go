@@ -2,22 +2,37 @@ package doctor
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/overdue"
 )
 
-// checkScheduled reads one index entry, and reports only an overdue event. A relay of the first release ignores scheduled events
-// without a log line.
+var overdueAdvice = map[string]string{
+	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a key of its own",
+	overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
+	overdue.NotMoved: "run a relay of this release, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
+}
+
+// checkScheduled reports only overdue events. A relay of the first release ignores scheduled events without a log line.
 var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *examination) ([]Finding, error) {
-	var overdue float64
-	err := e.read(ctx, func(tx pgx.Tx) error {
-		return tx.QueryRow(ctx, e.Schema.SQL(`select coalesce(extract(epoch from now() - min(not_before)), 0)::float8 from {{schema}}.scheduled`)).Scan(&overdue)
+	var groups []overdue.Group
+	err := e.read(ctx, func(tx pgx.Tx) (err error) {
+		groups, err = overdue.Find(ctx, tx, e.Schema)
+		return err
 	})
-	late := time.Duration(overdue * float64(time.Second))
-	if err != nil || late < time.Minute {
+	if err != nil || len(groups) == 0 {
 		return nil, err
 	}
-	return []Finding{ok("a scheduled event has been due for %s", age(late)).fact("overdueSeconds", seconds(late)).
-		level(Warning, "run a relay of this release, and see its log: its database user needs insert on table outbox")}, nil
+	var found, advice, ids []string
+	var late time.Duration
+	for _, g := range groups {
+		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), age(g.Late), g.Why()))
+		advice, ids, late = append(advice, overdueAdvice[g.Reason]), append(ids, g.ID), max(late, g.Late)
+	}
+	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
+		level(Warning, "%s", strings.Join(advice, "; "))}, nil
 }}

@@ -1,0 +1,92 @@
+// Package overdue finds the scheduled events that are due but not in the outbox, for doctor and the overview.
+package overdue
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox"
+)
+
+// Reasons why a due event waits. They are the errorCode of a cause in the overview.
+const (
+	KeyTaken = "scheduled_key_taken" // an event for another consumer or of another type has its key or id
+	KeyHeld  = "scheduled_key_held"  // an open transaction has written its key or id
+	NotMoved = "scheduled_not_moved" // no relay has got to it
+)
+
+// A Group is the overdue events with one reason.
+type Group struct {
+	Reason string
+	Count  int
+	More   bool // counting stopped early
+
+	// The earliest of the counted events:
+	ID, Consumer, Type string
+	Due                time.Time
+	Late               time.Duration // by the database's clock
+	// For KeyTaken, the event that has its key:
+	HolderID, HolderConsumer, HolderType string
+}
+
+const maxCounted = 1000
+
+// find reads at most $1 events of each kind. A taken key stays taken for days, so it counts at once, the others after a minute.
+const find = `
+with due as (
+	select b.*, count(*) over (partition by blocked_by) as counted from unnest(array['key', 'transaction']) reason, lateral (
+		select id, idempotency_key, consumer, event_type, not_before, write_order, blocked_by from {{schema}}.scheduled
+		where blocked_by = reason and not_before <= now() order by retry_at, write_order limit $1) b
+	union all
+	select *, count(*) over () from (
+		select id, idempotency_key, consumer, event_type, not_before, write_order, blocked_by from {{schema}}.scheduled
+		where retry_at is null and blocked_by is null and not_before <= now() order by not_before, write_order limit $1) q
+),
+explained as (
+	select due.*, holder.*, case when holder_id is not null then '` + KeyTaken + `'
+		when not_before > now() - interval '1 minute' then null
+		when blocked_by = 'transaction' then '` + KeyHeld + `'
+		when blocked_by is null then '` + NotMoved + `' end as reason
+	from due left join lateral (
+		select o.id, o.consumer, o.event_type from {{schema}}.outbox o
+		where (o.id = due.id or o.idempotency_key = due.idempotency_key) and (o.consumer, o.event_type) <> (due.consumer, due.event_type)
+		limit 1) holder (holder_id, holder_consumer, holder_type) on true
+)
+select distinct on (reason) reason, count(*) over same, max(counted) over same = $1, id::text, consumer, event_type, not_before,
+	(extract(epoch from now() - not_before) * 1e9)::bigint, coalesce(holder_id::text, ''), coalesce(holder_consumer, ''), coalesce(holder_type, '')
+from explained where reason is not null window same as (partition by reason) order by reason, not_before, write_order`
+
+// Find returns one group for each reason that applies. The transaction should have enable_seqscan off.
+func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error) {
+	rows, _ := tx.Query(ctx, schema.SQL(find), maxCounted) // CollectRows returns the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
+		err = row.Scan(&g.Reason, &g.Count, &g.More, &g.ID, &g.Consumer, &g.Type, &g.Due, (*int64)(&g.Late), &g.HolderID, &g.HolderConsumer, &g.HolderType)
+		return g, err
+	})
+}
+
+// Subject names the group's earliest event.
+func (g Group) Subject() string {
+	return fmt.Sprintf("scheduled event %s (%s for %s)", g.ID, g.Type, g.Consumer)
+}
+
+// Why gives the reason as a clause, with the number of events if there are several.
+func (g Group) Why() string {
+	why := "no relay has moved it to the outbox"
+	switch g.Reason {
+	case KeyTaken:
+		why = fmt.Sprintf("its key belongs to event %s (%s for %s)", g.HolderID, g.HolderType, g.HolderConsumer)
+	case KeyHeld:
+		why = "an open transaction has written its key"
+	}
+	switch {
+	case g.Count == 1:
+		return why
+	case g.More:
+		return fmt.Sprintf("%s; at least %d events wait like this", why, g.Count)
+	}
+	return fmt.Sprintf("%s; %d events wait like this", why, g.Count)
+}
