@@ -19,7 +19,6 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/console"
-	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
@@ -292,7 +291,7 @@ func (a *Admin) app() *fiber.App {
 		Immutable: true, CaseSensitive: true, StrictRouting: true, DisableStartupMessage: true,
 		ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
 		BodyLimit: a.maxBody, ReadBufferSize: 16 << 10, Concurrency: a.cfg.MaxConns,
-		ErrorHandler: a.answerError, JSONEncoder: rawjson.Marshal,
+		ErrorHandler: a.answerError, JSONEncoder: encodeResponse,
 	})
 	app.Use([]string{"/metrics", "/livez", "/readyz", "/openapi.json"}, a.onlyKnownHosts)
 	a.health.Mount(app)

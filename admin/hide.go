@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -28,7 +29,19 @@ func hide(v reflect.Value, fields []string) {
 		for i := range v.NumField() {
 			hide(v.Field(i), fields)
 		}
+		if f := v.FieldByName("PayloadBase64"); f.CanSet() {
+			f.SetString(hideInBase64(f.String(), fields))
+		}
 	}
+}
+
+// hideInBase64 covers JSON that is not UTF-8, or that has another content type.
+func hideInBase64(text string, fields []string) string {
+	payload, err := base64.StdEncoding.DecodeString(text)
+	if err != nil || !json.Valid(payload) {
+		return text
+	}
+	return base64.StdEncoding.EncodeToString(hideIn(payload, fields))
 }
 
 // hideIn leaves a payload without such fields as it is.

@@ -1,11 +1,14 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"mime"
 	"strings"
+	"unicode/utf8"
 
+	"jetmesh/admin/internal/rawjson"
 	"jetmesh/mesh"
 )
 
@@ -24,14 +27,29 @@ func payloadOf(raw json.RawMessage, base64Text string) ([]byte, error) {
 	return payload, nil
 }
 
-// showPayload gives a payload in the one of the two ways that keeps it byte for byte.
+// showPayload gives a payload in the one of the two ways that keeps it byte for byte. json.Valid allows any byte in a string, but a
+// response must be UTF-8.
 func showPayload(payload []byte, contentType string) (raw json.RawMessage, base64Text string) {
 	media, _, _ := mime.ParseMediaType(contentType)
 	switch {
 	case len(payload) == 0:
 		return nil, ""
-	case (media == mediaTypeJSON || strings.HasSuffix(media, "+json")) && json.Valid(payload):
+	case (media == mediaTypeJSON || strings.HasSuffix(media, "+json")) && json.Valid(payload) && utf8.Valid(payload):
 		return payload, ""
 	}
 	return nil, base64.StdEncoding.EncodeToString(payload)
+}
+
+// encodeResponse leaves payloads byte for byte. Other raw JSON, such as an event type's example, may need [validUTF8].
+func encodeResponse(v any) ([]byte, error) {
+	body, err := rawjson.Marshal(v)
+	return validUTF8(body), err
+}
+
+// validUTF8 replaces invalid bytes, as encoding/json does in strings.
+func validUTF8(body []byte) []byte {
+	if utf8.Valid(body) {
+		return body
+	}
+	return bytes.ToValidUTF8(body, []byte(string(utf8.RuneError)))
 }

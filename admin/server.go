@@ -315,7 +315,7 @@ func (x *exchange) repeat(ctx context.Context, a *answer) error {
 	}
 	x.c.Set(headerReplayed, "true")
 	x.c.Status(a.Status)
-	if err := x.c.Send(a.Body); err != nil {
+	if err := x.c.Send(validUTF8(a.Body)); err != nil {
 		return err
 	}
 	outcome := outcomeOK
