@@ -13,10 +13,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"jetmesh/internal/drill/workload"
+	"jetmesh/internal/freeport"
 	"jetmesh/internal/natscluster"
 )
 
@@ -28,6 +30,7 @@ type Config struct {
 	Kinds    []Kind        // of faults; default all
 	Ignore   []string      // rules of the oracle whose findings do not count; default none
 	Rate     float64       // events a second, all writers together; default 80
+	Stalls   bool          // cause stalls at the end, which doctor must name; takes over a minute
 	Keep     bool          // keep the folder also when everything is clean
 	Verbose  bool          // say each fault as it begins
 	Progress io.Writer     // where to say how it goes; default nowhere
@@ -46,24 +49,42 @@ const (
 
 // A drill is one run.
 type drill struct {
-	cfg       Config
-	dir       string
-	servers   *servers
-	links     map[string][]*link // by "<process>/<server>"
-	processes map[string]*process
-	begun     time.Time
+	cfg            Config
+	dir            string
+	servers        *servers
+	links          map[string][]*link // by "<process>/<server>"
+	processes      map[string]*process
+	begun          time.Time
+	jetmesh        string            // the product's binary
+	adminAddresses map[string]string // by process
 
-	truncated int  // how often the outbox was emptied; one fault of Postgres at a time changes it
-	unsettled bool // events did not settle before another time
+	ownerStarted atomic.Bool // that of workload.Late
+
+	truncated atomic.Int64 // how often the outbox was emptied
+	unsettled bool         // events did not settle before another time
 
 	mu               sync.Mutex
 	wipes, failovers []span
 	wrong            []Finding // what went wrong while it ran
 	hits             map[Kind]int
+	struck           []struckFault
+	pauses           []pause
+	jobs             JobCounts
 }
 
 // A span of the machine's wall clock, which is Postgres's too.
 type span struct{ from, to time.Time }
+
+// A period of the machine's monotonic clock, by which the journals go.
+type period struct{ from, to time.Duration }
+
+func (p period) overlaps(q period) bool { return p.from <= q.to && q.from <= p.to }
+
+// A struckFault is a fault as it happened: it may have waited for others.
+type struckFault struct {
+	Fault
+	period
+}
 
 // Run runs one drill. An error means that the drill could not run. Findings are in the report.
 func Run(ctx context.Context, cfg Config) (Report, error) {
@@ -84,7 +105,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return Report{}, err
 	}
-	d := &drill{cfg: cfg, dir: dir, links: map[string][]*link{}, processes: map[string]*process{}, hits: map[Kind]int{}}
+	d := &drill{cfg: cfg, dir: dir, links: map[string][]*link{}, processes: map[string]*process{}, hits: map[Kind]int{}, adminAddresses: map[string]string{}}
 	report, err := d.run(ctx)
 	wanted := cfg.Keep || (err != nil || !report.Clean()) && ctx.Err() == nil
 	if !wanted {
@@ -103,6 +124,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	if err != nil {
 		return report, err
 	}
+	d.jetmesh = jetmesh
 	if d.servers, err = startServers(ctx, d.dir, d.cfg.Cluster); err != nil {
 		return report, err
 	}
@@ -116,19 +138,21 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	}
 	d.begun = time.Now()
 	stopSaying := d.sayProgress(ctx)
+	stopJobs := d.runJobs(ctx)
 	err = d.strikeAll(ctx, Plan(d.cfg.Seed, d.cfg.Duration, d.cfg.Cluster, d.cfg.Kinds...))
 	if err == nil {
 		d.end(slices.Concat(writers, customers))
-		err = d.settle(ctx)
+		report.Stalls, err = d.watchStalls(ctx, d.settle)
 	}
+	stopJobs()
 	if err == nil {
-		err = d.checkBooks(ctx)
+		err = errors.Join(d.checkJobs(ctx), d.checkBooks(ctx))
 	}
 	stopSaying()
 	if err != nil {
 		return report, err
 	}
-	d.end(slices.Concat(handlers, relays, platforms))
+	d.end(slices.Concat(handlers, relays, admins, platforms))
 	evidence, err := d.collect(ctx)
 	if err != nil {
 		return report, err
@@ -138,6 +162,8 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	report.Repeats = evidence.repeats(workload.Succeeded)
 	report.Commands = len(evidence.Commands)
 	report.CommandRepeats = evidence.repeats(workload.Executed)
+	report.Jobs = d.jobs
+	report.countFeatures(evidence)
 	report.Findings = slices.DeleteFunc(append(d.findings(), Judge(evidence)...), func(f Finding) bool {
 		return slices.Contains(d.cfg.Ignore, f.Rule)
 	})
@@ -152,7 +178,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 
 // startProcesses starts the business, each process behind proxies of its own.
 func (d *drill) startProcesses(jetmesh, worker string) error {
-	start := func(name, database, exe string, args ...string) error {
+	start := func(name, exe string, args ...string) error {
 		env := []string{clockVariable + "=" + d.clock(name)}
 		if err := stepClock(d.clock(name), 0); err != nil {
 			return err
@@ -171,7 +197,7 @@ func (d *drill) startProcesses(jetmesh, worker string) error {
 				d.links[name+"/"+server] = append(d.links[name+"/"+server], l)
 				u.Host = l.address()
 				if server == postgresServer {
-					u.Path = database
+					u.Path = databaseOf(name)
 				}
 				through = append(through, u.String())
 			}
@@ -182,21 +208,27 @@ func (d *drill) startProcesses(jetmesh, worker string) error {
 		return p.start()
 	}
 	var errs []error
+	serve := []string{"serve", "--max-bytes", fmt.Sprint(topology.MaxBytes), "--replicas", fmt.Sprint(d.cfg.Cluster)}
 	for _, name := range relays {
-		errs = append(errs, start(name, eventsDB, jetmesh, "serve", "--max-bytes", fmt.Sprint(topology.MaxBytes), "--replicas", fmt.Sprint(d.cfg.Cluster), "--claim-timeout", claimTimeout.String()))
+		errs = append(errs, start(name, jetmesh, slices.Concat(serve, []string{"--claim-timeout", claimTimeout.String()})...))
+	}
+	for _, name := range admins {
+		d.adminAddresses[name] = fmt.Sprintf("127.0.0.1:%d", freeport.Take())
+		errs = append(errs, start(name, jetmesh, slices.Concat(serve, []string{"--roles", "admin", "--admin-listen", d.adminAddresses[name]})...))
 	}
 	for _, name := range handlers {
-		errs = append(errs, start(name, eventsDB, worker, "-role", "handler", "-name", name, "-journal", d.journal(name)))
+		errs = append(errs, start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), "-owner-file", d.ownerFile()))
 	}
 	for _, name := range writers {
 		rate := fmt.Sprint(d.cfg.Rate / float64(len(writers)))
-		errs = append(errs, start(name, eventsDB, worker, "-role", "writer", "-name", name, "-journal", d.journal(name), "-rate", rate))
+		late := fmt.Sprint("-late=", databaseOf(name) == secondDB) // a truncate would take the events that the owner is yet to get
+		errs = append(errs, start(name, worker, "-role", "writer", "-name", name, "-journal", d.journal(name), "-rate", rate, late))
 	}
 	for _, name := range platforms {
-		errs = append(errs, start(name, platformDB, worker, "-role", "platform", "-name", name, "-journal", d.journal(name)))
+		errs = append(errs, start(name, worker, "-role", "platform", "-name", name, "-journal", d.journal(name)))
 	}
 	for _, name := range customers {
-		errs = append(errs, start(name, platformDB, worker, "-role", "customers", "-name", name, "-journal", d.journal(name), "-rate", fmt.Sprint(d.cfg.Rate/customersShare)))
+		errs = append(errs, start(name, worker, "-role", "customers", "-name", name, "-journal", d.journal(name), "-rate", fmt.Sprint(d.cfg.Rate/customersShare)))
 	}
 	return errors.Join(errs...)
 }
@@ -204,10 +236,25 @@ func (d *drill) startProcesses(jetmesh, worker string) error {
 func (d *drill) clock(process string) string   { return filepath.Join(d.dir, process+".clock") }
 func (d *drill) journal(process string) string { return filepath.Join(d.dir, process+".journal") }
 
+func (d *drill) ownerFile() string { return filepath.Join(d.dir, "late-owner") }
+
+// startLateOwner tells the handlers to start the owner of the consumer that has had only a tap.
+func (d *drill) startLateOwner() {
+	d.say("the owner of %s starts", workload.Late)
+	d.ownerStarted.Store(true)
+	if err := os.WriteFile(d.ownerFile(), nil, 0o600); err != nil {
+		d.note(Finding{Rule: "fault", Text: err.Error()})
+	}
+}
+
 // strikeAll holds the plan and returns when the last fault has ended.
 func (d *drill) strikeAll(ctx context.Context, plan []Fault) error {
 	var all sync.WaitGroup
 	defer all.Wait()
+	all.Go(func() {
+		sleep(ctx, d.cfg.Duration/2)
+		d.startLateOwner()
+	})
 	for _, f := range plan {
 		sleep(ctx, time.Until(d.begun.Add(f.At)))
 		if ctx.Err() != nil {
@@ -220,51 +267,17 @@ func (d *drill) strikeAll(ctx context.Context, plan []Fault) error {
 		d.hits[f.Kind]++
 		d.mu.Unlock()
 		all.Go(func() {
+			from := workload.Monotonic()
 			if err := d.strike(ctx, f); err != nil && ctx.Err() == nil {
 				d.note(Finding{Rule: "fault", Text: fmt.Sprintf("%s: %v", f, err)})
 			}
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.struck = append(d.struck, struckFault{f, period{from, workload.Monotonic()}})
 		})
 	}
 	sleep(ctx, time.Until(d.begun.Add(d.cfg.Duration)))
 	return ctx.Err()
-}
-
-// settle waits for everything to settle. If it does not, the oracle says which.
-func (d *drill) settle(ctx context.Context) error {
-	patience := settlePatience
-	if d.unsettled { // a truncate has waited for them already
-		patience = progressEvery
-	}
-	left, err := d.awaitSettled(ctx, patience)
-	if left > 0 {
-		d.say("%d events do not settle", left)
-	}
-	return err
-}
-
-// awaitSettled waits until every row is terminal and every outcome has reached its outbox, for as long as it goes on, and
-// returns how many are left.
-func (d *drill) awaitSettled(ctx context.Context, patience time.Duration) (left int, err error) {
-	least, since, begun := 0, time.Now(), time.Now()
-	for first := true; ; first = false {
-		_, open, err := d.count(ctx)
-		if err == nil && open == 0 {
-			open, err = d.servers.outcomes(ctx)
-		}
-		switch {
-		case ctx.Err() != nil:
-			return 0, ctx.Err()
-		case err != nil:
-		case open == 0:
-			return 0, nil
-		case first || open < least:
-			least, since = open, time.Now()
-		}
-		if time.Since(since) > patience || time.Since(begun) > settleAtMost {
-			return max(least, 1), nil // one, where the servers did not tell
-		}
-		sleep(ctx, 250*time.Millisecond)
-	}
 }
 
 // end ends processes in good order.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,7 +19,7 @@ import (
 // Evidence is all that the oracle looks at.
 type Evidence struct {
 	Orders  []Order          // what the business committed
-	Rows    []Row            // the outbox, without commands
+	Rows    []Row            // the outboxes, without commands
 	Effects map[string]int   // of Once handlers, by event id
 	Journal []workload.Entry // what writers and handlers noted, in the order of the monotonic clock within each process
 	Wipes   []span           // when the stream store was lost
@@ -26,13 +27,18 @@ type Evidence struct {
 	Failovers []span // when Postgres lost outcomes of events
 
 	Commands []Command // what the business committed
+
+	Cancelled []string // ids of scheduled events that the business cancelled; they are not among Orders
+	Faults    []struckFault
+	Pauses    []pause
 }
 
 // An Order is the business's own row about an event.
 type Order struct {
 	EventID, Key, Consumer, Aggregate string
-	N                                 int64 // counts the aggregate's events in the order in which they were written
-	Round                             int   // how often the outbox had been truncated
+	N                                 int64      // counts the aggregate's events in the order in which they were written
+	Round                             int        // how often the outbox had been truncated
+	Due                               *time.Time // of a scheduled event
 }
 
 // A Command is the business's own row about a compensation command, with the one in the outbox.
@@ -59,31 +65,22 @@ const selectRows = `
 	select id::text as event_id, consumer, status, seq, coalesce(stream_seq, 0) as stream_seq, retry_count, next_retry_at is not null as planned,
 		coalesce(error_code, '') as error_code, coalesce(duplicate_of, '') as duplicate_of,
 		(select count(*) from mesh.outbox_attempt a where a.event_id = o.id and a.error_code <> '') as attempts, created_at, updated_at
-	from mesh.outbox o where consumer <> 'jetmesh-commands'`
-
-// count tells how many events are settled, those that a truncate removed among them, and how many are not. A command is settled when the
-// outbox knows that it has ended: a truncate before that would lose it with the next wipe.
-func (d *drill) count(ctx context.Context) (settled, open int, err error) {
-	const counts = `
-		select count(*) filter (where terminal) + (select count(*) from drill_removed), count(*) filter (where not terminal)
-		from (
-			select (status in ('dispatched', 'skipped') or status = 'failed' and next_retry_at is null)
-				and (consumer <> 'jetmesh-commands' or status = 'failed' or command_ended is true) as terminal
-			from mesh.outbox
-		) o`
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	err = d.servers.db.QueryRow(ctx, counts).Scan(&settled, &open)
-	return settled, open, err
-}
+	from mesh.outbox o where consumer <> 'jetmesh-commands' and consumer not like '` + workload.StallPrefix + `%'`
 
 // collect reads tables and journals, when nothing changes them any more.
 func (d *drill) collect(ctx context.Context) (Evidence, error) {
-	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers}
+	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers, Faults: d.struck, Pauses: d.pauses}
 	var err error
 	if e.Orders, err = all[Order](ctx, d, `
-		select event_id::text, key, consumer, aggregate, n, round from drill_order order by aggregate, round, n`); err != nil {
+		select event_id::text, key, consumer, aggregate, n, round, due from drill_order where not cancelled order by aggregate, round, n`); err != nil {
 		return e, err
+	}
+	cancelled, err := all[struct{ EventID string }](ctx, d, `select event_id::text from drill_order where cancelled`)
+	if err != nil {
+		return e, err
+	}
+	for _, c := range cancelled {
+		e.Cancelled = append(e.Cancelled, c.EventID)
 	}
 	if e.Rows, err = all[Row](ctx, d, `select * from drill_removed union all `+selectRows); err != nil {
 		return e, err
@@ -103,7 +100,7 @@ func (d *drill) collect(ctx context.Context) (Evidence, error) {
 	for _, f := range effects {
 		e.Effects[f.EventID] = f.Count
 	}
-	for _, name := range append(append([]string(nil), writers...), handlers...) {
+	for _, name := range slices.Concat(writers, handlers) {
 		if err := e.read(d.journal(name), name); err != nil {
 			return e, fmt.Errorf("drill: %w", err)
 		}
@@ -123,17 +120,15 @@ func (e *Evidence) read(path, process string) error {
 	return workload.ReadJournal(f, process, func(entry workload.Entry) { e.Journal = append(e.Journal, entry) })
 }
 
-// all reads a query's rows into structs, by position.
-func all[T any](ctx context.Context, d *drill, query string) ([]T, error) {
+// all reads a query's rows from every judged database into structs, by position.
+func all[T any](ctx context.Context, d *drill, query string, args ...any) (list []T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	rows, err := d.servers.db.Query(ctx, query)
-	if err != nil {
-		return nil, fmt.Errorf("drill: collect evidence: %w", err)
-	}
-	list, err := pgx.CollectRows(rows, pgx.RowToStructByPos[T])
-	if err != nil {
-		return nil, fmt.Errorf("drill: collect evidence: %w", err)
+	for _, database := range judgedDBs {
+		rows, _ := d.servers.pools[database].Query(ctx, query, args...) // AppendRows returns the error
+		if list, err = pgx.AppendRows(list, rows, pgx.RowToStructByPos[T]); err != nil {
+			return nil, fmt.Errorf("drill: read database %s: %w", database, err)
+		}
 	}
 	return list, nil
 }

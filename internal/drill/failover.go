@@ -54,11 +54,11 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	}
 	defer goOn()
 	sleep(ctx, time.Second)
-	conn, err := d.lockWriters(ctx)
+	unlock, err := d.lockWriters(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(context.WithoutCancel(ctx))
+	defer unlock()
 	dir := filepath.Join(d.dir, "standby")
 	standby, err := pg.Standby(ctx, postgres.Config{Dir: dir, Durable: true, Settings: postgresSettings})
 	if err != nil {
@@ -95,17 +95,27 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	return nil
 }
 
-// lockWriters keeps writers waiting as long as the connection lasts.
-func (d *drill) lockWriters(ctx context.Context) (*pgx.Conn, error) {
-	conn, err := pgx.Connect(ctx, d.servers.databaseURL())
-	if err != nil {
-		return nil, err
-	}
-	// Not by waiting in line: writers would wait behind, for as long as one of them holds a transaction.
-	for locked := false; !locked; sleep(ctx, 20*time.Millisecond) {
-		if err := conn.QueryRow(ctx, `select pg_try_advisory_lock($1)`, workload.WritersLock).Scan(&locked); err != nil {
-			return nil, errors.Join(fmt.Errorf("drill: keep writers waiting: %w", err), conn.Close(context.WithoutCancel(ctx)))
+// lockWriters keeps all writers waiting until unlock is called, which may happen more than once.
+func (d *drill) lockWriters(ctx context.Context) (unlock func(), err error) {
+	var conns []*pgx.Conn
+	unlock = func() {
+		for _, conn := range conns {
+			_ = conn.Close(context.WithoutCancel(ctx)) // the lock ends with the session, however that ends
 		}
 	}
-	return conn, nil
+	for _, database := range judgedDBs {
+		conn, err := pgx.Connect(ctx, d.servers.conductorURL(database))
+		if err == nil {
+			conns = append(conns, conn)
+		}
+		// Not by waiting in line: writers would wait behind, for as long as one of them holds a transaction.
+		for locked := false; err == nil && !locked; sleep(ctx, 20*time.Millisecond) {
+			err = conn.QueryRow(ctx, `select pg_try_advisory_lock($1)`, workload.WritersLock).Scan(&locked)
+		}
+		if err != nil {
+			unlock()
+			return nil, fmt.Errorf("drill: keep writers waiting: %w", err)
+		}
+	}
+	return unlock, nil
 }

@@ -17,6 +17,8 @@ import (
 func (d *drill) strike(ctx context.Context, f Fault) error {
 	process, server, isLink := strings.Cut(f.Target, "/")
 	switch {
+	case f.Kind == Pause:
+		return d.pause(ctx, f)
 	case isLink:
 		return d.strikeLinks(ctx, d.links[process+"/"+server], f)
 	case slot(f.Target) == natsServer:

@@ -45,9 +45,15 @@ func (f Finding) String() string {
 //	           that two processes made of one attempt counts once.
 //	command    every compensation command whose transaction committed was executed with success at least once, and its outbox was told
 //	           of the end. None was executed that was not committed.
+//	schedule   no scheduled event entered the outbox before its time, and no cancelled event entered it at all.
+//	pause      no handler began in a pause, see [oracle.pauses].
+//	limit      no more handlers ran at once than the Limit allows, see [oracle.limit].
+//
+// Events that wait for a replay or a late owner are judged like all others: they must have been handled in the end.
 //
 // Beside it stand what the drill itself saw: a fault that could not be ended (fault), a process that panicked (crash) or did not
-// end in time (shutdown), and lists that lacked entries while a replica caught up (list).
+// end in time (shutdown), lists that lacked entries while a replica caught up (list), a bulk job that missed its events or did not
+// end (job), and stalled work that doctor did not name (stall).
 //
 // Three things loosen the rule count, and nothing else:
 //
@@ -67,6 +73,12 @@ func Judge(e Evidence) []Finding {
 		if !ok {
 			continue // kept has said so
 		}
+		if order.Due != nil {
+			if row.CreatedAt.Before(*order.Due) {
+				o.wrong("schedule", row.EventID, "entered the outbox %s before its time", order.Due.Sub(row.CreatedAt))
+			}
+			row.CreatedAt = *order.Due // a failover may have taken back an earlier row
+		}
 		if o.taken(order, row) {
 			o.wrong("key", order.EventID, "was skipped as a duplicate of event %s, whose row a truncate had removed before it was written", row.DuplicateOf)
 			continue
@@ -76,7 +88,7 @@ func Judge(e Evidence) []Finding {
 			continue
 		}
 		o.status(row)
-		if !within(o.e.Failovers, row) {
+		if !within(o.e.Failovers, row) && row.Consumer != workload.Replayed {
 			o.count(row)
 		}
 		o.handled(row)
@@ -86,6 +98,8 @@ func Judge(e Evidence) []Finding {
 	}
 	o.order()
 	o.commands()
+	o.pauses()
+	o.limit()
 	return o.findings
 }
 
@@ -119,7 +133,7 @@ func newOracle(e Evidence) *oracle {
 	}
 	for _, entry := range e.Journal {
 		switch entry.Word {
-		case workload.Begin, workload.Succeeded, workload.Failed, workload.CutOff:
+		case workload.Begin, workload.Succeeded, workload.Failed, workload.CutOff, workload.Tapped:
 			o.run(entry)
 		}
 	}
@@ -154,10 +168,17 @@ func (o *oracle) wrong(rule, eventID, format string, args ...any) {
 }
 
 func (o *oracle) kept() {
+	cancelled := map[string]bool{}
+	for _, id := range o.e.Cancelled {
+		cancelled[id] = true
+		if _, there := o.rows[id]; there {
+			o.wrong("schedule", id, "was cancelled and is in the outbox")
+		}
+	}
 	for _, entry := range o.e.Journal {
 		_, there := o.orders[entry.EventID]
 		switch {
-		case entry.Word == workload.Committed && !there:
+		case entry.Word == workload.Committed && !there && !cancelled[entry.EventID]:
 			o.wrong("kept", entry.EventID, "was committed by %s and is not there", entry.Process)
 		case entry.Word == workload.RolledBack && there:
 			o.wrong("kept", entry.EventID, "was rolled back by %s and is there", entry.Process)
@@ -169,7 +190,7 @@ func (o *oracle) kept() {
 		}
 	}
 	for _, row := range o.e.Rows {
-		if _, there := o.orders[row.EventID]; !there {
+		if _, there := o.orders[row.EventID]; !there && !cancelled[row.EventID] {
 			o.wrong("kept", row.EventID, "of the outbox is not in the business's table")
 		}
 	}
@@ -263,8 +284,8 @@ func (o *oracle) handled(row Row) {
 	case fate.Final() != "dispatched" && r.succeeded > 0:
 		o.wrong("handled", row.EventID, "cannot succeed and did")
 	}
-	if row.Consumer == workload.Once || within(o.e.Failovers, row) {
-		return // attempts of Once may fail before they come to a run of the handler
+	if row.Consumer == workload.Once || row.Consumer == workload.Replayed || within(o.e.Failovers, row) {
+		return // attempts of Once may fail before they come to a run of the handler, and a replay numbers them anew
 	}
 	for attempt := 1; attempt <= fate.RetryCount(); attempt++ {
 		if !r.failed[attempt] {
@@ -292,7 +313,7 @@ func (o *oracle) once(row Row) {
 func (o *oracle) order() {
 	byAggregate := map[string][]Order{}
 	for _, order := range o.e.Orders {
-		if order.Consumer == workload.Ordered && !o.taken(order, o.rows[order.EventID]) {
+		if workload.IsOrdered(order.Consumer) && !o.taken(order, o.rows[order.EventID]) {
 			byAggregate[order.Aggregate] = append(byAggregate[order.Aggregate], order)
 		}
 	}
@@ -306,7 +327,7 @@ func (o *oracle) order() {
 					order.N, aggregate, row.Seq, row.StreamSeq, how, before.EventID, orders[i].N, before.Seq, before.StreamSeq)
 			}
 			switch {
-			case behind == nil:
+			case behind == nil || behind.begun == 0:
 			case ahead == nil || ahead.succeeded == 0:
 				wrong("although never")
 			case behind.first < ahead.done:

@@ -233,6 +233,18 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 			s.note("again", workload.Succeeded, 1)
 			s.Effects[s.fated["again"]] = 1
 		}, ""},
+		{"scheduled, and on time", func(s *story) { s.Orders[0].Due = &epoch }, ""},
+		{"scheduled, and early", func(s *story) { s.Orders[0].Due = new(epoch.Add(time.Second)) }, "schedule fine"},
+		{"cancelled, and gone", func(s *story) {
+			s.Orders, s.Rows, s.Cancelled = s.Orders[1:], s.Rows[1:], []string{s.fated[fine]}
+			s.forget(fine, workload.Begin, workload.Succeeded, workload.CutOff)
+		}, ""},
+		{"cancelled, and delivered", func(s *story) { s.Orders, s.Cancelled = s.Orders[1:], []string{s.fated[fine]} }, "phantom fine,schedule fine"},
+		{"tapped, and never given to its owner", func(s *story) {
+			s.forget(fine, workload.Begin, workload.Succeeded, workload.CutOff)
+			s.note(fine, workload.Tapped, 1)
+		}, "handled fine"},
+		{"rolled back and tapped", func(s *story) { s.note("rolled back", workload.Tapped, 1) }, "phantom rolled back"},
 		{"a command is never executed", func(s *story) { s.forget(undo, workload.Executing, workload.Executed) }, "command undo"},
 		{"a command never succeeds", func(s *story) { s.forget(undo, workload.Executed) }, "command undo"},
 		{"a command's commit is lost", func(s *story) {

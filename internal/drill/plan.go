@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"jetmesh/internal/drill/workload"
 )
 
 // A Kind of fault.
@@ -33,13 +35,15 @@ const (
 	Replace Kind = "replace"
 	// Settings runs Postgres or a NATS server with other settings for For.
 	Settings Kind = "settings"
+	// Pause pauses a subscription for For.
+	Pause Kind = "pause"
 )
 
 // A Fault of a plan.
 type Fault struct {
 	At       time.Duration // since the plan began
 	Kind     Kind
-	Target   string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres"
+	Target   string        // a process, "<process>/nats" or "<process>/postgres" for its connections, "nats", "nats-1", "postgres", a subscription
 	For      time.Duration // how long it lasts
 	Size     time.Duration // of a clock's step, of a delay
 	Hard     bool          // a wiped or replaced server is killed first; a held transaction rolls back; a truncate meets relays that are killed, and down for For
@@ -75,7 +79,7 @@ func (f Fault) String() string {
 var deck = []Kind{
 	Kill, Kill, Kill, Kill, Kill, Stop, Stop, Stop, Stop, Restart, Restart, Restart, Cut, Cut, Cut,
 	Hang, Hang, Slow, Slow, Hold, Hold, Hold, Clock, Clock, Clock, Full, Truncate, Truncate, Failover, Wipe,
-	Settings, Settings, Settings, Settings,
+	Settings, Settings, Settings, Settings, Pause, Pause, Pause, Pause,
 }
 
 // deckOf is the deck for a number of NATS servers. A cluster loses one store at a time.
@@ -91,14 +95,26 @@ func Kinds(cluster int) []Kind { return slices.Compact(deckOf(cluster)) }
 
 // The processes of the drill.
 var (
-	writers  = []string{"writer-1", "writer-2"}
-	relays   = []string{"relay-1", "relay-2"}
+	writers  = []string{"writer-1", "writer-2", "writer-3"}
+	relays   = []string{"relay-1", "relay-2", "relay-3"}
+	admins   = []string{"admin-1", "admin-2"}
 	handlers = []string{"handler-1", "handler-2", "handler-3"}
 
 	// The reference application, with a database and relays of its own.
 	customers = []string{"customers"}
 	platforms = []string{"platform-1", "platform-2"}
 )
+
+// databaseOf names the database of a process.
+func databaseOf(process string) string {
+	switch {
+	case process == "writer-3" || process == "relay-3" || process == "admin-2":
+		return secondDB
+	case slices.Contains(customers, process) || slices.Contains(platforms, process):
+		return platformDB
+	}
+	return eventsDB
+}
 
 const (
 	natsServer     = "nats"
@@ -126,7 +142,7 @@ func slot(target string) string {
 }
 
 func (k Kind) targets(cluster int) []string {
-	processes := slices.Concat(writers, relays, handlers, customers, platforms)
+	processes := slices.Concat(writers, relays, admins, handlers, customers, platforms)
 	switch k {
 	case Kill, Restart:
 		return append(append(processes, natsServers(cluster)...), postgresServer)
@@ -151,6 +167,8 @@ func (k Kind) targets(cluster int) []string {
 		return []string{natsServer}
 	case Hold:
 		return writers
+	case Pause:
+		return []string{workload.Plain, workload.Once, workload.Ordered, workload.Limited}
 	default:
 		return processes
 	}
@@ -176,7 +194,7 @@ func Plan(seed uint64, duration time.Duration, cluster int, kinds ...Kind) []Fau
 			f.At = at
 			targets := slices.DeleteFunc(slices.Clone(kind.targets(cluster)), func(t string) bool { return busy[slot(t)] > at })
 			pick := r.Uint64()
-			at += time.Duration(2000+r.IntN(4500)) * time.Millisecond
+			at += time.Duration(1800+r.IntN(4000)) * time.Millisecond
 			if f.At > duration-time.Second {
 				return plan
 			}
@@ -224,7 +242,7 @@ func draw(r *rand.Rand, kind Kind) Fault {
 	case Slow:
 		f.For = length(4*time.Second, 12*time.Second, 20*time.Second)
 		f.Size = length(200*time.Millisecond, time.Second, 3*time.Second)
-	case Settings:
+	case Settings, Pause:
 		f.For = 4*time.Second + length(3*time.Second, 8*time.Second, 20*time.Second)
 	case Full:
 		f.For = length(3*time.Second, 8*time.Second, 15*time.Second)

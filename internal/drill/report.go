@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"jetmesh/internal/drill/workload"
 )
@@ -20,11 +22,46 @@ type Report struct {
 	Commands int // committed
 	// CommandRepeats are successful executions that were not the first of their command.
 	CommandRepeats int
+	Features       FeatureCounts
+	Jobs           JobCounts
+	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
 	Faults         map[Kind]int
 	Exits          []string  // processes that ended by themselves, and were started again
 	Findings       []Finding // what is wrong
 	Details        []string  // history of the first events with findings
 	Dir            string    // logs, journals and databases, if they were kept
+}
+
+// FeatureCounts say how much work the features had, so that a clean result can be weighed.
+type FeatureCounts struct {
+	Scheduled, Cancelled int // events
+	Limited, PeakRunning int // events of the subscription with a Limit, and the most handlers that ran at once
+	TappedFirst          int // events that the tap saw before their owner's first handler began
+	Pauses               int // that took effect
+}
+
+func (r *Report) countFeatures(e Evidence) {
+	o := newOracle(e)
+	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.limit(), Pauses: len(e.Pauses)}
+	ownerBegan := time.Duration(math.MaxInt64)
+	for _, order := range e.Orders {
+		if order.Due != nil {
+			r.Features.Scheduled++
+		}
+		if order.Consumer == workload.Limited {
+			r.Features.Limited++
+		}
+		if runs := o.runs[order.EventID]; order.Consumer == workload.Late && runs != nil && runs.begun > 0 {
+			ownerBegan = min(ownerBegan, runs.first)
+		}
+	}
+	tapped := map[string]bool{}
+	for _, entry := range e.Journal {
+		if entry.Word == workload.Tapped && entry.At < ownerBegan {
+			tapped[entry.EventID] = true
+		}
+	}
+	r.Features.TappedFirst = len(tapped)
 }
 
 const mostShown = 40
@@ -42,6 +79,14 @@ func (r Report) Write(w io.Writer) {
 	}
 	fmt.Fprintf(w, "soak: %d repeated runs of handlers\n", r.Repeats)
 	fmt.Fprintf(w, "soak: %d compensation commands, %d repeated runs of them\n", r.Commands, r.CommandRepeats)
+	n := r.Features
+	fmt.Fprintf(w, "soak: %d scheduled events, and %d that were cancelled\n", n.Scheduled, n.Cancelled)
+	fmt.Fprintf(w, "soak: %d events under a limit of %d, at most %d at once\n", n.Limited, workload.MaxRunning, n.PeakRunning)
+	fmt.Fprintf(w, "soak: %d events were tapped before their owner started\n", n.TappedFirst)
+	fmt.Fprintf(w, "soak: %d pauses; %d bulk jobs replayed %d events\n", n.Pauses, r.Jobs.Finished, r.Jobs.Replayed)
+	for _, stall := range r.Stalls {
+		fmt.Fprintf(w, "soak: %s\n", stall)
+	}
 	for _, exit := range r.Exits {
 		fmt.Fprintf(w, "soak: ended by itself and was started again: %s\n", exit)
 	}

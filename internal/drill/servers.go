@@ -4,7 +4,6 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
@@ -43,13 +41,13 @@ type servers struct {
 	natsConfig string               // the file that all nodes read
 	topology   mesh.Topology
 	postgres   *postgres.Server
-	db         *pgxpool.Pool
+	pools      map[string]*pgxpool.Pool // of the judged databases
 	nc         *nats.Conn
 	mesh       *mesh.Mesh
 }
 
 func startServers(ctx context.Context, dir string, cluster int) (s *servers, err error) {
-	s = &servers{topology: topology, natsConfig: filepath.Join(dir, "nats.conf")}
+	s = &servers{topology: topology, natsConfig: filepath.Join(dir, "nats.conf"), pools: map[string]*pgxpool.Pool{}}
 	s.topology.Replicas = cluster
 	defer func() {
 		if err != nil {
@@ -67,9 +65,6 @@ func startServers(ctx context.Context, dir string, cluster int) (s *servers, err
 		Dir: data, Durable: true, Settings: postgresSettings,
 	})
 	if err != nil {
-		return s, err
-	}
-	if s.db, err = pgxpool.New(ctx, s.databaseURL()); err != nil {
 		return s, err
 	}
 	if err = s.prepare(ctx); err != nil {
@@ -136,35 +131,52 @@ func (s *servers) awaitCurrent(ctx context.Context) error {
 	}
 }
 
-// The databases: of the events that the oracle judges, and of the platform.
+// The databases. Each has an outbox.
 const (
-	eventsDB   = "postgres"
+	eventsDB   = "postgres" // also has the inbox and the effects of Once handlers; the only one that is truncated
+	secondDB   = "second"   // writes to the same consumers, and to workload.Late
 	platformDB = "platform"
 )
 
-// prepare makes the tables of both outboxes and of all business.
+// judgedDBs are the databases whose events the oracle judges.
+var judgedDBs = []string{eventsDB, secondDB}
+
+// prepare makes the databases, with the tables of their outboxes and their business.
 func (s *servers) prepare(ctx context.Context) error {
-	conn, err := pgx.Connect(ctx, s.databaseURL())
-	if err != nil {
-		return err
+	for _, name := range judgedDBs {
+		pool, err := s.migrated(ctx, name)
+		if err != nil {
+			return err
+		}
+		s.pools[name] = pool
+		if _, err = pool.Exec(ctx, workload.Schema+`; create table drill_removed as `+selectRows); err != nil {
+			return err
+		}
 	}
-	defer conn.Close(ctx)
-	if err := outbox.Migrate(ctx, conn); err != nil {
-		return err
-	}
-	if _, err = conn.Exec(ctx, workload.Schema+`; create table drill_removed as `+selectRows); err != nil {
-		return err
-	}
-	if _, err = conn.Exec(ctx, `create database `+platformDB); err != nil {
-		return err
-	}
-	platform, err := pgxpool.New(ctx, s.postgres.URL(platformDB))
+	platform, err := s.migrated(ctx, platformDB)
 	if err != nil {
 		return err
 	}
 	defer platform.Close()
-	err = platform.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return outbox.Migrate(ctx, c.Conn()) })
-	return errors.Join(err, demo.Prepare(ctx, platform))
+	return demo.Prepare(ctx, platform)
+}
+
+// migrated opens a new database that has an outbox. eventsDB exists from the start.
+func (s *servers) migrated(ctx context.Context, name string) (*pgxpool.Pool, error) {
+	if name != eventsDB {
+		if _, err := s.pools[eventsDB].Exec(ctx, `create database `+name); err != nil {
+			return nil, err
+		}
+	}
+	pool, err := pgxpool.New(ctx, s.conductorURL(name))
+	if err != nil {
+		return nil, err
+	}
+	if err := pool.AcquireFunc(ctx, func(c *pgxpool.Conn) error { return outbox.Migrate(ctx, c.Conn()) }); err != nil {
+		pool.Close()
+		return nil, err
+	}
+	return pool, nil
 }
 
 func (s *servers) databaseURL() string { return s.conductorURL(eventsDB) }
@@ -248,8 +260,8 @@ func (s *servers) stop() {
 	if s.cluster != nil {
 		s.cluster.Close()
 	}
-	if s.db != nil {
-		s.db.Close()
+	for _, pool := range s.pools {
+		pool.Close()
 	}
 	if s.postgres != nil {
 		_ = s.postgres.Stop()

@@ -46,7 +46,7 @@ func (s *servers) conductorURL(database string) string {
 	return base + separator + strings.ReplaceAll(own.Encode(), "+", "%20")
 }
 
-// withPostgresSettings changes the defaults of both databases, and ends all sessions so that they apply. Afterwards it ends none:
+// withPostgresSettings changes the defaults of all databases, and ends all sessions so that they apply. Afterwards it ends none:
 // the mesh must leave a read-only session by itself.
 func (s *servers) withPostgresSettings(ctx context.Context, settings string, during func()) error {
 	run := func(sql string) error {
@@ -59,7 +59,7 @@ func (s *servers) withPostgresSettings(ctx context.Context, settings string, dur
 		return err
 	}
 	alter := func(change string) error {
-		return run(fmt.Sprintf(`alter database %[1]s %[3]s; alter database %[2]s %[3]s`, eventsDB, platformDB, change))
+		return run(fmt.Sprintf(`alter database %[2]s %[1]s; alter database %[3]s %[1]s; alter database %[4]s %[1]s`, change, eventsDB, secondDB, platformDB))
 	}
 	var err error
 	for setting := range strings.SplitSeq(settings, ";") {

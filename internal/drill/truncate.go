@@ -10,11 +10,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-
-	"jetmesh/internal/drill/workload"
 )
 
-// truncate empties the outbox while writers wait, and once everything that they committed is settled: no event is lost by
+// truncate empties the outbox of eventsDB while writers wait, and once everything that they committed is settled: no event is lost by
 // intent. What the oracle wants to know of the rows is kept.
 func (d *drill) truncate(ctx context.Context, f Fault) error {
 	if d.unsettled {
@@ -26,11 +24,11 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 			defer d.processes[name].faults.Unlock()
 		}
 	}
-	conn, err := d.lockWriters(ctx)
+	unlock, err := d.lockWriters(ctx)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(context.WithoutCancel(ctx)) // gives the lock back
+	defer unlock()
 	left, err := d.awaitSettled(ctx, truncatePatience)
 	if err != nil {
 		return err
@@ -39,6 +37,11 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 		d.unsettled = true
 		return fmt.Errorf("%d events are not settled, and none was within %s although nothing is written: the outbox is not truncated any more", left, truncatePatience)
 	}
+	conn, err := pgx.Connect(ctx, d.servers.databaseURL())
+	if err != nil {
+		return err
+	}
+	defer conn.Close(context.WithoutCancel(ctx))
 	last, err := d.empty(ctx, conn, f.Hard)
 	if f.Hard {
 		defer func() {
@@ -52,9 +55,7 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 	if err != nil {
 		return err
 	}
-	if _, err := conn.Exec(ctx, `select pg_advisory_unlock($1)`, workload.WritersLock); err != nil {
-		return err
-	}
+	unlock()
 	if f.Past {
 		if err := pass(ctx, conn, last); err != nil {
 			return err
@@ -66,7 +67,7 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 
 // empty returns the last number that was given out before.
 func (d *drill) empty(ctx context.Context, conn *pgx.Conn, killRelays bool) (last int64, err error) {
-	d.truncated++
+	round := d.truncated.Add(1)
 	err = pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		if err := tx.QueryRow(ctx, `select last_value from mesh.outbox_seq_seq`).Scan(&last); err != nil {
 			return err
@@ -75,7 +76,7 @@ func (d *drill) empty(ctx context.Context, conn *pgx.Conn, killRelays bool) (las
 			lock table mesh.outbox, mesh.outbox_attempt in access exclusive mode;
 			insert into drill_removed %s;
 			truncate mesh.outbox, mesh.outbox_attempt restart identity;
-			alter table drill_order alter round set default %d`, selectRows, d.truncated))
+			alter table drill_order alter round set default %d`, selectRows, round))
 		if killRelays {
 			for _, name := range relays {
 				err = errors.Join(err, d.processes[name].end(syscall.SIGKILL))

@@ -27,6 +27,7 @@ func main() {
 	flag.Uint64Var(&cfg.Seed, "seed", 1, "random seed of the fault plan")
 	flag.Float64Var(&cfg.Rate, "rate", 80, "events a second")
 	flag.BoolVar(&cfg.Keep, "keep", false, "keep logs, journals and databases also when everything is clean")
+	flag.BoolVar(&cfg.Stalls, "stalls", true, "cause stalls at the end, which doctor must name")
 	flag.BoolVar(&cfg.Verbose, "v", false, "say each fault as it begins")
 	flag.IntVar(&cfg.Cluster, "cluster", 1, "NATS servers: 1, or 3 that form a cluster")
 	only := flag.String("only", "", fmt.Sprintf("kinds of faults, of %v, with a cluster of %v", drill.Kinds(1), drill.Kinds(3)))

@@ -35,6 +35,8 @@ func run() error {
 	name := flag.String("name", "", "of this process")
 	path := flag.String("journal", "", "file to append to")
 	rate := flag.Float64("rate", 50, "events a second that a writer writes")
+	late := flag.Bool("late", false, "the writer also writes for the consumer whose owner starts late")
+	ownerFile := flag.String("owner-file", "", "the handler starts the late owner when this file exists")
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
@@ -56,10 +58,10 @@ func run() error {
 	log := zerolog.New(os.Stderr).With().Timestamp().Logger()
 	switch *role {
 	case "writer":
-		w := &writer{name: *name, pool: pool, journal: journal}
+		w := &writer{name: *name, pool: pool, journal: journal, late: *late}
 		return w.run(ctx, *rate, os.Stdin)
 	case "handler":
-		h := &handler{name: *name, pool: pool, journal: journal, log: log}
+		h := &handler{name: *name, pool: pool, journal: journal, ownerFile: *ownerFile, log: log}
 		return h.run(ctx)
 	case "platform", "customers":
 		p := &platform{name: *name, pool: pool, log: log}

@@ -7,9 +7,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// ordered is the subscription that keeps the order of each aggregate.
-func (h *handler) ordered() mesh.Subscription {
-	s := mesh.OnRaw(workload.Ordered, workload.EventType, h.handle)
+// ordered is a subscription that keeps the order of each aggregate.
+func (h *handler) ordered(consumer string) mesh.Subscription {
+	s := mesh.OnRaw(consumer, workload.EventType, h.handle)
 	s.Ordered = true
 	return s
 }

@@ -29,6 +29,7 @@ type writer struct {
 	name    string
 	pool    *pgxpool.Pool
 	journal *workload.Journal
+	late    bool // it also writes for workload.Late
 	holds   sync.WaitGroup
 }
 
@@ -55,10 +56,10 @@ func (w *writer) run(ctx context.Context, rate float64, orders io.Reader) error 
 	return nil
 }
 
-// lane commits one transaction after another, each of one to three events. Now and then it does an action again, whose key
-// the outbox knows, unless it was truncated since. One transaction of five enqueues a command, too: about one for ten events.
+// lane commits one transaction after another, each of one to three events and some extras. Now and then it does an action again,
+// whose key the outbox knows, unless it was truncated since.
 func (w *writer) lane(ctx context.Context, rate float64) {
-	key := newKey()
+	key, late := newKey(), keyOf(workload.Late)
 	var singles []action // each the only one of its aggregate
 	for ctx.Err() == nil {
 		events := 1 + rand.IntN(3)
@@ -67,39 +68,58 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 		for i := range actions {
 			actions[i] = key.next()
 		}
+		cancel := ""
 		switch pick := rand.IntN(20); {
 		case pick == 0:
-			single := newKey()
-			actions = []action{single.next()}
+			actions = []action{newKey().next()}
 			singles = append(singles, actions[0])
 		case pick == 1 && len(singles) > 0:
 			actions = []action{singles[rand.IntN(len(singles))]}
+		case pick == 2:
+			actions = scheduledActions()
+			cancel = actions[rand.IntN(len(actions))].idempotency
 		}
-		if rand.IntN(5) == 0 {
-			actions = append(actions, newCommand())
-		}
+		actions = append(actions, w.extras(late)...)
 		switch end := rand.IntN(100); {
 		case end < 10:
 			w.transact(ctx, actions, 0, false)
 		case !w.transact(ctx, actions, 0, true):
-			// The outcome is unknown: these actions may still commit after the next ones. So the writer changes the key, and repeats the same
+			// The outcome is unknown: these actions may still commit after the next ones. So the writer changes the keys, and repeats the same
 			// business actions.
-			key = newKey()
+			key, late = newKey(), keyOf(workload.Late)
 			for try := 0; try < 20 && ctx.Err() == nil && !w.transact(ctx, actions, 0, true); try++ {
 				pause(ctx, 200*time.Millisecond)
 			}
+		case cancel != "":
+			w.cancel(ctx, cancel)
 		}
 		if key.n > 50 {
 			key = newKey()
+		}
+		if late.n > 50 {
+			late = keyOf(workload.Late)
 		}
 		pause(ctx, time.Duration(float64(events)/rate*float64(time.Second))-time.Since(begun))
 	}
 }
 
+// extras are the actions that a transaction does beside its main ones.
+func (w *writer) extras(late *key) (actions []action) {
+	for consumer, oneIn := range map[string]int{workload.Commands: 5, workload.Limited: 6, workload.Replayed: 12} {
+		if rand.IntN(oneIn) == 0 {
+			actions = append(actions, keyOf(consumer).next())
+		}
+	}
+	if w.late && rand.IntN(2) == 0 {
+		actions = append(actions, late.next())
+	}
+	return actions
+}
+
 // hold keeps a transaction open for a while. It outlives ctx as far as it must to end as it was told.
 func (w *writer) hold(ctx context.Context, d time.Duration, commit bool) {
 	key := newKey()
-	w.transact(ctx, []action{key.next(), key.next(), newCommand()}, d, commit)
+	w.transact(ctx, []action{key.next(), key.next(), keyOf(workload.Commands).next()}, d, commit)
 }
 
 // A key is a thing that the events of a lane happen to, for a while.
@@ -109,27 +129,21 @@ type key struct {
 }
 
 func newKey() *key {
-	return &key{
-		aggregate: uuid.NewString(),
-		consumer:  []string{workload.Plain, workload.Once, workload.Ordered}[rand.IntN(3)],
-	}
+	return keyOf([]string{workload.Plain, workload.Once, workload.Ordered}[rand.IntN(3)])
 }
+
+func keyOf(consumer string) *key { return &key{aggregate: uuid.NewString(), consumer: consumer} }
 
 // An action is the business action behind one event or compensation command.
 type action struct {
 	key
 	idempotency string
-}
-
-// newCommand is the action of a command, about a thing that no event tells of.
-func newCommand() action {
-	k := key{aggregate: uuid.NewString(), consumer: workload.Commands}
-	return k.next()
+	delay       time.Duration // of a scheduled event, from the start of its transaction
 }
 
 func (k *key) next() action {
 	k.n++
-	return action{*k, fmt.Sprintf("drill:%s:%d", k.aggregate, k.n)}
+	return action{key: *k, idempotency: fmt.Sprintf("drill:%s:%d", k.aggregate, k.n)}
 }
 
 var errRollBack = errors.New("this transaction rolls back")
@@ -195,16 +209,21 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 // not confirmed, writes nothing and has no id.
 func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err error) {
 	id = uuid.Must(uuid.NewV7()).String()
+	due, err := a.due(ctx, tx)
+	if err != nil {
+		return "", err
+	}
 	written, err := outbox.Write(ctx, tx, mesh.Event{
 		ID: id, Consumer: a.consumer, Type: workload.EventType,
 		AggregateType: "drill-order", AggregateID: a.aggregate, IdempotencyKey: a.idempotency,
 		MaxRetries: workload.FateOf(a.consumer, id).MaxRetries(),
 		Payload:    fmt.Appendf(nil, `{"n":%d}`, a.n),
+		NotBefore:  due.Time,
 	})
 	if err != nil || written.Existed {
 		return "", err
 	}
-	_, err = tx.Exec(ctx, workload.InsertOrder, id, a.idempotency, a.consumer, a.aggregate, a.n, w.name)
+	_, err = tx.Exec(ctx, workload.InsertOrder, id, a.idempotency, a.consumer, a.aggregate, a.n, w.name, due)
 	return id, err
 }
 

@@ -14,6 +14,26 @@ const (
 	Plain   = "drill-plain"   // handlers whose effect is their line in the journal
 	Once    = "drill-once"    // handlers whose effect is a row, in outbox.Once's transaction
 	Ordered = "drill-ordered" // handlers of a subscription that keeps the order of aggregates
+
+	Limited  = "drill-limited"  // its subscription has a Limit
+	Replayed = "drill-replayed" // its events fail until a bulk job replays them
+	Late     = "drill-late"     // has only a tap at first; its ordered owner starts halfway through the drill
+)
+
+// MaxRunning is the Limit.Concurrency of the subscription of [Limited].
+const MaxRunning = 3
+
+// IsOrdered reports whether the consumer's owner keeps the order of aggregates.
+func IsOrdered(consumer string) bool { return consumer == Ordered || consumer == Late }
+
+// The consumers of the stalls that the drill causes at its end, for doctor to find. The oracle ignores their events.
+const (
+	StallPrefix = "stall-"
+	StallHung   = StallPrefix + "hung"   // the handler never returns
+	StallSlot   = StallPrefix + "slot"   // the handler ignores its timeout, and holds the only slot of a Limit
+	StallPaused = StallPrefix + "paused" // the subscription is paused
+	StallAbsent = StallPrefix + "absent" // no subscription owns the consumer
+	StallKey    = StallPrefix + "key"    // another consumer's event has taken the key of a scheduled event
 )
 
 // Compensation commands of the drill have a consumer and a type of their own.
@@ -60,7 +80,12 @@ func FateOf(consumer, eventID string) Fate {
 	case pick < 150:
 		f.Work = time.Duration(100+more) * time.Millisecond
 	}
-	if (consumer == Ordered || consumer == Commands) && f.Final() != "dispatched" {
+	switch {
+	case consumer == Replayed:
+		return Fate{Work: f.Work} // once it is replayed
+	case consumer == Limited:
+		f.Work += 80 * time.Millisecond // so that runs overlap
+	case (IsOrdered(consumer) || consumer == Commands) && f.Final() != "dispatched":
 		return Fate{Failures: 1}
 	}
 	return f

@@ -25,6 +25,7 @@ const (
 	Succeeded  = "succeeded"  // a handler is about to return nil
 	Failed     = "failed"     // a handler is about to return an error, or to panic
 	CutOff     = "cutoff"     // a handler is about to return because its context ended
+	Tapped     = "tapped"     // the tap has seen it
 )
 
 // Journal entries for a command. A command that is enqueued again after an unknown commit keeps its id.

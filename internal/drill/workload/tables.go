@@ -17,6 +17,8 @@ create table drill_order (
 	n         bigint not null,
 	writer    text not null,
 	round     int not null default 0,
+	due       timestamptz, -- of a scheduled event
+	cancelled boolean not null default false,
 	unique (key, round)
 );
 create table drill_effect (
@@ -34,7 +36,12 @@ const WritersLock = 7_261_946
 
 // InsertOrder is the business's part of a transaction that writes an event.
 const InsertOrder = `
-insert into drill_order (event_id, key, consumer, aggregate, n, writer) values ($1, $2, $3, $4, $5, $6)`
+insert into drill_order (event_id, key, consumer, aggregate, n, writer, due) values ($1, $2, $3, $4, $5, $6, $7)`
+
+// CancelOrder is the business's part of a transaction that cancels a scheduled event. It leaves an event that has been due: that
+// may have been handled before a failover put it back into the schedule.
+const CancelOrder = `
+update drill_order set cancelled = true where key = $1 and due > clock_timestamp() + interval '1 second'`
 
 // InsertCommand is the business's part of a transaction that enqueues a command. The row is there already if the command was enqueued
 // before a truncate, and nobody knew of the commit.
