@@ -120,7 +120,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 			return findings // its tables cannot be read, or are others
 		}
 	}
-	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailed, checkWaiting, checkScheduled, checkTable, checkSagas} {
+	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailed, checkWaiting, checkStalled, checkScheduled, checkTable, checkSagas} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings

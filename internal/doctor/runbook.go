@@ -11,7 +11,7 @@ func runbook(check string) string {
 		return "docs/runbook.md#an-old-transaction"
 	case "relay.lease":
 		return "docs/runbook.md#no-active-relay"
-	case "outbox.unpublished", "outbox.unsettled", "outbox.waiting":
+	case "outbox.unpublished", "outbox.unsettled", "outbox.waiting", "outbox.stalled":
 		return "docs/runbook.md#stuck-events"
 	case "outbox.failed", "dead_letters":
 		return "docs/runbook.md#failed-events"

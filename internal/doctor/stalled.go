@@ -1,0 +1,72 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// stalledAfter is how long an event may make no progress before doctor names it.
+const stalledAfter = time.Minute
+
+// stalledEvents finds, for each consumer, the event that has made no progress for the longest time.
+//
+// An event's age would not tell, since a backlog is old and moves. So the query takes each consumer's first event under way, and
+// counts from the last change of that event or of the 100 before it: about as long has it been the next in line. A retry counts from
+// its planned time.
+//
+// It jumps from consumer to consumer in the index outbox_tracked_consumer, and reads at most 20,000 failed rows.
+const stalledEvents = `
+with recursive first (state, consumer, seq) as (
+	select s.state, o.consumer, o.seq from unnest(array['dispatching', 'replay', 'republish', 'redeliver']) s (state), lateral (
+		select consumer, seq from {{schema}}.outbox where tracked_status between s.state and s.state order by tracked_status, consumer, seq limit 1
+	) o
+	union all
+	select f.state, o.consumer, o.seq from first f, lateral (
+		select consumer, seq from {{schema}}.outbox where (tracked_status, consumer) > (f.state, f.consumer) and tracked_status <= f.state
+		order by tracked_status, consumer, seq limit 1
+	) o
+),
+waiting as (
+	select f.consumer, (select id from {{schema}}.outbox where seq = f.seq), false as retry, (
+		select max(updated_at) from (
+			select updated_at from {{schema}}.outbox where consumer between f.consumer and f.consumer and (consumer, seq) <= (f.consumer, f.seq)
+			order by consumer desc, seq desc limit 101
+		) before
+	) as since
+	from first f
+	union all
+	select consumer, id, true, greatest(next_retry_at, updated_at) from (
+		select consumer, id, next_retry_at, updated_at from {{schema}}.outbox where tracked_status between 'failed' and 'failed'
+		order by tracked_status desc, seq desc limit 20000
+	) failed where next_retry_at is not null
+)
+select distinct on (consumer) consumer, id::text, retry, extract(epoch from now() - since)::float8
+from waiting where since < now() - make_interval(secs => $1) order by consumer, since`
+
+// checkStalled names events that are stuck for whatever reason. Other checks name the causes that they know.
+var checkStalled = check{"outbox.stalled", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	err = e.read(ctx, func(tx pgx.Tx) error {
+		rows, _ := tx.Query(ctx, e.Schema.SQL(stalledEvents), stalledAfter.Seconds()) // CollectRows returns the error
+		findings, err = pgx.CollectRows(rows, scanStalled)
+		return err
+	})
+	return findings, err
+}}
+
+func scanStalled(row pgx.CollectableRow) (Finding, error) {
+	var consumer, id string
+	var retry bool
+	var secs float64
+	if err := row.Scan(&consumer, &id, &retry, &secs); err != nil {
+		return Finding{}, err
+	}
+	since := time.Duration(secs * float64(time.Second))
+	f := ok("event %s has made no progress for %s", id, age(since)).fact("eventId", id).fact("stalledSeconds", seconds(since))
+	if f.Subject = consumer; retry {
+		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, age(since))
+	}
+	return f.level(Warning, "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace %s` and `jetmesh subs ls`", id), nil
+}
