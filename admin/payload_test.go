@@ -58,8 +58,9 @@ func TestJSONThatIsNotUTF8IsShownInBase64(t *testing.T) {
 
 func TestExampleThatIsNotUTF8LeavesResponsesValid(t *testing.T) {
 	t.Parallel()
-	s := serve(t, meshtest.New(t))
-	if err := catalog.New(s.env.Mesh).Put(t.Context(), catalog.Type{Name: "a.b", Description: "d", Example: []byte("{\"name\":\"Ren\xe9\"}")}); err != nil {
+	var m *mesh.Mesh
+	s := serve(t, meshtest.New(t), func(c *admin.Config) { m = c.Mesh })
+	if err := catalog.New(m).Put(t.Context(), catalog.Type{Name: "a.b", Description: "d", Example: []byte("{\"name\":\"Ren\xe9\"}")}); err != nil {
 		t.Fatal(err)
 	}
 	if r := s.ask("GET", base+"/webhook-event-types", ""); !utf8.Valid(r.body) || !strings.Contains(string(r.body), "Ren\ufffd") {
