@@ -2,8 +2,9 @@ package mesh
 
 import "context"
 
-// admit is the only way to a handler. The event must be due, its subscription's [Limit] must allow the start, and the subscription must
-// not be paused. Every wait belongs before the check of the pause. If admit reports false, the message was dealt with.
+// admit is the only way to a handler. The event must be due, its subscription's [Limit] must allow the start, a Once handler must
+// have its connection, and the subscription must not be paused. Every wait belongs before the check of the pause. If admit reports false,
+// the message was dealt with.
 func (d *delivery) admit(ctx context.Context) bool {
 	if !d.due(ctx) {
 		return false
@@ -15,7 +16,8 @@ func (d *delivery) admit(ctx context.Context) bool {
 	if !admit(ctx) {
 		return false
 	}
-	if d.r.gate.closed(ctx) {
+	if !d.connect(ctx) || d.r.gate.closed(ctx) {
+		d.connection.release()
 		d.takeBack(ctx)
 		d.putBack(ctx)
 		return false

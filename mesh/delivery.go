@@ -32,6 +32,8 @@ type delivery struct {
 	note      string       // of the handler, see [Delivery.Note]
 	span      trace.Span   // of the handler's run; nil without tracing
 
+	connection connection // of a Once handler, while it holds one
+
 	mu       sync.Mutex
 	over     bool // somebody settles it: the handler's return, or the watch
 	standing standing
@@ -52,6 +54,7 @@ func (d *delivery) run(handlers context.Context, w worker) (next task) {
 
 // end settles the handler's result, unless the delivery is already settled, and frees its slot.
 func (d *delivery) end(handlers context.Context, called bool, left worker) task {
+	d.connection.release()
 	d.releasePermit()
 	d.mu.Lock()
 	late, standing := d.over, d.standing
@@ -142,7 +145,7 @@ func (d *delivery) call(handlers context.Context) {
 	if d.permit != nil {
 		d.permit.used = true
 	}
-	ctx := d.startSpan(d.event.TraceContext(handlers))
+	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(handlers)))
 	defer d.ran()
 	Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Delivery[[]byte]{

@@ -31,6 +31,7 @@ type permits struct {
 	turn    time.Time // its end
 	freed   time.Time // when the last permit was released
 	unused  time.Time // the latest reserved start that no handler used
+	late    int       // permits whose handler is late for its start, see [limiter.suspendRate]
 }
 
 // acquire waits for a permit. It returns nil if ctx ends or the runner stops first.
@@ -97,6 +98,23 @@ func (l *limiter) grantLocked(start time.Time) {
 	close(p.granted)
 }
 
+// suspendRate stops reserving starts while a permit's handler waits for its connection. Otherwise the starts would pile up there.
+func (l *limiter) suspendRate() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.late++
+}
+
+// resumeRate ends a suspension, one interval after the late start.
+func (l *limiter) resumeRate() {
+	time.AfterFunc(l.r.sub.Limit.interval(), func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.late--
+		trySend(l.wake, struct{}{})
+	})
+}
+
 // demand gives up the spare slots, and returns what the shared state is to say of this process and the start to be refunded.
 func (l *limiter) demand() (me limitUser, unused time.Time) {
 	l.mu.Lock()
@@ -107,6 +125,9 @@ func (l *limiter) demand() (me limitUser, unused time.Time) {
 	me = limitUser{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
 	if most := l.r.sub.Limit.Concurrency; most > 0 {
 		me.Waiting = min(me.Waiting, most) // a number that stays the same needs no write
+	}
+	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
+		me.Waiting = 0
 	}
 	unused, l.unused = l.unused, time.Time{}
 	return me, unused

@@ -48,12 +48,12 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 	defer deployed.Stop()
 	var written time.Time
 	for shown := false; ; {
-		hung, every := m.hungHandlers(), roster.Every
-		if len(hung) > 0 {
+		hung, starved, every := m.hungHandlers(), m.starved(), roster.Every
+		if len(hung)+len(starved) > 0 {
 			every = roster.HungEvery
 		}
-		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) {
-			p.SeenAt, p.Hung, written = m.Now().UTC(), hung, time.Now()
+		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
+			p.SeenAt, p.Hung, p.Starved, written = m.Now().UTC(), hung, starved, time.Now()
 			err := errNotForProcesses
 			if shown = shown || !m.checkpoints.halfFull(ctx); shown {
 				err = m.checkpoints.Set(ctx, key, p)

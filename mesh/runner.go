@@ -41,6 +41,8 @@ type runner struct {
 	idle     idle            // the supervisor's
 	prefetch prefetch
 
+	starvation starvation
+
 	mu        sync.Mutex
 	active    []*delivery // taken and not answered yet
 	waiting   []*delivery // of those, the ones for which no slot is free
@@ -69,6 +71,7 @@ func newRunner(m *Mesh, sub *Subscription) *runner {
 		hung:     map[*delivery]struct{}{},
 	}
 	r.gate = newPauseGate(r)
+	r.warnOfSharedConnection()
 	if sub.Limit != (Limit{}) {
 		r.limiter = newLimiter(r)
 	}

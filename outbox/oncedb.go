@@ -2,8 +2,10 @@ package outbox
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,7 +75,7 @@ func (o *onceDB) Inbox() string { return *o.inbox.Load() }
 func (o *onceDB) Acquire(ctx context.Context) sibling.Connection {
 	c := new(onceConn)
 	if o.turn == nil {
-		c.tx, c.err = beginOn(ctx, o.db)
+		c.begin(ctx, o.db)
 		return c
 	}
 	select {
@@ -90,6 +92,16 @@ type onceConn struct {
 	tx   pgx.Tx // until the handler takes it
 	err  error
 	turn chan struct{}
+}
+
+// begin leaves a wrapper's panic to the handler's run, where it fails an attempt instead of the process.
+func (c *onceConn) begin(ctx context.Context, db beginner) {
+	defer func() {
+		if p := recover(); p != nil {
+			c.err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+		}
+	}()
+	c.tx, c.err = beginOn(ctx, db)
 }
 
 type onceConnKey struct{}

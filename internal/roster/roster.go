@@ -27,6 +27,7 @@ type Process struct {
 	Stopping      bool         `json:"stopping,omitempty"` // it takes no more events, and waits for its handlers
 	Subscriptions []Subscribed `json:"subscriptions"`
 	Hung          []Hung       `json:"hung,omitempty"`
+	Starved       []Starved    `json:"starved,omitempty"`
 }
 
 // Subscribed is a subscription of a [Process].
