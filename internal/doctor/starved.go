@@ -1,0 +1,31 @@
+package doctor
+
+import (
+	"context"
+
+	"jetmesh/internal/roster"
+	"jetmesh/internal/upkeep"
+)
+
+// checkStarved names the processes whose Once handlers get no database connection. That wait fails no attempt, so nothing else shows it.
+var checkStarved = check{"subscription.pool", func(ctx context.Context, e *examination) ([]Finding, error) {
+	processes, err := upkeep.Processes(ctx, e.m)
+	if err != nil {
+		return nil, err
+	}
+	now := e.m.Now()
+	var findings []Finding
+	for _, p := range processes {
+		if now.Sub(p.SeenAt) > roster.HungFor {
+			continue
+		}
+		for _, s := range p.Starved {
+			waited := max(now.Sub(s.Since), 0)
+			f := ok("Once handlers in process %s have had no database connection for %s", p.Instance, age(waited)).
+				fact("instance", p.Instance).fact("waitedSeconds", seconds(waited))
+			f.Subject = s.Subscription
+			findings = append(findings, f.level(Warning, "find what holds the connections of that process's pool, or raise pool_max_conns"))
+		}
+	}
+	return findings, nil
+}}
