@@ -6,7 +6,7 @@ import "context"
 // have its connection, and the subscription must not be paused. Every wait belongs before the check of the pause. If admit reports false,
 // the message was dealt with.
 func (d *delivery) admit(ctx context.Context) bool {
-	if !d.due(ctx) {
+	if !d.due(ctx) || d.passOver(ctx) {
 		return false
 	}
 	admit := d.awaitLimit

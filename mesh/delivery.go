@@ -33,6 +33,7 @@ type delivery struct {
 	span      trace.Span   // of the handler's run; nil without tracing
 
 	connection connection // of a Once handler, while it holds one
+	passedOver bool       // by a tap: the next event of its aggregate need not wait for the ack
 
 	mu       sync.Mutex
 	over     bool // somebody settles it: the handler's return, or the watch
@@ -71,7 +72,7 @@ func (d *delivery) end(handlers context.Context, called bool, left worker) task 
 		}
 		d.settle(handlers, d.failure)
 	}
-	next := d.r.release(task{d, handlers}, standing, called && !late && d.failure == nil, left)
+	next := d.r.release(task{d, handlers}, standing, called && !late && d.failure == nil || d.passedOver, left)
 	if !late {
 		d.r.running.Done()
 	}

@@ -38,10 +38,15 @@ func (d *delivery) passOver(ctx context.Context) bool {
 	if _, handled := d.r.sub.handler(&d.event); handled {
 		return false
 	}
+	if d.r.gate.closed(ctx) {
+		d.putBack(ctx)
+		return true
+	}
 	switch pass, err := p.record(ctx, d); {
 	case err != nil:
 		d.finish(ctx, settled{answer: nakAfter(elsewhere)})
 	case pass:
+		d.passedOver = true
 		d.r.meters.passed.Inc()
 		d.finish(ctx, settled{answer: message.Ack})
 	default:
