@@ -29,12 +29,13 @@ type permits struct {
 	running int       // granted and not released
 	slots   int       // running and spare ones; the shared state counts at least as many
 	turn    time.Time // its end
+	served  time.Time // when the last permit was granted
 	freed   time.Time // when the last permit was released
 	unused  time.Time // the latest reserved start that no handler used
 	late    int       // permits whose handler is late for its start, see [limiter.suspendRate]
 }
 
-// acquire waits for a permit. It returns nil if ctx ends or the runner stops first.
+// acquire waits for a permit. It returns nil if ctx ends, the runner stops, or the event is better off with another process.
 func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 	p := &permit{since: since, granted: make(chan struct{})}
 	l.mu.Lock()
@@ -48,11 +49,8 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 	}
 	l.mu.Unlock()
 
-	select {
-	case <-p.granted:
+	if l.await(ctx, p) {
 		return p
-	case <-ctx.Done():
-	case <-l.r.stopping:
 	}
 	l.mu.Lock()
 	i := slices.Index(l.waiting, p)
@@ -64,6 +62,25 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 		l.release(p)
 	}
 	return nil
+}
+
+// await gives up when the process was granted nothing for AckWait: one that is far from NATS may lose every compare-and-set.
+func (l *limiter) await(ctx context.Context, p *permit) bool {
+	for starved := false; !starved; {
+		select {
+		case <-p.granted:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-l.r.stopping:
+			return false
+		case <-time.After(l.r.sub.AckWait):
+		}
+		l.mu.Lock()
+		starved = l.r.order == nil && time.Since(l.served) > l.r.sub.AckWait
+		l.mu.Unlock()
+	}
+	return false
 }
 
 // release frees a permit's slot, and its start if no handler used it.
@@ -94,7 +111,7 @@ func (l *limiter) reuseLocked() {
 func (l *limiter) grantLocked(start time.Time) {
 	p := shift(&l.waiting)
 	p.start = start
-	l.running++
+	l.running, l.served = l.running+1, time.Now()
 	close(p.granted)
 }
 

@@ -114,3 +114,15 @@ func TestBusyProcessYieldsItsSlot(t *testing.T) {
 	e.handle(other)
 	receive(t, "a handler in the other process", h.calls)
 }
+
+func TestProcessThatGetsNoSlotHandsItsEventsBack(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	g := newGate()
+	defer close(g.open)
+	sub := orders(g.handle)
+	sub.Limit.Concurrency, sub.AckWait = 1, ackWait
+	e.publishMany(2, "orders")
+	e.handle(sub)
+	await(t, "the waiting event to be delivered again", func() bool { c := e.durable("orders"); return c != nil && c.NumRedelivered > 0 })
+}
