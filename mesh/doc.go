@@ -55,6 +55,11 @@
 //   - A handler that runs while its process is stopped, or loses the lease, may go on beside the next
 //     process's. Its context ends when the process notices. Nothing is started in such a process.
 //
+// # Pauses and limits
+//
+// Before a handler starts, its event waits for the subscription's [Limit], and the process checks that the subscription is not paused
+// ([Mesh.PauseSubscription]). Neither wait is an attempt. A process that has heard nothing from NATS for 1.5 s starts no handler.
+//
 // # Taps and checkpoints
 //
 // A subscription owns its consumers: its handler's result is the event's status. A tap ([Tap])
