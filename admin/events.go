@@ -195,7 +195,7 @@ func eventOf(r *outbox.Row) client.Event {
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
 		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: timeOf(r.NextRetryAt),
 		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: timeOf(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
-		PublishedAt: timeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, SettledAt: timeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
+		PublishedAt: timeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: timeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
 	}
 }
 
@@ -205,7 +205,7 @@ func eventDetailOf(r *outbox.Row) client.EventDetail {
 		Id: e.Id, Consumer: e.Consumer, EventType: e.EventType, AggregateType: e.AggregateType, AggregateId: e.AggregateId, IdempotencyKey: e.IdempotencyKey,
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
-		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
+		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
 	}
 	d.Payload, d.PayloadBase64 = showPayload(r.Payload, r.ContentType)
 	return d

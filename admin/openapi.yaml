@@ -1952,6 +1952,7 @@ components:
         updatedAt: {type: string, format: date-time}
         publishedAt: {type: string, format: date-time}
         duplicateOf: {type: string}
+        unowned: {type: boolean, description: 'dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
     EventDetail:
       allOf:

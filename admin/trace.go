@@ -266,7 +266,11 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Summary: fmt.Sprintf("attempt %d of generation %d %s%s", a.Attempt, a.Generation, a.Outcome, because(a.ErrorCode, a.ErrorMessage))})
 	}
 	if r.SettledAt != nil && (r.Status == outbox.StatusDispatched || r.Status == outbox.StatusSkipped) {
-		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, traceItem{Kind: "settled", Status: r.Status, Summary: r.Status})
+		it := traceItem{Kind: "settled", Status: r.Status, Summary: r.Status}
+		if r.Unowned {
+			it.Summary, it.Details = "dispatched to taps only: no owner has handled it", map[string]any{"unowned": true}
+		}
+		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, it)
 	}
 	t.found(r.ID, "event", "", r.RetryCount > 0)
 	records, _ := t.s.Failures.Of(r.ID)

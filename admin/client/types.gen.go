@@ -1073,7 +1073,10 @@ type Event struct {
 	SettledAt   time.Time   `json:"settledAt,omitempty,omitzero"`
 	Status      EventStatus `json:"status"`
 	TraceId     string      `json:"traceId,omitempty,omitzero"`
-	UpdatedAt   time.Time   `json:"updatedAt"`
+
+	// Unowned dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it
+	Unowned   bool      `json:"unowned,omitempty,omitzero"`
+	UpdatedAt time.Time `json:"updatedAt"`
 }
 
 // EventBatch One of ids, filter and preview
@@ -1129,7 +1132,10 @@ type EventDetail struct {
 	SettledAt  time.Time       `json:"settledAt,omitempty,omitzero"`
 	Status     EventStatus     `json:"status"`
 	TraceId    string          `json:"traceId,omitempty,omitzero"`
-	UpdatedAt  time.Time       `json:"updatedAt"`
+
+	// Unowned dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it
+	Unowned   bool      `json:"unowned,omitempty,omitzero"`
+	UpdatedAt time.Time `json:"updatedAt"`
 
 	// Withheld the permission without which payload, headers, errors and attempts are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`

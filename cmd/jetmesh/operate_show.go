@@ -82,6 +82,9 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("locked by", e.LockedBy)
 	t.Field("locked at", e.LockedAt)
 	t.Field("duplicate of", e.DuplicateOf)
+	if e.Unowned {
+		t.Field("unowned", "only taps have received it; an owner that starts within its retention gets it")
+	}
 	t.Field("created", e.CreatedAt)
 	t.Field("updated", e.UpdatedAt)
 	t.Field("published", e.PublishedAt)

@@ -283,7 +283,7 @@ func newSubsFilter(s *settings) *cobra.Command {
 Stop its processes, change it, and start processes whose code has the new consumers. The subscription
 rewinds to the first stored event of an added consumer. Later events of its other consumers run
 again; the output counts them. With --keep-place the subscription keeps its position, and skips
-the earlier events of added consumers.
+the earlier events of added consumers. An owner still gets those that only taps have received.
 
 To pass a consumer from one owner to another, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

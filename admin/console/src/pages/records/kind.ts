@@ -21,6 +21,8 @@ export interface Row {
   updatedAt: string;
   publishedAt?: string;
   settledAt?: string;
+  /** Dispatched to taps alone. */
+  unowned?: boolean;
 }
 
 export interface Detail extends Row {

@@ -23,10 +23,15 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
   switch (r.status) {
     case kind.done: {
       const taps = r.records?.filter((t) => t.status === 'failed' && t.subscription !== owner?.name) ?? [];
+      const refused = taps.length > 0 && `${list(taps.map((t) => nameOfTap(t.subscription)))} did not take it: ${taps.some((t) => t.exhausted) ? 'that waits for a person.' : 'that is tried again by itself.'}`;
+      if (r.unowned) {
+        const next = owner ? `It waits for its handover to ${owner.name}.` : `An owner of ${r.consumer} that starts within its retention gets it.`;
+        return <>No owner has handled it: it went to taps only, {ago(r.settledAt)}. {next}{paused}{refused && ` ${refused}`}</>;
+      }
       return (
         <>
           {r.decidedBy ? `${r.decidedBy} marked it as ${r.status}` : `${r.consumer} handled it`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(r.createdAt))} after it was written.{' '}
-          {taps.length === 0 ? 'Nothing is left to do.' : `But ${list(taps.map((t) => nameOfTap(t.subscription)))} did not take it: ${taps.some((t) => t.exhausted) ? 'that waits for a person.' : 'that is tried again by itself.'}`}
+          {refused ? `But ${refused}` : 'Nothing is left to do.'}
         </>
       );
     }

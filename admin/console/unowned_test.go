@@ -1,0 +1,28 @@
+package console_test
+
+import (
+	"testing"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestEventWithoutAnOwnerIsNotShownAsHandled(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var mail mailServer
+	mail.back.Store(true)
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.Tap("archive", mesh.OnRaw("mail", mesh.AnyType, mail.send)))
+	id := env.Write(receipt(1, 0))[0].Row.ID
+	env.AwaitStatus(id, outbox.StatusDispatched)
+
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/events")
+	b.sees("taps only")
+	b.open("/events/" + id)
+	b.sees("No owner has handled it")
+	b.sees("Dispatched to taps only")
+	b.gone("mail handled it")
+}
