@@ -56,9 +56,9 @@ type ErasedPlace struct {
 var neverReached = []string{
 	"data that webhook receivers have stored",
 	"backups, WAL archives, and disk blocks that Postgres and NATS have not reused yet",
-	"logs, traces, alerts, and reasons in the audit log",
+	"logs, traces, notifications and alerts that were sent, and reasons in the audit log and in bulk jobs",
 	"error texts of outcomes that wait for a stopped relay; it discards them when it runs",
-	"requests and results of saga steps, and events of other aggregates",
+	"requests, results and errors of sagas, and events of other aggregates",
 	"the webhook log of events whose rows were purged; it expires within 30 days",
 }
 
@@ -67,7 +67,7 @@ type erasing struct {
 	Eraser
 	aggregateType, aggregateID string
 
-	sources  []string // of this outbox
+	outbox   outboxID
 	durables []mesh.Durable
 	// Sets. ids are those of the aggregate's events and commands; recipients are the subscriptions of their consumers.
 	ids, unfinished, others, recipients map[string]bool
@@ -89,8 +89,9 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	}
 	x := &erasing{Eraser: e, aggregateType: aggregateType, aggregateID: aggregateID,
 		ids: map[string]bool{}, unfinished: map[string]bool{}, others: map[string]bool{}, recipients: map[string]bool{}}
-	if err := x.db().QueryRow(ctx, e.Schema.SQL(`select (former_sources || source_id)::text[] from {{schema}}.meta`)).Scan(&x.sources); err != nil {
-		return report, fmt.Errorf("admin: read table meta: %w", err)
+	own := newOwnOutbox(e.DB, e.Schema)
+	if x.outbox, err = own.read(ctx); err != nil {
+		return report, err
 	}
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
@@ -108,7 +109,7 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 	}
 	byID := []place{
 		{"webhook log", x.mentions(n.AttemptsStream())}, {"webhook failure log", x.optional(hookstream.Of(n).Failures(), x.mentions)},
-		{"notifications", x.mentions(n.NotificationsStream())}, {"stored API answers", x.answers},
+		{"notifications", x.notifications}, {"stored API answers", x.answers}, {"waiting notifications and alerts", x.notices},
 	}
 	for _, place := range slices.Concat(byAggregate, byID) {
 		found, err := place.find(ctx)
@@ -126,13 +127,16 @@ func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (r
 		return report, ErrUnfinished
 	}
 	audit, entry := NewAudit(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
-		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: outboxName(e.DB, e.Schema)}
+		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: outcomeBegun, Outbox: own.name}
 	if err := audit.write(ctx, entry); err != nil {
 		return Erasure{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = outcomeOK
 	// Places that are searched by id are erased first. Once a scheduled event or a message is deleted, a second run no longer knows its id.
-	if err = erasePlaces(report.Places, steps, len(byAggregate)); err != nil {
+	if err = erasePlaces(report.Places, steps, len(byAggregate)); err == nil {
+		err = x.eraseDerived(ctx)
+	}
+	if err != nil {
 		entry.Outcome = outcomeFailed
 	}
 	return report, cmp.Or(err, audit.write(ctx, entry))
@@ -152,6 +156,20 @@ func erasePlaces(places []ErasedPlace, steps [][]func() error, firstPlace int) (
 		}
 	}
 	return err
+}
+
+// eraseDerived follows the other places. Until these were erased, notifiers and ANALYZE could still copy from them.
+func (x *erasing) eraseDerived(ctx context.Context) error {
+	steps, err := x.notices(ctx)
+	for _, step := range steps {
+		if err == nil {
+			err = step()
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return x.resample(ctx)
 }
 
 func (x *erasing) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/admin/notify"
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/read"
 	"jetmesh/internal/sibling"
@@ -48,7 +49,7 @@ func (x *erasing) ours(id, source, aggregateType, aggregateID string) bool {
 	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {
 		return false
 	}
-	if x.ids[id] || source == "" || slices.Contains(x.sources, source) {
+	if x.ids[id] || source == "" || x.outbox.Owns(source) {
 		return true
 	}
 	x.others[source] = true
@@ -102,6 +103,31 @@ func (x *erasing) mentions(stream string) finder {
 			return deletion(ctx, s, msg.Seq)
 		})
 	}
+}
+
+func (x *erasing) covers(n *notify.Notification) bool {
+	return x.ids[n.BusinessID] || x.ours(n.BusinessID, n.OutboxID, n.AggregateType, n.AggregateID)
+}
+
+// notifications finds those that were sent to a subject. They may outlive the rows that they are about.
+func (x *erasing) notifications(ctx context.Context) ([]func() error, error) {
+	return x.scan(ctx, read.Source{Stream: x.Mesh.Names.NotificationsStream(), Subject: ">"}, func(s jetstream.Stream, msg *read.Message) func() error {
+		var n notify.Notification
+		if !x.mentioned(msg.Data) && (json.Unmarshal(msg.Data, &n) != nil || !x.covers(&n)) {
+			return nil
+		}
+		return deletion(ctx, s, msg.Seq)
+	})
+}
+
+// notices finds error texts in what notifiers have yet to send.
+func (x *erasing) notices(ctx context.Context) (steps []func() error, err error) {
+	e := notify.Erasure{Mesh: x.Mesh, AggregateType: x.aggregateType, AggregateID: x.aggregateID, Sources: x.outbox.marks(), Covers: x.covers}
+	keys, err := e.Find(ctx, sibling.Only)
+	for _, key := range keys {
+		steps = append(steps, func() error { return e.Erase(ctx, sibling.Only, key) })
+	}
+	return steps, err
 }
 
 func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
@@ -162,12 +188,23 @@ func (x *erasing) eraseRecord(ctx context.Context, subscription, id string) erro
 	return mesh.ErrConflict
 }
 
+// shows reports whether an answer is a record of the aggregate. The record may be gone, as a cancelled scheduled event is.
+func (x *erasing) shows(a *answer) bool {
+	type record struct{ AggregateType, AggregateID string }
+	var body struct {
+		record
+		Record record
+	}
+	wanted := record{x.aggregateType, x.aggregateID}
+	return x.outbox.accepts(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
+}
+
 // answers finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.
 func (x *erasing) answers(ctx context.Context) ([]func() error, error) {
 	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
 	return x.scan(ctx, read.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *read.Message) func() error {
 		var a answer
-		if json.Unmarshal(msg.Data, &a) != nil || !x.mentioned(a.Body) {
+		if json.Unmarshal(msg.Data, &a) != nil || !x.mentioned(a.Body) && !x.shows(&a) {
 			return nil
 		}
 		a.Body, a.TooLarge = nil, true

@@ -41,17 +41,12 @@ func (o outboxID) unadopted() bool { return o.Source == "" && len(o.Original) > 
 type ownOutbox struct {
 	db     *pgxpool.Pool
 	schema outbox.Schema
-	name   string
+	name   string // for people
 	last   atomic.Pointer[outboxID]
 }
 
 func newOwnOutbox(db *pgxpool.Pool, schema outbox.Schema) *ownOutbox {
-	return &ownOutbox{db: db, schema: schema, name: outboxName(db, schema)}
-}
-
-// outboxName names an outbox for people.
-func outboxName(db *pgxpool.Pool, schema outbox.Schema) string {
-	return db.Config().ConnConfig.Database + "." + string(schema)
+	return &ownOutbox{db: db, schema: schema, name: db.Config().ConnConfig.Database + "." + string(schema)}
 }
 
 // read asks Postgres each time, because a relay's first start and an adoption change the ids.

@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"regexp"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,48 +17,25 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin"
+	"jetmesh/admin/notify"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/meshtest"
 	"jetmesh/internal/pgtest"
-	streams "jetmesh/internal/read"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
+	"jetmesh/webhook"
 )
 
-// placesWith names every table and stream that holds a text, also as base64.
-func placesWith(o *operatedMesh, text string) (places string) {
-	ctx, m := o.t.Context(), o.admin.Service.Mesh
-	look := func(name, data string) {
-		for _, word := range regexp.MustCompile(`[A-Za-z0-9+/]{8,}`).FindAllString(data, -1) {
-			decoded, _ := base64.RawStdEncoding.DecodeString(word)
-			data += string(decoded)
-		}
-		if strings.Contains(data, text) {
-			places += " " + name
-		}
-	}
-	var name, data string
-	rows, _ := o.Pool.Query(ctx, `select tablename::text, query_to_xml('table mesh.' || tablename, false, false, '')::text from pg_tables where schemaname = 'mesh' order by 1`)
-	_, err := pgx.ForEachRow(rows, []any{&name, &data}, func() error { look(name, data); return nil })
-	all, listErr := m.Streams(ctx)
-	for _, s := range all {
-		data = ""
-		if s.Config.Name != m.Names.AuditStream() { // no user may read its single messages
-			err = errors.Join(err, streams.Source{JS: m.JetStream(), Stream: s.Config.Name, Subject: ">"}.All(ctx, func(msg *streams.Message) bool {
-				data += fmt.Sprintln(msg.Header, string(msg.Data))
-				return true
-			}))
-		}
-		look(s.Config.Name, data)
-	}
-	if err := errors.Join(err, listErr); err != nil {
-		o.t.Fatal(err)
-	}
-	return places
-}
+// notReached are the stores that may keep content, with the words by which docs/erasure.md lists them.
+var notReached = map[string]string{"MESH_AUDIT": "reasons in the audit log", "mesh.saga_step": "requests, results and errors of sagas"}
 
+// withoutContent are the stores that the test cannot get a marker into. They are searched like all others.
+var withoutContent = []string{"mesh.admin_backup", "mesh.barrier", "mesh.failure", "mesh.inbox", "mesh.meta", "mesh.saga", "mesh.saga_relay",
+	"mesh.schema_version", "mesh.schema_addition", "MESH_COMMANDS", "MESH_OUTCOMES", "KV_mesh-floors", "KV_mesh-webhooks"}
+
+// TestEraseLeavesNoContentOfTheAggregate fails for a new table, stream or bucket until it gets a marker, or is listed above.
 func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	roles, ctx := meshtest.StartRoles(t), t.Context()
 	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin)))
@@ -72,7 +52,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	handle := func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch d.Note(string(d.Data)); d.Type {
 		case "dies":
-			return mesh.Permanent(errors.New(string(d.Data)))
+			return mesh.Permanent(errors.New(strings.Repeat("!", len(d.AggregateID)) + string(d.Data))) // a failure group for each customer
 		case "waits":
 			return mesh.RetryAfter(time.Hour, errors.New(string(d.Data)))
 		}
@@ -86,6 +66,20 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	handlers.Handle(owner, mesh.Tap("archive", mesh.OnRaw("mail", mesh.AnyType, handle)), command.Bridge(command.Commands{Mesh: bridge}))
 	o.await("archive", "subs ls")
 	relay.Relay(outbox.RelayConfig{})
+	sent := make(chan string, 100)
+	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		sent <- string(body)
+	}))
+	t.Cleanup(receiver.Close)
+	must(o.admin.Service.Notifier.Rules.Create(ctx, notify.Rule{Name: "ops", Enabled: true, Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{
+		{Kind: notify.KindWebhook, Target: receiver.URL}, {Kind: notify.KindWebhook, Target: receiver.URL, Format: notify.FormatAlert},
+	}}, "ann"))
+	notifier := func(client notify.HTTPClient) { // it looks for incidents at its start; without a client, messages wait
+		n, err := notify.New(notify.Config{Mesh: m, DB: o.Pool, HTTP: client, Failures: o.admin.Service.Failures, Commands: o.admin.Service.CommandView})
+		must(nil, err)
+		o.Run("notifier", n.Run)
+	}
 	event := func(id, kind string) mesh.Event {
 		return mesh.Event{Consumer: "mail", Type: kind, AggregateType: "customer", AggregateID: id, Payload: []byte(`"private-` + id + `"`), Headers: map[string]string{"name": "private-" + id}}
 	}
@@ -94,6 +88,11 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		w := o.Write(event(id, "works"), event(id, "dies"), event(id, "waits"), event(id, "blocked"))
 		dead = w[1].Row.ID
 		o.expect(exitOK, "", "", `events enqueue --consumer mail --type t --not-before 1d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
+		o.expect(exitOK, "", "", `events enqueue --consumer mail --type t --not-before 2d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
+		must(o.Pool.Exec(ctx, `delete from mesh.scheduled where aggregate_id = $1 and not_before > now() + interval '36 hours'`, id)) // its stored answer stays
+		o.expect(exitOK, "", "", "subs resume mail --reason private-"+id)
+		must(o.Pool.Exec(ctx, `insert into mesh.saga_step (saga_id, seq, code, state, request) values (gen_random_uuid(), 1, 'c', 'EXECUTED', $1)`, string(w[0].Row.Payload)))
+		must(m.JetStream().Publish(ctx, m.Names.NotificationSubject("purged"), fmt.Appendf(nil, `{"aggregateType":"customer","aggregateId":%q,"errorMessage":"private-%[1]s"}`, id)))
 		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error {
 			_, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "pay", Type: "refund", AggregateType: "customer", AggregateID: id, IdempotencyKey: id, Payload: w[0].Row.Payload})
 			return err
@@ -110,14 +109,30 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	o.AwaitCount(outbox.StatusFailed, 4)
 	meshtest.Await(t, "four dead letters", func() bool {
 		s, err := m.Open(ctx, m.Names.DeadStream())
-		return err == nil && s.CachedInfo().State.Msgs == 4 && !strings.Contains(placesWith(o, "private-"), "OUTCOMES")
+		return err == nil && s.CachedInfo().State.Msgs == 4 && !slices.Contains(readStores(o).with("private-"), "MESH_OUTCOMES")
 	})
+	notifier(nil)
+	meshtest.Await(t, "notifications and an alert to wait", func() bool {
+		kinds := map[string]bool{}
+		must(nil, mesh.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}.All(ctx, ">", func(key string, data []byte, _ uint64) {
+			if kind, _, _ := strings.Cut(key, "."); strings.Contains(string(data), "private-42") {
+				kinds[kind] = true
+			}
+		}))
+		return kinds["notice"] && kinds["alert"] && kinds["incidents"] && kinds["findings"]
+	})
+	// A column keeps its statistics where a user's view depends on it.
+	must(o.Pool.Exec(ctx, `alter table mesh.outbox_attempt alter column error_message set statistics -1; analyze`))
 
 	o.expect(exitOK, dead, "", "erase customer 42 --dry-run")
 	o.expect(5, "", "--skip-unfinished", "erase customer 42 --yes")
-	before := placesWith(o, "private-42")
-	if len(strings.Fields(before)) != 12 {
-		t.Fatalf("before the erasure the content is in%s", before)
+	all := readStores(o)
+	before := all.with("private-42")
+	for name := range all {
+		catalog := strings.HasPrefix(name, "pg_catalog.") || strings.HasPrefix(name, "information_schema.")
+		if (!catalog || name == "pg_catalog.pg_statistic") && !slices.Contains(before, name) && !slices.Contains(withoutContent, name) {
+			t.Errorf("%s has no marker: put one into it, or list it in withoutContent", name)
+		}
 	}
 	// The first run fails halfway: a settled event is reopened just as the scheduled event is cancelled.
 	must(o.Pool.Exec(ctx, `
@@ -128,8 +143,17 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		create trigger replay after delete on mesh.scheduled for each row execute function replay()`))
 	o.expect(6, "incomplete", "replayed or purged", "erase customer 42 --yes --skip-unfinished")
 	t.Log(o.expect(exitOK, "tap archive", "", "erase customer 42 --yes --skip-unfinished"))
-	if left, other := placesWith(o, "private-42"), placesWith(o, "private-7"); left != "" || other != before || placesWith(o, "foreign") == "" {
-		t.Errorf("the erased content is still in%s; another customer's is in%s", left, other)
+	manual, err := os.ReadFile("../../docs/erasure.md")
+	must(nil, err)
+	_, listed, _ := strings.Cut(string(manual), "**Not reached**")
+	all = readStores(o)
+	for _, name := range all.with("private-42") {
+		if words := notReached[name]; words == "" || !strings.Contains(listed, words) {
+			t.Errorf("the erased content is still in %s", name)
+		}
+	}
+	if other := all.with("private-7"); !slices.Equal(other, before) || !slices.Contains(all.with(`"foreign"`), m.Names.EventsStream()) {
+		t.Errorf("another customer's content is in %s, and was in %s", other, before)
 	}
 	again := answers[admin.Erasure](o, exitOK, "erase customer 42 --yes")[0]
 	for _, p := range again.Places {
@@ -139,6 +163,21 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	}
 	if row, attempts := o.Row(dead); row.Status != outbox.StatusSkipped || row.Type != "dies" || len(attempts) != 1 {
 		t.Errorf("of the event there is left %+v, %+v", row, attempts)
+	}
+	sender, err := webhook.NewClient(webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}})
+	must(nil, err)
+	t.Cleanup(sender.CloseIdleConnections)
+	notifier(sender)
+	for notified, alerted := false, false; !notified || !alerted; {
+		select {
+		case body := <-sent:
+			if strings.Contains(body, "private-42") {
+				t.Errorf("sent after the erasure: %s", body)
+			}
+			notified, alerted = notified || strings.Contains(body, dead), alerted || strings.Contains(body, `"incident"`)
+		case <-time.After(meshtest.Patience):
+			t.Fatal("the waiting messages were not sent")
+		}
 	}
 	o.expect(5, "", "erased", "events replay "+dead)
 	o.expect(5, "", "erased", "commands replay "+command.CommandID("42"))

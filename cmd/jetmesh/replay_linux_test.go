@@ -187,8 +187,8 @@ func TestManyAreReplayed(t *testing.T) {
 		t.Errorf("code %d, %q, %q, %v", code, out, errs, err)
 	}
 	id := strings.TrimSpace(o.expect(exitOK, "", "", fmt.Sprintf("events replay --yes --detach %s", ids[0])))
-	o.expect(operate.ExitConflict, id, "all 1 were refused", "jobs wait "+id)
-	o.expect(exitOK, id, "", "jobs show "+id)
+	o.expect(operate.ExitConflict, id+" is over (all refused)", "all 1 were refused", "jobs wait "+id)
+	o.expect(exitOK, "all refused", "", "jobs show "+id)
 	o.expect(exitOK, id+"\n", "", "__complete jobs wait", "")
 	o.expect(operate.ExitNotFound, "", "job nobody", "jobs wait nobody")
 	o.expect(exitOK, "0 replayed, 0 refused", "", "events replay --consumer nobody --yes")

@@ -1,0 +1,34 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// sampledTables are those whose statistics may hold samples of content. The migration no_samples turns these off, except for columns
+// that a user's view or index depends on.
+const sampledTables = `
+select c.oid::regclass::text from pg_class c
+where c.oid in ('{{schema}}.outbox'::regclass, '{{schema}}.outbox_attempt'::regclass, '{{schema}}.scheduled'::regclass)
+	and (exists (select from pg_index i where i.indrelid = c.oid and i.indexprs is not null)
+		or exists (select from pg_stats s where s.schemaname = $1 and s.tablename = c.relname and s.attname in ('payload', 'headers', 'error_message')))`
+
+// resample replaces the samples in pg_stats with new ones, taken from the erased rows.
+func (x *erasing) resample(ctx context.Context) error {
+	rows, err := x.db().Query(ctx, x.Schema.SQL(sampledTables), string(x.Schema))
+	if err != nil {
+		return fmt.Errorf("admin: read pg_stats: %w", err)
+	}
+	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return fmt.Errorf("admin: read pg_stats: %w", err)
+	}
+	for _, table := range tables {
+		if _, err := x.db().Exec(ctx, "analyze "+table); err != nil {
+			return fmt.Errorf("admin: analyze table %s: %w", table, err)
+		}
+	}
+	return nil
+}

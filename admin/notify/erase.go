@@ -1,0 +1,115 @@
+package notify
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/sibling"
+	"jetmesh/mesh"
+)
+
+// An Erasure removes the error texts of one aggregate from waiting notifications and alerts, open incidents and findings. The
+// messages are still sent. It is a step of admin.Eraser, and no API.
+type Erasure struct {
+	Mesh                       *mesh.Mesh
+	AggregateType, AggregateID string
+	Sources                    []string                 // of the outbox that is erased
+	Covers                     func(*Notification) bool // reports whether a notification is about the aggregate
+}
+
+func (e Erasure) bucket() mesh.Documents {
+	return mesh.Documents{Mesh: e.Mesh, Bucket: e.Mesh.Names.RulesBucket()}
+}
+
+// Find lists the keys of the documents that hold such texts.
+func (e Erasure) Find(ctx context.Context, _ sibling.Key) (keys []string, err error) {
+	err = e.bucket().All(ctx, ">", func(key string, data []byte, _ uint64) {
+		if erased, _ := e.without(key, data); erased != nil {
+			keys = append(keys, key)
+		}
+	})
+	return keys, err
+}
+
+// Erase rewrites one document. A notifier that is sending it loses its compare-and-set, so it cannot store the text again.
+func (e Erasure) Erase(ctx context.Context, _ sibling.Key, key string) error {
+	for range 10 {
+		data, revision, found, err := e.bucket().Get(ctx, key)
+		if err != nil || !found {
+			return err
+		}
+		erased, ttl := e.without(key, data)
+		if erased == nil {
+			return nil
+		}
+		if data, err = json.Marshal(erased); err != nil {
+			return err
+		}
+		if _, err = e.bucket().Put(ctx, key, data, revision, ttl); !errors.Is(err, mesh.ErrConflict) {
+			return err
+		}
+	}
+	return mesh.ErrConflict
+}
+
+// without returns a document without the aggregate's texts, and how long to keep it; nil if it has none.
+func (e Erasure) without(key string, data []byte) (document any, ttl time.Duration) {
+	changed := false
+	switch {
+	case strings.HasPrefix(key, noticeKey), strings.HasPrefix(key, alertKey):
+		n, ok := decodeNotice(key, data, 0)
+		if !ok {
+			return nil, 0
+		}
+		document, ttl, changed = n, n.ttl(e.Mesh.Now()), e.eraseAlert(n.Alert)
+		if about := n.Notification; about != nil && about.ErrorMessage != "" && e.Covers(about) {
+			about.ErrorMessage, changed = "", true
+		}
+	case strings.HasPrefix(key, incidentsKey):
+		var d incidents
+		if json.Unmarshal(data, &d) != nil {
+			return nil, 0
+		}
+		document, ttl = &d, incidentsTTL
+		for _, in := range d.Open {
+			changed = e.eraseAlert(in.Alert) || changed
+		}
+	case strings.HasPrefix(key, findingsKey):
+		var f findings
+		if json.Unmarshal(data, &f) != nil || !slices.ContainsFunc(f.Sources, func(s string) bool { return slices.Contains(e.Sources, s) }) {
+			return nil, 0
+		}
+		document, ttl = &f, findingsTTL
+		for i := range f.Problems {
+			changed = e.eraseSample(&f.Problems[i].Cause) || changed
+		}
+	}
+	if !changed {
+		return nil, 0
+	}
+	return document, ttl
+}
+
+func (e Erasure) eraseAlert(a *Alert) (changed bool) {
+	if a == nil {
+		return false
+	}
+	for i := range a.Causes {
+		changed = e.eraseSample(&a.Causes[i]) || changed
+	}
+	return changed
+}
+
+// eraseSample goes by the aggregate that a sample begins with: an alert names neither the event nor its outbox.
+func (e Erasure) eraseSample(c *Cause) bool {
+	aggregate := strings.TrimSuffix(sampleOf(e.AggregateType, e.AggregateID, "x"), "x")
+	if !strings.HasPrefix(c.Sample, aggregate) {
+		return false
+	}
+	c.Sample = ""
+	return true
+}
