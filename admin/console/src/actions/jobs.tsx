@@ -29,15 +29,17 @@ const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {
   'replay-dead-letters': ['replaying', 'replayed', 'dead letter'], 'discard-dead-letters': ['discarding', 'discarded', 'dead letter'],
 };
 
-/** "Replaying 1,281 events"; "Replayed 1,281 events" when all of it is done, "Stopped replaying" when it was cancelled. */
+/** "Replaying 1,281 events"; when it has ended "Replayed 1,281 events", "Replayed 9 of 1,281 events", "Nothing replayed" or "Stopped replaying". */
 function titleOf(job: Job): string {
   const [doing, did, noun] = deeds[job.kind];
+  if (job.result === 'refused') return `Nothing ${did}: ${count(job.total, noun)} refused`;
+  if (job.result === 'partial') return capital(`${did} ${number(job.replayed)} of ${count(job.total, noun)}`);
   const verb = job.state === 'succeeded' ? did : job.state === 'cancelled' ? `stopped ${doing}` : doing;
   return capital(`${verb} ${count(job.total, noun)}`);
 }
 
 /** How far a job is, and what of it came to nothing. */
-export function JobView({ job, changed }: { job: Job; changed: () => void }): JSX.Element {
+export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () => void; namesOutbox?: boolean }): JSX.Element {
   const [, did] = deeds[job.kind];
   const running = job.state === 'running';
   const replayed = job.finishedAt ? job.replayed : job.done - job.refusedCount; // the server counts them at the end
@@ -54,9 +56,9 @@ export function JobView({ job, changed }: { job: Job; changed: () => void }): JS
   return (
     <div class="job">
       <div class="job-top">
-        <a href={link('jobs', job.id)}><b>{titleOf(job)}</b></a>
+        <a href={link('jobs', job.id)}><b class={job.result === 'refused' ? 'is-dead' : ''}>{titleOf(job)}</b></a>
         <span class="end">
-          {number(job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
+          {number(job.result === 'refused' || job.result === 'partial' ? job.replayed : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
         </span>
         {(running || job.state === 'paused') && may('outbox:job:update') && (
           <>
@@ -65,11 +67,12 @@ export function JobView({ job, changed }: { job: Job; changed: () => void }): JS
           </>
         )}
       </div>
-      <progress class={job.finishedAt ? 'done' : ''} max={Math.max(job.total, 1)} value={job.done} aria-label={titleOf(job)} />
+      <progress class={job.finishedAt ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
       <p class="faint">
         {number(replayed)} {did}
         {job.failedAgain !== undefined && job.failedAgain > 0 && replayed > 0 && <>, of which <b class="is-failed">{number(job.failedAgain)} failed again</b></>}
         {job.refusedCount > 0 && <>; <a class="link" href={link('jobs', job.id)}>{number(job.refusedCount)} refused</a></>}.
+        {namesOutbox && job.outbox && ` Outbox ${job.outbox}.`}
         {job.reason && <> <q>{job.reason}</q></>}
       </p>
     </div>

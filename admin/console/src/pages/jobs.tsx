@@ -29,7 +29,7 @@ function AllJobs(): JSX.Element {
         <h2 class="vh" id="jobs">Jobs</h2>
         <Part live={live} what="the jobs" rows={3}>{({ items, nextCursor }) => items.length === 0
           ? <State shape="done" title="No job runs"><p>Replaying or skipping many events begins one.</p></State>
-          : <><div class="jobs">{items.map((j) => <JobView key={j.id} job={j} changed={live.again} />)}</div><Pager next={nextCursor}>Newest first</Pager></>}
+          : <><div class="jobs">{items.map((j) => <JobView key={j.id} job={j} changed={live.again} namesOutbox={items.some((other) => other.outbox && other.outbox !== j.outbox)} />)}</div><Pager next={nextCursor}>Newest first</Pager></>}
         </Part>
       </section>
       {may('outbox:audit:view') && !cursor && <Latest />}
@@ -61,6 +61,7 @@ function OneJob({ id }: { id: string }): JSX.Element {
           <JobView job={job} changed={live.again} />
           <dl class="kv">
             <dt>Begun</dt><dd><At at={job.createdAt} />{job.by && ` by ${job.by}`}</dd>
+            {job.outbox && <><dt>Outbox</dt><dd>{job.outbox}</dd></>}
             {job.finishedAt && <><dt>Ended</dt><dd><At at={job.finishedAt} /></dd></>}
             {job.perSecond ? <><dt>Pace</dt><dd>{job.perSecond} a second</dd></> : null}
           </dl>
