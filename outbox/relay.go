@@ -72,7 +72,7 @@ type Relay struct {
 	growReads     bool                   // BatchSize is the default
 	working       atomic.Pointer[loops]  // nil: none
 	denial        atomic.Pointer[denial] // that ended the latest session
-	worked        bool                   // a session has begun: what is missing now was there before
+	validated     bool                   // the streams have existed, so a missing one was lost and is waited for
 	durables      map[string]*owner      // as the last session knew them; how far they were outlives it
 	subscriptions subscriptions          // for metrics
 	pace          pace                   // the publisher's; what was measured outlives the session
@@ -209,8 +209,9 @@ func (r *Relay) validate(ctx context.Context) error {
 		return err
 	}
 	err = r.m.EnsureTopology(ctx)
-	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.worked && differs.Missing) {
+	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.validated && differs.Missing) {
 		return &fatalError{err}
 	}
+	r.validated = r.validated || err == nil
 	return err
 }

@@ -102,7 +102,6 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	r.stats.active.Store(true)
 	r.working.Store(loops)
 	r.stats.epoch.Store(l.epoch)
-	r.worked = true
 	r.log.Info().Str("source", s.sourceID).Int64("epoch", l.epoch).Int64("from_seq", loops.reader.cursor+1).Msg("relay works")
 
 	denied := make(chan error, 1)
