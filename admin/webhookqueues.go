@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/hookstream"
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -77,7 +78,7 @@ func (t *endpointTaps) placeQueue(ctx context.Context, e *endpoints.Endpoint) er
 	if err != nil {
 		return err
 	}
-	if created := events.CachedInfo().Created; e.QueuedAt.Before(created) {
+	if created := natsconn.Began(events.CachedInfo()); e.QueuedAt.Before(created) {
 		if err := t.noteAbsence(ctx, e, created); err != nil {
 			return err
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. A
@@ -47,9 +49,9 @@ func (f *Checkpoint) set(d Durable, stream *jetstream.StreamInfo) {
 	f.StreamCreated, f.Seq, f.At = stream.Created, d.AckFloor, stream.TimeStamp
 }
 
-// of reports whether the checkpoint speaks of this stream.
+// of reports whether the checkpoint speaks of this stream, or of the one that it was copied from.
 func (f *Checkpoint) of(stream *jetstream.StreamInfo) bool {
-	return !f.StreamCreated.IsZero() && f.StreamCreated.Equal(stream.Created)
+	return !f.StreamCreated.IsZero() && natsconn.Continues(stream, f.StreamCreated)
 }
 
 // covers reports whether everything of these consumers was answered up to the checkpoint.

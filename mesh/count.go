@@ -29,6 +29,26 @@ func countBetween(ctx context.Context, stream jetstream.Stream, name string, fil
 	return all - min(beyond, all), err
 }
 
+// snapshotsResetDurables is the first version whose clusters leave a durable's unacked messages out of a snapshot, and set it back to
+// its ack floor instead.
+const snapshotsResetDurables = "2.15.0"
+
+// RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a snapshot.
+func (m engine) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
+	if d.NumAckPending == 0 || m.nc.ConnectedClusterName() == "" || !versionAtLeast(m.nc.ConnectedServerVersion(), snapshotsResetDurables) {
+		return 0, nil
+	}
+	stream, err := m.js.Stream(ctx, d.Stream)
+	if err != nil {
+		return 0, fmt.Errorf("mesh: open stream %s: %w", d.Stream, err)
+	}
+	if stream.CachedInfo().Config.Retention == jetstream.WorkQueuePolicy {
+		return 0, nil // it has deleted them
+	}
+	delivered, err := countBetween(ctx, stream, "", filtersOf(d.Config), d.AckFloor.Stream+1, d.Delivered.Stream)
+	return delivered - min(delivered, uint64(d.NumAckPending)), err
+}
+
 // countKept is the life of a consumer that only counts, should it not be deleted.
 const countKept = 10 * time.Second
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/read"
 	"jetmesh/internal/sibling"
 )
@@ -204,7 +205,7 @@ func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, st
 	for _, consumer := range d.Consumers {
 		h := handled{UpTo: d.Delivered, At: info.TimeStamp}
 		// The durable may not have passed yet the messages that an earlier move left to skip.
-		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(stream.CachedInfo().Created) {
+		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.Began(stream.CachedInfo())) {
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}
 		if d.AckPending > 0 { // the server does not tell which ones

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
@@ -95,6 +97,13 @@ func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
 	return nil
 }
 
+// continuedBy reports whether a stream is the recorded bucket, or a copy of it, for the same outbox.
+func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID string) bool {
+	text, source, _ := strings.Cut(b.name, " ")
+	created, err := time.Parse(time.RFC3339Nano, text)
+	return err == nil && source == sourceID && natsconn.Continues(stream, created)
+}
+
 // look compares the bucket with its recorded state.
 func (k *commandsKeeper) look(ctx context.Context) error {
 	if k.known == nil {
@@ -116,7 +125,7 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 	if is == *k.known {
 		return nil
 	}
-	if k.to != "" || k.known.name != "" && (is.name != k.known.name || is.last < k.known.last) {
+	if k.to != "" || k.known.name != "" && (!k.known.continuedBy(info, k.sourceID) || is.last < k.known.last) {
 		if k.to != is.name {
 			k.to, k.from, k.first = is.name, 0, time.Time{}
 		}

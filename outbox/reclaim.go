@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -105,7 +106,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	r.marked.Store(marked)
 
 	created := info.Created.Truncate(time.Microsecond) // as Postgres keeps it
-	renewed := known != nil && !known.Equal(created)
+	renewed := known != nil && !natsconn.Continues(info, *known)
 	gone, err := r.unsettled(ctx, `where stream_seq > $2`, int64(info.State.LastSeq))
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/spf13/cobra"
@@ -18,12 +19,15 @@ const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STRE
 
 func newTopologyCopy(s *settings) *cobra.Command {
 	var url, keys, creds, ca string
-	var replicas int
+	var opts upkeep.CopyOptions
 	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: usage(cobra.NoArgs),
 		Long: `Copy all streams, buckets and durables to another NATS, which has none of them yet.
 
 Stop handlers, executors and jetmesh serve first. Services may go on writing to their outboxes.
-The present NATS is not changed. After an error, run the command again.
+The present NATS is not changed. After an error or an interruption, run the command again.
+
+A cluster of NATS 2.15 or later copies a durable only up to its oldest unacked message. If acked
+messages would be delivered again, the command counts them and refuses.
 
 For the time of the copy, the admin user of both servers must also be allowed to publish to
   ` + copyRights,
@@ -35,10 +39,14 @@ For the time of the copy, the admin user of both servers must also be allowed to
 			target.nats.keys, target.nats.creds, target.nats.ca = keys, creds, ca
 			return s.withSubscriptions(cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return target.withMesh(cmd, func(ctx context.Context, to *mesh.Mesh) error {
-					err := upkeep.CopyStreams(ctx, from, to, replicas, func(info *jetstream.StreamInfo) {
+					opts.Copied = func(info *jetstream.StreamInfo) {
 						fmt.Fprintf(cmd.OutOrStdout(), "copied %-24s %9d messages\n", info.Config.Name, info.State.Msgs)
-					})
+					}
+					err := upkeep.CopyStreams(ctx, from, to, opts)
 					if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+						if strings.Contains(denied.Subject, ".STREAM.DELETE.") { // nats.conf lets nobody delete the audit log
+							return operate.Denied(fmt.Sprintf("an unfinished copy must be deleted: let the admin user of the new NATS publish to %q", denied.Subject))
+						}
 						return operate.Denied(fmt.Sprintf("NATS denies %s: let the admin user of both servers publish to %s", denied.Subject, copyRights))
 					}
 					if err == nil {
@@ -52,7 +60,8 @@ For the time of the copy, the admin user of both servers must also be allowed to
 	cmd.Flags().StringVar(&keys, "to-nats-keys", "", "as --nats-keys, for the new NATS")
 	cmd.Flags().StringVar(&creds, "to-nats-creds", "", "as --nats-creds, for the new NATS")
 	cmd.Flags().StringVar(&ca, "to-nats-ca", "", "as --nats-ca, for the new NATS")
-	cmd.Flags().IntVar(&replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
-	argument(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas")
+	cmd.Flags().IntVar(&opts.Replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
+	cmd.Flags().BoolVar(&opts.AllowRedelivery, "allow-redelivery", false, "copy from a cluster even if acked messages will be delivered again")
+	argument(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas", "allow-redelivery")
 	return cmd
 }

@@ -3,88 +3,141 @@ package upkeep
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsconn"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
-// CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS, by the server's snapshots. The
-// copies have the given number of replicas; 0 keeps it. It tells of each stream that is there, and goes on after an error if it is
-// called again. Both users need the admin role and the rights that a [mesh.PermissionError] names.
-func CopyStreams(ctx context.Context, m, to *mesh.Mesh, replicas int, copied func(*jetstream.StreamInfo)) error {
-	if replicas != 0 && replicas != 1 && replicas != 3 {
-		return fieldErrorf("replicas", "must be 1 or 3, not %d", replicas)
+// CopyOptions are those of [CopyStreams].
+type CopyOptions struct {
+	Replicas        int                         // of the copies; 0 keeps their number
+	AllowRedelivery bool                        // copy even if durables will deliver acked messages again
+	Copied          func(*jetstream.StreamInfo) // called with each stream that has arrived
+}
+
+// A streamState is a stream with its durables.
+type streamState struct {
+	*jetstream.StreamInfo
+	durables []*jetstream.ConsumerInfo
+}
+
+// CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS, by the server's snapshots. After
+// an error or an interruption, a second call keeps the complete copies and replaces the others. Both users need the admin role and the
+// rights that a [mesh.PermissionError] names.
+func CopyStreams(ctx context.Context, m, to *mesh.Mesh, opts CopyOptions) error {
+	if r := opts.Replicas; r != 0 && r != 1 && r != 3 {
+		return fieldErrorf("replicas", "must be 1 or 3, not %d", r)
 	}
 	if m.Conn().ConnectedServerId() == to.Conn().ConnectedServerId() && m.Conn().ConnectedUrl() == to.Conn().ConnectedUrl() {
 		return fieldErrorf("target", "is the mesh's current NATS: name the new one")
 	}
-	streams, err := m.Streams(ctx)
+	streams, err := stoppedStreams(ctx, m)
 	if err != nil {
 		return err
 	}
-	if len(streams) == 0 {
-		return refuseChange("there is no stream to copy: check the URL and the prefix")
-	}
-	there, err := to.Streams(ctx)
-	if err != nil {
-		return err
-	}
-	for _, s := range streams {
-		if err := checkUnread(ctx, m, s.Config.Name); err != nil {
+	if !opts.AllowRedelivery {
+		if err := checkRedelivery(ctx, m, streams); err != nil {
 			return err
 		}
-		if other := streamNamed(there, s.Config.Name); other != nil && !sameEnd(s, other) {
-			return refuseChange("the new NATS has a stream %s that is not a copy of the current one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
+	}
+	for _, s := range streams { // refuse before anything is changed
+		if _, err := inspectCopy(ctx, to, s); err != nil {
+			return err
 		}
 	}
 	for _, s := range streams {
-		if streamNamed(there, s.Config.Name) == nil {
-			if err := copyStream(ctx, m, to, s.Config.Name, replicas); err != nil {
-				return fmt.Errorf("mesh: copy stream %s: %w", s.Config.Name, err)
+		if err := ensureCopy(ctx, m, to, s, opts.Replicas); err != nil {
+			return fmt.Errorf("mesh: copy stream %s: %w", s.Config.Name, err)
+		}
+		opts.Copied(s.StreamInfo)
+	}
+	return verifyCopy(ctx, m, to, streams)
+}
+
+// stoppedStreams lists the mesh's streams, and refuses while a process reads one.
+func stoppedStreams(ctx context.Context, m *mesh.Mesh) (streams []streamState, err error) {
+	infos, err := m.Streams(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(infos) == 0 {
+		return nil, refuseChange("there is no stream to copy: check the URL and the prefix")
+	}
+	for _, info := range infos {
+		durables, err := durablesOf(ctx, m, info.Config.Name)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(durables, isRead); i >= 0 {
+			return nil, refuseChange("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", durables[i].Name, info.Config.Name)
+		}
+		streams = append(streams, streamState{info, durables})
+	}
+	return streams, nil
+}
+
+func isRead(d *jetstream.ConsumerInfo) bool { return d.NumWaiting > 0 }
+
+func durablesOf(ctx context.Context, m *mesh.Mesh, stream string) ([]*jetstream.ConsumerInfo, error) {
+	if stream == m.Names.AuditStream() {
+		return nil, nil // it has no durables, and nobody may list them
+	}
+	all, unanswered, err := natsconn.Of(m.JetStream()).Durables(ctx, stream)
+	if len(unanswered) > 0 {
+		return nil, &mesh.UnansweredError{Durables: unanswered}
+	}
+	return slices.DeleteFunc(all, func(d *jetstream.ConsumerInfo) bool { return d.Config.Durable == "" }), err
+}
+
+// checkRedelivery refuses a copy after which handlers would get messages that they have acked.
+func checkRedelivery(ctx context.Context, m *mesh.Mesh, streams []streamState) error {
+	var total uint64
+	var each []string
+	for _, s := range streams {
+		for _, d := range s.durables {
+			n, err := m.Engine(sibling.Only).RepeatedAfterSnapshot(ctx, d)
+			if err != nil {
+				return err
+			}
+			if n > 0 {
+				total += n
+				each = append(each, fmt.Sprintf("%s: %d acked behind %d unacked", d.Name, n, d.NumAckPending))
 			}
 		}
-		copied(s)
 	}
-	if streams, err = m.Streams(ctx); err != nil {
+	if total == 0 {
+		return nil
+	}
+	return refuseChange("%d acked messages would be delivered again, because a cluster's snapshot sets each durable back to its oldest unacked message (%s). "+
+		"Run the handlers until nothing is unacked, or add --allow-redelivery if they are idempotent", total, strings.Join(each, "; "))
+}
+
+// verifyCopy checks that the originals have not changed, and that the new NATS has them all.
+func verifyCopy(ctx context.Context, m, to *mesh.Mesh, copied []streamState) error {
+	now, err := m.Streams(ctx)
+	if err != nil {
 		return err
 	}
-	if there, err = to.Streams(ctx); err != nil {
-		return err
-	}
-	for _, s := range streams {
-		if other := streamNamed(there, s.Config.Name); other == nil || !sameEnd(s, other) {
+	for _, s := range now {
+		if !slices.ContainsFunc(copied, func(o streamState) bool { return o.Config.Name == s.Config.Name && o.State.LastSeq == s.State.LastSeq }) {
 			return refuseChange("stream %s was written to during the copy: stop every process that connects to NATS, empty the new store and copy again", s.Config.Name)
 		}
 	}
-	return nil
-}
-
-func streamNamed(list []*jetstream.StreamInfo, name string) *jetstream.StreamInfo {
-	if i := slices.IndexFunc(list, func(s *jetstream.StreamInfo) bool { return s.Config.Name == name }); i >= 0 {
-		return list[i]
-	}
-	return nil
-}
-
-func sameEnd(a, b *jetstream.StreamInfo) bool { return a.State.LastSeq == b.State.LastSeq }
-
-func checkUnread(ctx context.Context, m *mesh.Mesh, stream string) error {
-	if stream == m.Names.AuditStream() {
-		return nil // it has no durables, and nobody may list them
-	}
-	durables, _, err := natsconn.Of(m.JetStream()).Durables(ctx, stream)
-	for _, d := range durables {
-		if d.NumWaiting > 0 && d.Config.Durable != "" {
-			return refuseChange("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", d.Name, stream)
+	for _, s := range copied { // a cluster places the durables after it has confirmed the restore
+		if _, err := awaitStream(ctx, to, s.Config.Name, func(there streamState) bool { return there.holds(s) }); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // snapshotTimeout bounds one step of a copy. The last one lasts until the server has opened the stream.
@@ -115,7 +168,8 @@ func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte
 }
 
 // copyStream passes the chunks of a snapshot on to a restore. The server sends at most a window of 8 MiB ahead.
-func copyStream(ctx context.Context, m, to *mesh.Mesh, name string, replicas int) error {
+func copyStream(ctx context.Context, m, to *mesh.Mesh, s streamState, replicas int) error {
+	name := s.Config.Name
 	ctx, stop := natsconn.Of(m.JetStream()).UntilDenied(ctx, "$JS.SNAPSHOT.ACK.>")
 	defer stop()
 	chunks, err := m.Conn().SubscribeSync(m.Conn().NewInbox())
@@ -128,8 +182,14 @@ func copyStream(ctx context.Context, m, to *mesh.Mesh, name string, replicas int
 	if err != nil {
 		return err
 	}
-	if replicas > 0 && snapshot.Config != nil {
+	if snapshot.Config == nil {
+		return errors.New("the snapshot has no configuration")
+	}
+	if replicas > 0 {
 		snapshot.Config["num_replicas"] = fmt.Append(nil, replicas)
+	}
+	if snapshot.Config["metadata"], err = json.Marshal(natsconn.CopyMetadata(s.StreamInfo)); err != nil {
+		return err
 	}
 	request, err := json.Marshal(map[string]any{"config": snapshot.Config, "state": snapshot.State})
 	if err != nil {

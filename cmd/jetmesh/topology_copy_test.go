@@ -1,0 +1,228 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"net/url"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+func expectCopy(t *testing.T, code int, want, from, to string, args ...string) {
+	t.Helper()
+	got, out, errs := runCommand(t, append([]string{"topology", "copy", "--nats-url", from, "--to-nats-url", to}, args...)...)
+	if got != code || !strings.Contains(strings.Join(strings.Fields(out+errs), " "), want) {
+		t.Fatalf("exit code %d, want %d and %q:\n%s%s", got, code, want, out, errs)
+	}
+}
+
+func must[T any](value T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
+}
+
+func connectTo(t *testing.T, url string) *nats.Conn {
+	t.Helper()
+	nc, err := mesh.Connect(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	meshtest.Await(t, "a connection to NATS", nc.IsConnected)
+	return nc
+}
+
+// meshAt creates the streams of a mesh.
+func meshAt(t *testing.T, url string) *mesh.Mesh {
+	t.Helper()
+	env := meshtest.On(t, nil, connectTo(t, url))
+	return must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
+}
+
+func TestCopyFromAClusterRefusesToRepeatAckedMessages(t *testing.T) {
+	t.Parallel()
+	from, to := natstest.Cluster(t).URL(), meshtest.StartRolesWith(t, copyRights).URL(mesh.RoleAdmin)
+	js := meshAt(t, from).JetStream()
+	for range 31 {
+		must(js.Publish(t.Context(), "mesh.events.mail.sent", nil))(t)
+		must(js.Publish(t.Context(), "mesh.events.other.sent", nil))(t)
+	}
+	ackAllButFirst(t, from, 31)
+	expectCopy(t, operate.ExitConflict, "30 acked messages would be delivered again", from, to)
+	if names := must(jetstream.New(connectTo(t, to)))(t).StreamNames(t.Context()); <-names.Name() != "" {
+		t.Error("the refused copy has created a stream")
+	}
+	expectCopy(t, exitOK, "the copy is complete", from, to, "--allow-redelivery")
+}
+
+// interruptCopy runs a copy, and ends it when some bytes were sent to the new NATS.
+func interruptCopy(t *testing.T, from, to string, bytes int64, args ...string) {
+	t.Helper()
+	target, l := must(url.Parse(to))(t), must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	server := must(net.Dial("tcp", target.Host))(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	var proxy sync.WaitGroup
+	defer proxy.Wait()
+	defer l.Close()
+	proxy.Go(func() {
+		defer cancel()
+		defer server.Close()
+		if client, err := l.Accept(); err == nil {
+			defer client.Close()
+			proxy.Go(func() { _, _ = io.Copy(client, server) })
+			_, _ = io.CopyN(server, client, bytes)
+		}
+	})
+	target.Host = l.Addr().String()
+	var out output
+	if code := run(ctx, append([]string{"topology", "copy", "--nats-url", from, "--to-nats-url", target.String()}, args...), &out, &out); out.Has("is complete") || ctx.Err() == nil {
+		t.Fatalf("it was not interrupted: exit code %d: %s", code, &out)
+	}
+}
+
+// largeMesh has 6 MB in the stream of a subject.
+func largeMesh(t *testing.T, subject string) (url string) {
+	t.Helper()
+	server, _ := natstest.Start(t)
+	js := meshAt(t, server.URL()).JetStream()
+	for range 60 {
+		noise := make([]byte, 100_000)
+		rand.Read(noise)
+		must(js.Publish(t.Context(), subject, noise))(t)
+	}
+	return server.URL()
+}
+
+// ackAllButFirst makes a durable that has taken n messages, and has acked all but the first.
+func ackAllButFirst(t *testing.T, url string, n int) {
+	t.Helper()
+	js := must(jetstream.New(connectTo(t, url)))(t)
+	durable := must(js.CreateConsumer(t.Context(), "MESH_EVENTS", jetstream.ConsumerConfig{Durable: "mail", FilterSubject: "mesh.events.mail.>", AckWait: time.Hour}))(t)
+	for i := range n {
+		if msg := must(durable.Next())(t); i > 0 {
+			must(0, msg.DoubleAck(t.Context()))(t)
+		}
+	}
+}
+
+func TestInterruptedCopyCanBeRunAgain(t *testing.T) {
+	t.Parallel()
+	for name, bytes := range map[string]int64{"server": 3 << 20, "cluster": 3 << 20, "cluster, before the stream exists": 200 << 10} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			from, to, replicas := largeMesh(t, "mesh.events.mail.sent"), "", "1"
+			if name == "server" {
+				to = meshtest.StartRolesWith(t, copyRights).URL(mesh.RoleAdmin)
+			} else {
+				to, replicas = natstest.Cluster(t).All[0].URL(), "3"
+			}
+			ackAllButFirst(t, from, 5)
+			interruptCopy(t, from, to, bytes, "--to-replicas", replicas)
+			expectCopy(t, exitOK, "the copy is complete", from, to, "--to-replicas", replicas)
+			durable := must(must(jetstream.New(connectTo(t, to)))(t).Consumer(t.Context(), "MESH_EVENTS", "mail"))(t)
+			if d := durable.CachedInfo(); d.NumPending != 55 || d.NumAckPending != 1 {
+				t.Errorf("the copy has %d pending and %d unacked messages", d.NumPending, d.NumAckPending)
+			}
+		})
+	}
+}
+
+func TestInterruptedCopyOfTheAuditLogNamesTheRightToDeleteIt(t *testing.T) {
+	t.Parallel()
+	from, to := largeMesh(t, "mesh.audit.a.b"), meshtest.StartRolesWith(t, copyRights).URL(mesh.RoleAdmin)
+	interruptCopy(t, from, to, 3<<20)
+	expectCopy(t, operate.ExitDenied, `let the admin user of the new NATS publish to "$JS.API.STREAM.DELETE.MESH_AUDIT"`, from, to)
+}
+
+func TestCopyNeverReplacesAStreamThatWasUsed(t *testing.T) {
+	t.Parallel()
+	old, _ := natstest.Start(t)
+	from, to := old.URL(), meshtest.StartRolesWith(t, copyRights).URL(mesh.RoleAdmin)
+	js := meshAt(t, from).JetStream()
+	expectCopy(t, exitOK, "the copy is complete", from, to)
+	must(must(jetstream.New(connectTo(t, to)))(t).Publish(t.Context(), "mesh.replay.mail.mail.sent", nil))(t)
+	for range 2 {
+		must(js.Publish(t.Context(), "mesh.events.mail.sent", nil))(t)
+	}
+	expectCopy(t, operate.ExitConflict, "MESH_EVENTS that is not a copy", from, to)
+}
+
+// A copy has a creation time of its own, like a stream that was lost and created again.
+func TestCopyIsNotTakenForALostStore(t *testing.T) {
+	t.Parallel()
+	urls := make([]string, 3)
+	for i := range urls {
+		server, _ := natstest.Start(t)
+		urls[i] = server.URL()
+	}
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), connectTo(t, urls[0]))
+	m := must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	_, stopBridge := env.Handle(command.Bridge(command.Commands{Mesh: m}))
+	must(0, pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
+		_, err := command.EnqueueTx(t.Context(), tx, command.Command{Consumer: "payment", Type: "payment.refund", AggregateType: "order", AggregateID: "1", IdempotencyKey: "1", Payload: []byte(`{}`)})
+		return err
+	}))(t)
+	env.AwaitCount(outbox.StatusDispatched, 1)
+	awaitBucketNoted := func(m *mesh.Mesh) {
+		t.Helper()
+		created := must(m.JetStream().Stream(t.Context(), "KV_mesh-commands"))(t).CachedInfo().Created.UTC().Format(time.RFC3339Nano)
+		meshtest.Await(t, "the relay to note the command bucket", func() (noted bool) {
+			must(0, env.Pool.QueryRow(t.Context(), `select coalesce(starts_with(commands_bucket, $1), false) from mesh.meta`, created).Scan(&noted))(t)
+			return noted
+		})
+	}
+	awaitBucketNoted(m)
+	stopBridge()
+	stopRelay()
+	env.NC.Close()
+	meshtest.Await(t, "the last pull requests to end", func() bool {
+		code, _, _ := runCommand(t, "topology", "copy", "--nats-url", urls[0], "--to-nats-url", urls[1])
+		return code == exitOK
+	})
+	expectCopy(t, exitOK, "the copy is complete", urls[1], urls[2])
+
+	var log output
+	env.NC, env.Log = connectTo(t, urls[2]), zerolog.New(&log).Level(zerolog.WarnLevel)
+	m = must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
+	env.Relay(outbox.RelayConfig{})
+	awaitBucketNoted(m)
+	if log.Has("recreated") {
+		t.Errorf("the relay says:\n%s", &log)
+	}
+
+	// A durable that is lost resumes at the checkpoint that was stored before the copy.
+	name := must(m.Durables(t.Context()))(t)[0].Name
+	must(0, m.JetStream().DeleteConsumer(t.Context(), "MESH_EVENTS", name))(t)
+	env.Handle(command.Bridge(command.Commands{Mesh: m}))
+	meshtest.Await(t, "the durable to be back", func() bool {
+		durable, err := m.JetStream().Consumer(t.Context(), "MESH_EVENTS", name)
+		if err == nil && durable.CachedInfo().Config.OptStartSeq != 2 {
+			t.Errorf("it starts at message %d", durable.CachedInfo().Config.OptStartSeq)
+		}
+		return !errors.Is(err, jetstream.ErrConsumerNotFound)
+	})
+}
