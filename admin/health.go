@@ -38,7 +38,7 @@ type Health struct {
 	mu      sync.Mutex
 	asked   time.Time
 	missing []string  // why the process is not ready, as found then
-	looked  time.Time // for streams, and found all
+	looked  time.Time // for streams, and found all usable
 }
 
 // Mount adds the three paths. The last line of /readyz tells the program's version.
@@ -86,7 +86,11 @@ func (h *Health) notReady() []string {
 // streamsEvery is the time between looks at streams that were all there: each look is a request for every stream.
 const streamsEvery = 5 * time.Second
 
-// checkStreams names the streams that are missing, or a right that the user lacks. A server that does not tell in time has lost none, as far as is known.
+// electionGrace is how long after the last good look an unavailable JetStream is taken for an election: streamsEvery, and the 10 s
+// that an election may take.
+const electionGrace = streamsEvery + 10*time.Second
+
+// checkStreams names the streams that are missing, why JetStream is unavailable, or a right that the user lacks.
 func (h *Health) checkStreams() error {
 	if h.Mesh == nil || time.Since(h.looked) < streamsEvery {
 		return nil
@@ -95,14 +99,19 @@ func (h *Health) checkStreams() error {
 	if m == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	err := m.Engine(sibling.Only).MissingStreams(ctx)
+	err := m.Engine(sibling.Only).CheckStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
+		h.looked = time.Time{} // no grace follows
 		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
 	}
+	if err != nil && time.Since(h.looked) < electionGrace {
+		h.Logger.Debug().Err(err).Msg("look at the streams")
+		return nil
+	}
 	if err != nil {
-		h.Logger.Debug().Err(err).Msg("look for missing streams")
+		return fmt.Errorf("JetStream is unavailable: %w; check the NATS servers, of a cluster two must run", err)
 	}
 	if err := m.CheckRights(ctx); err != nil {
 		return err

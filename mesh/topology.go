@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
 )
 
 // Topology is the size of a mesh's streams. Zero values mean the defaults.
@@ -207,20 +209,36 @@ func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 	return joinMissing(errs)
 }
 
-// MissingStreams returns an error that names the streams of the mesh that do not exist, and says who makes them; nil if all do. It
-// compares nothing. A stream that this user may not look up counts as there.
-func (m engine) MissingStreams(ctx context.Context) error {
-	var errs []error
-	for _, want := range (Topology{}).firstStreams(m.Names) {
-		_, err := m.js.Stream(ctx, want.Name)
-		switch {
-		case errors.Is(err, jetstream.ErrStreamNotFound):
-			errs = append(errs, &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}})
-		case err != nil && !errors.Is(err, nats.ErrPermissionViolation):
-			return fmt.Errorf("mesh: look up stream %s: %w", want.Name, err)
-		}
+// CheckStreams returns an error unless the mesh's streams can store messages now: a [*TopologyError] that names the missing ones, or
+// the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
+func (m engine) CheckStreams(ctx context.Context) error {
+	all := (Topology{}).firstStreams(m.Names)
+	missing := make([]error, len(all))
+	streams := func() error {
+		return eachTogether(len(all), func(i int) error {
+			switch s, err := m.js.Stream(ctx, all[i].Name); {
+			case errors.Is(err, jetstream.ErrStreamNotFound):
+				missing[i] = &TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
+			case errors.Is(err, nats.ErrPermissionViolation):
+			case err != nil:
+				return fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
+			case !natsconn.HasQuorum(s.CachedInfo()):
+				return fmt.Errorf("mesh: stream %s has no leader with a majority of its replicas", all[i].Name)
+			}
+			return nil
+		})
 	}
-	return joinMissing(errs)
+	cluster := func() error { // streams of one replica answer without its leader, but relays cannot list their durables
+		if m.nc.ConnectedClusterName() == "" {
+			return nil
+		}
+		if _, err := m.js.AccountInfo(ctx); Unreachable(err) {
+			return fmt.Errorf("mesh: %w", errNoLeader)
+		}
+		return nil
+	}
+	err := together(cluster, streams)
+	return cmp.Or(joinMissing(missing), err)
 }
 
 // checkTopology checks the server and the settings, before any stream is looked up.

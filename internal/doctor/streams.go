@@ -54,18 +54,21 @@ func parts(err error) []error {
 }
 
 const (
-	fullWarning = 0.8              // share of the size limit; above it the relay trims events that it would keep for late taps
-	fullError   = 0.9              // new commands are refused
-	replicaLag  = 30 * time.Second // since a replica was heard of
+	fullWarning = 0.8 // share of the size limit; above it the relay trims events that it would keep for late taps
+	fullError   = 0.9 // new commands are refused
 )
 
 var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *examination) ([]Finding, error) {
 	infos, err := e.m.Streams(ctx)
 	var findings []Finding
 	for _, info := range infos {
-		findings = append(findings, replicas(space(info, e.m.Names), info))
+		f := space(info, e.m.Names)
+		if info.Cluster != nil && info.Config.Replicas > 1 {
+			f = f.fact("leader", info.Cluster.Leader)
+		}
+		findings = append(findings, f)
 	}
-	return findings, err
+	return append(findings, replicaFindings(infos)...), err
 }}
 
 // space says how full a stream is, and what empties it.
@@ -120,36 +123,6 @@ func fullIn(share float64, since time.Duration) time.Duration {
 		return 0
 	}
 	return time.Duration(float64(since) * (1 - share) / share)
-}
-
-// replicas adds the problems of a stream's replicas to f.
-func replicas(f Finding, info *jetstream.StreamInfo) Finding {
-	if info.Cluster == nil || info.Config.Replicas <= 1 {
-		return f
-	}
-	var bad []string
-	for _, p := range info.Cluster.Replicas {
-		switch {
-		case p.Offline:
-			bad = append(bad, p.Name+" is offline")
-		case !p.Current && p.Active > replicaLag:
-			bad = append(bad, fmt.Sprintf("%s was last seen %s ago", p.Name, age(p.Active)))
-		case !p.Current:
-			bad = append(bad, fmt.Sprintf("%s is %d operations behind", p.Name, p.Lag))
-		}
-	}
-	f = f.fact("leader", info.Cluster.Leader)
-	switch {
-	case info.Cluster.Leader == "":
-		f.Found += "; it has no leader"
-		return f.level(Error, "two of its three servers must run and reach one another")
-	case len(bad) > 0:
-		f.Found += "; " + strings.Join(bad, ", ")
-		if f.Level == OK {
-			return f.level(Warning, "bring the server back: the loss of another one stops the stream")
-		}
-	}
-	return f
 }
 
 var checkAccountSpace = check{"nats.storage", func(ctx context.Context, e *examination) ([]Finding, error) {

@@ -1,0 +1,96 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsconn"
+)
+
+// farBehind is the lag, in operations, of a replica that is catching up. Under traffic a healthy one lags by up to some hundred.
+const farBehind = 10_000
+
+// A serverState is what the leaders of all streams say about one server.
+type serverState struct {
+	heard  bool     // it leads a stream, or follows one
+	silent []string // streams whose leader does not hear from it
+	behind []string
+	lag    uint64 // the largest
+}
+
+// replicaFindings has one finding for each server with a fault, however many streams it holds. It is empty if no stream is replicated.
+func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
+	servers := map[string]*serverState{}
+	server := func(name string) *serverState {
+		if servers[name] == nil {
+			servers[name] = new(serverState)
+		}
+		return servers[name]
+	}
+	var replicated int
+	var stopped []string
+	for _, info := range infos {
+		if info.Cluster == nil || info.Config.Replicas <= 1 {
+			continue
+		}
+		replicated++
+		if !natsconn.HasQuorum(info) {
+			stopped = append(stopped, info.Config.Name)
+			continue
+		}
+		server(info.Cluster.Leader).heard = true
+		for _, follower := range info.Cluster.Replicas {
+			s := server(follower.Name)
+			if natsconn.Silent(info, follower) {
+				s.silent = append(s.silent, info.Config.Name)
+				continue
+			}
+			if s.heard = true; follower.Lag >= farBehind {
+				s.behind, s.lag = append(s.behind, info.Config.Name), max(s.lag, follower.Lag)
+			}
+		}
+	}
+	if len(stopped) > 0 {
+		findings = append(findings, ok("no leader with a majority of the replicas for %s", streamCount(stopped)).
+			level(Error, "two of the three servers must run and reach one another").fact("streams", stopped))
+	}
+	for _, name := range slices.Sorted(maps.Keys(servers)) {
+		if f := servers[name].finding(name); f.Level != OK {
+			f.Subject = name
+			findings = append(findings, f)
+		}
+	}
+	if replicated > 0 && len(findings) == 0 {
+		findings = append(findings, ok("%d streams are replicated, and every replica follows its leader", replicated))
+	}
+	for i := range findings {
+		findings[i].Check = "streams.replicas"
+	}
+	return findings
+}
+
+func (s *serverState) finding(name string) Finding {
+	switch {
+	case !s.heard:
+		return ok("server %s is down or unreachable; it holds a replica of %s", name, streamCount(s.silent)).
+			level(Warning, "bring the server back: the loss of another one stops these streams").fact("streams", s.silent)
+	case len(s.silent) > 0:
+		return ok("server %s does not answer the leader of %s", name, streamCount(s.silent)).
+			level(Warning, "run doctor again; if this stays, read the server's log, and stop no other server").fact("streams", s.silent)
+	case len(s.behind) > 0:
+		return ok("server %s is up to %d operations behind on %s", name, s.lag, streamCount(s.behind)).
+			level(Warning, "stop no other server until it has caught up; if the lag grows, check its disk and network").fact("streams", s.behind).fact("lag", s.lag)
+	}
+	return ok("")
+}
+
+// streamCount names one stream, and counts several.
+func streamCount(names []string) string {
+	if len(names) == 1 {
+		return "stream " + names[0]
+	}
+	return strconv.Itoa(len(names)) + " streams"
+}

@@ -1,0 +1,34 @@
+package natsconn
+
+import (
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// silentAfter is five missed heartbeats. The server's own flags do not tell: Offline may come minutes after a crash, and Current is
+// false whenever a write is on its way.
+const silentAfter = 5 * time.Second
+
+// Silent reports whether a stream's leader has lost contact with one of its followers.
+func Silent(stream *jetstream.StreamInfo, follower *jetstream.PeerInfo) bool {
+	silence := follower.Active
+	if since := stream.Cluster.LeaderSince; silence == 0 && !follower.Current && since != nil { // this leader has never heard from it
+		silence = stream.TimeStamp.Sub(*since)
+	}
+	return follower.Offline || silence > silentAfter
+}
+
+// HasQuorum reports whether a stream has a leader that reaches a majority of the replicas, and so can store messages.
+func HasQuorum(stream *jetstream.StreamInfo) bool {
+	if stream.Cluster == nil || stream.Config.Replicas <= 1 {
+		return true
+	}
+	reached := 1
+	for _, follower := range stream.Cluster.Replicas {
+		if !Silent(stream, follower) {
+			reached++
+		}
+	}
+	return stream.Cluster.Leader != "" && reached > stream.Config.Replicas/2
+}
