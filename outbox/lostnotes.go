@@ -37,12 +37,12 @@ func (c *noteCheck) suspects(o *mesh.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.started) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
 
-// withoutNote finds the unsettled events whose note is missing. The scalar subquery keeps the planner from hashing the whole inbox.
+// withoutNote finds the unsettled events whose note is missing. The subqueries keep the planner from scanning the outbox or the inbox.
 const withoutNote = `
 with missing as materialized (
 	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription
-	from (select seq, id, consumer, event_type, idempotency_key, generation, status, next_retry_at from {{schema}}.outbox) o
-	join unnest($1::uuid[], $2::int[], $3::bigint[]) u (id, generation, stream_seq) on u.id = o.id
+	from unnest($1::uuid[], $2::int[], $3::bigint[]) u (id, generation, stream_seq),
+		lateral (select seq, id, consumer, event_type, idempotency_key, generation, status, next_retry_at from {{schema}}.outbox where id = u.id limit 1) o
 	where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and {{note}} is null
 )`
 

@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/logtest"
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -183,6 +184,17 @@ func TestPanicInAWrappersBeginFailsTheAttempt(t *testing.T) {
 	if row := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed); !strings.Contains(row.ErrorMessage, "panic") {
 		t.Errorf("the event failed with %q", row.ErrorMessage)
 	}
+}
+
+func TestOnceWorksForAUserWhoMayOnlyInsertNotes(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t) // roles belong to the whole server
+	exec(t, r.Env, `create role app; grant usage on schema mesh to app; grant insert on mesh.inbox, effect to app; revoke execute on function mesh.home from public`)
+	r.Handle(outbox.OnceRaw(pgtest.Reopen(t, r.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = "app" }), "orders", mesh.AnyType, effect))
+	r.Relay(outbox.RelayConfig{})
+	id := r.Write(meshtest.Event("orders"))[0].Row.ID
+	requireFirstAttempts(t, r.Env, 1)
+	r.requireEffects([]string{id})
 }
 
 // The warning comes after a wait that is longer than Timeout and AckWait.

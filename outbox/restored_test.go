@@ -191,6 +191,28 @@ func TestOnceEffectsOfReleasedHandlersAfterAnUnnoticedRestoreAreHadAgain(t *test
 	r.requireNoRepeats("mail")
 }
 
+// The relay may not read that inbox, so the handler gets its events again and finds its notes.
+func TestUnreadableInboxOfAnotherSchemaDoesNotStopTheRelay(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t)
+	bills := outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, effect)
+	ids := r.publishAndStop(bills)
+	r.handleAll(bills)
+	exec(t, r.Env, `create role relay; grant usage on schema mesh to relay; grant all on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
+	r.server.StopAndStart(t)
+	r.Pool.Reset()
+	r.Handle(bills)
+	restricted := *r.Env
+	restricted.Pool = pgtest.Reopen(t, r.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = "relay" })
+	restricted.Relay(outbox.RelayConfig{})
+	for _, id := range ids {
+		if row := r.AwaitStatus(id, outbox.StatusDispatched); row.Generation != 1 {
+			t.Errorf("the event is in generation %d, want 1", row.Generation)
+		}
+	}
+	r.requireEffects(ids)
+}
+
 func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
 	t.Parallel()
 	for name, released := range map[string]bool{"restart": false, "crash with released handlers": true} {
