@@ -65,7 +65,7 @@
 // A subscription owns its consumers: its handler's result is the event's status. A tap ([Tap])
 // listens beside the owner, with progress, records, dead letters and retries of its own, and tells
 // the outbox nothing. Nothing is held back for taps; the events that a tap missed are counted ([Gap]) and can be
-// published to it again from the outbox.
+// published to it again from the outbox. So can the events that it passed over, because it had never handled their type.
 //
 // Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]) every
 // ten seconds and when Run ends; an idle durable is checked every minute. A running subscription recreates its durable at
