@@ -28,7 +28,7 @@ var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full an
 // describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
 // subscription waits for the processes that are listed.
 func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
-	p := roster.Process{Instance: m.cfg.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: m.Now().UTC()}
+	p := roster.Process{Instance: m.cfg.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: m.Now().UTC(), SkipsUnowned: true}
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.routes {

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -130,7 +131,9 @@ func (h *handover) answeredUpTo(ctx context.Context, d mesh.Durable, last uint64
 		return last, nil
 	}
 	if d.AckPending > 0 {
-		return d.AckFloor, nil
+		if skips, err := h.m.Engine(sibling.Only).SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
+			return d.AckFloor, err
+		}
 	}
 	return d.Delivered, nil
 }

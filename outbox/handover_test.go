@@ -267,6 +267,31 @@ func TestNextRelayFinishesAHandover(t *testing.T) {
 	l.requireHandled(true, ids...)
 }
 
+// The failing event lies before the unowned ones in the stream, and holds the owner's ack floor back.
+func TestHandoverDoesNotWaitForTheRetryOfAnotherEvent(t *testing.T) {
+	t.Parallel()
+	l := withTapFirst(t, meshtest.New(t))
+	l.Relay(outbox.RelayConfig{})
+	other := meshtest.Event("orders")
+	other.ID, other.Type = "not-from-an-outbox", "order.broken"
+	if _, err := patientJetStream(t, l.NC).PublishMsg(t.Context(), other.Message(l.Admin.Names.EventSubject("orders", other.Type), other.ID)); err != nil {
+		t.Fatal(err)
+	}
+	id := l.writeUnowned(1)[0]
+	sub := mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.ID == other.ID {
+			return errors.New("broken")
+		}
+		return nil
+	})
+	sub.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	l.Handle(sub)
+	meshtest.Await(t, "the owner's success", func() bool {
+		row, _ := l.Row(id)
+		return row.Status == outbox.StatusDispatched && row.Attempt == 1
+	})
+}
+
 func TestEachOutboxHandsOverItsOwnEvents(t *testing.T) {
 	t.Parallel()
 	_, nc := natstest.Start(t)

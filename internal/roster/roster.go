@@ -26,6 +26,7 @@ type Process struct {
 	SeenAt        time.Time    `json:"seenAt"`
 	Stopping      bool         `json:"stopping,omitempty"` // it takes no more events, and waits for its handlers
 	Subscriptions []Subscribed `json:"subscriptions"`
+	SkipsUnowned  bool         `json:"skipsUnowned,omitempty"` // its owners skip messages that were published for taps alone; older releases do not
 	Hung          []Hung       `json:"hung,omitempty"`
 	Starved       []Starved    `json:"starved,omitempty"`
 }
