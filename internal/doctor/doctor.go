@@ -95,6 +95,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)
+		findings = append(findings, e.run(ctx, checkUnowned)...)
 	}
 	return newReport(findings)
 }

@@ -13,6 +13,8 @@ func runbook(check string) string {
 		return "docs/runbook.md#no-active-relay"
 	case "outbox.unpublished", "outbox.unsettled", "outbox.waiting", "outbox.stalled":
 		return "docs/runbook.md#stuck-events"
+	case "outbox.unowned":
+		return "docs/runbook.md#a-handover-waits"
 	case "outbox.failed", "dead_letters":
 		return "docs/runbook.md#failed-events"
 	case "sagas":

@@ -49,19 +49,22 @@ func (e *Env) startHandlers() {
 
 // countEvents reads both tables in one snapshot, so it cannot miss an event that the relay is moving.
 const countEvents = `
-select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)),
+select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
+		or unowned and consumer = any($2) and (select unowned_from from {{schema}}.meta) ? consumer),
 	(select count(*) from ` + dueEvents + ` where not taken)
 from {{schema}}.outbox`
 
 // unsettled says what is still under way, "" if nothing is. It reads the table before and after the stream, because a tap may
 // write an event and ack its own between the two looks.
 func (e *Env) unsettled() string {
-	var consumers []string
+	var consumers, owned []string
 	for _, d := range e.durables() {
-		consumers = append(consumers, d.Consumers...)
+		if consumers = append(consumers, d.Consumers...); d.Kind == mesh.KindOwner {
+			owned = append(owned, d.Consumers...)
+		}
 	}
 	count := func() (all, open, due int) {
-		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers).Scan(&all, &open, &due))
+		e.check("count events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(countEvents), consumers, owned).Scan(&all, &open, &due))
 		return all, open, due
 	}
 	before, open, due := count()

@@ -1,0 +1,81 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+)
+
+// The consumers share a budget of rows. No index finds unowned rows, but table meta says where they begin.
+const unownedRows = `
+select u.key, w.unowned, w.looked = budget.most, w.oldest
+from {{schema}}.meta m, lateral (select greatest(100, 50000 / greatest(count(*), 1)) as most from jsonb_object_keys(m.unowned_from)) budget,
+	jsonb_each_text(m.unowned_from) u, lateral (
+		select count(*) as looked, count(*) filter (where waits) as unowned, coalesce(extract(epoch from now() - min(created_at) filter (where waits)), 0)::float8 as oldest
+		from (
+			select o.created_at, o.unowned and o.status = 'dispatched' and o.content_type <> $1 as waits from {{schema}}.outbox o
+			where (o.consumer, o.seq) >= (u.key, u.value::bigint) and o.consumer <= u.key order by o.consumer, o.seq limit budget.most
+		) o
+	) w
+where w.unowned > 0 order by u.key`
+
+// checkUnowned names the consumers with events that only taps have received. That is a fault only if the consumer has an owner by now.
+var checkUnowned = check{"outbox.unowned", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	type unowned struct {
+		Consumer string
+		Events   int64
+		More     bool
+		Oldest   float64
+	}
+	var list []unowned
+	err = e.read(ctx, func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, e.Schema.SQL(unownedRows), mesh.ErasedContentType)
+		if err == nil {
+			list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[unowned])
+		}
+		return err
+	})
+	if err != nil || len(list) == 0 {
+		return nil, err
+	}
+	durables, err := e.m.Durables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range list {
+		count, oldest := fmt.Sprint(u.Events), time.Duration(u.Oldest*float64(time.Second))
+		if u.More {
+			count = "at least " + count
+		}
+		f := ok("%s events went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, age(oldest))
+		if i := slices.IndexFunc(durables, func(d mesh.Durable) bool { return d.Kind == mesh.KindOwner && slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
+			owner := durables[i]
+			f = ok("%s events that went to taps only wait for their handover to %s", count, owner.Subscription).fact("owner", owner.Subscription)
+			if owner.Ordered {
+				f.Found += ", and newer events wait behind them"
+			}
+			if e.m.Now().Sub(owner.Created) >= e.Unpublished {
+				f = f.level(Warning, "%s", handoverAdvice(owner))
+			}
+		}
+		f.Subject = u.Consumer
+		findings = append(findings, f.fact("events", u.Events).fact("oldestSeconds", seconds(oldest)))
+	}
+	return findings, nil
+}}
+
+func handoverAdvice(owner mesh.Durable) string {
+	switch {
+	case owner.Paused:
+		return "run `jetmesh subs resume " + owner.Subscription + "`"
+	case owner.Lag() > 0:
+		return "run a process of " + owner.Subscription + " and let it catch up; the active relay must be of this release"
+	default:
+		return "unless the handover is under way, upgrade the active relay: older releases hand nothing over"
+	}
+}

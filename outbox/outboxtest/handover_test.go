@@ -1,0 +1,24 @@
+package outboxtest_test
+
+import (
+	"testing"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/outboxtest"
+)
+
+func TestSettleWaitsForAnOwnerThatStartsAfterATap(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	env.Handle(mesh.Tap("audit", mesh.OnRaw("orders", "placed", succeed)))
+	id := env.Write(mesh.Event{Consumer: "orders", Type: "placed"})
+	env.Settle()
+	if !env.RequireDispatched(id).Unowned {
+		t.Error("the event is not unowned")
+	}
+	env.Handle(mesh.OnRaw("orders", "placed", succeed))
+	env.Settle()
+	if row := env.RequireDispatched(id); row.Unowned || row.Attempt != 1 {
+		t.Errorf("%+v", row)
+	}
+}
