@@ -93,6 +93,9 @@ func Run(ctx context.Context, cfg Config) Report {
 		defer e.m.Conn().Close()
 	}
 	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
+	if e.m != nil {
+		findings = append(findings, e.run(ctx, checkPassed)...)
+	}
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)
 		findings = append(findings, e.run(ctx, checkUnowned)...)
@@ -135,7 +138,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkStarved, checkChange, checkPassed, checkDeadLetters, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkStarved, checkChange, checkDeadLetters, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	return findings
