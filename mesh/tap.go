@@ -18,6 +18,9 @@ import (
 // a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap handles, or has handled,
 // is not passed over: its events wait for a handler and then fail, as do all unhandled events if [Subscription.AwaitHandler] is set.
 //
+// If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets those
+// whose rows exist.
+//
 // Nothing is held back for a tap: messages that its owner has settled are trimmed, see [Gap]. The
 // number of retries that an event brings along binds its owner only.
 func Tap(name string, s Subscription) Subscription {
