@@ -25,13 +25,14 @@ export function shapeOf(record: Settling): Shape {
 }
 
 export function wordOf(record: Settling): string {
+  if (record.unowned) return 'taps only';
   return exhausted(record) ? 'exhausted' : record.status;
 }
 
 /** The status of an event or a command, and when it is retried. */
 export function Status({ of, brief }: { of: Settling; brief?: boolean }): JSX.Element {
   const wait = of.status === 'failed' && of.nextRetryAt ? Date.parse(of.nextRetryAt) - now.value : 0;
-  return <Mark shape={shapeOf(of)}>{wordOf(of)}{!brief && wait > 0 && <small> retried in {span(wait)}</small>}{of.unowned && <small> to taps only</small>}</Mark>;
+  return <Mark shape={shapeOf(of)}>{wordOf(of)}{!brief && wait > 0 && <small> retried in {span(wait)}</small>}</Mark>;
 }
 
 export function Mark({ shape, children }: { shape: Shape; children: ComponentChildren }): JSX.Element {

@@ -14,7 +14,7 @@ import type { Kind, Row } from './kind';
 interface Choosable extends Column<Row> { name: string; word: string }
 
 const choosable: readonly Choosable[] = [
-  { name: 'tries', word: 'Tries', head: 'Tries', width: 'w-s', class: 'num dim', cell: (r) => (r.status === 'failed' ? tries(r) : r.retryCount + (r.settledAt && r.status !== 'skipped' ? 1 : 0)) },
+  { name: 'tries', word: 'Tries', head: 'Tries', width: 'w-s', class: 'num dim', cell: (r) => (r.status === 'failed' ? tries(r) : r.retryCount + (r.settledAt && r.status !== 'skipped' && !r.unowned ? 1 : 0)) },
   { name: 'error', word: 'Error', head: 'Error', class: 'dim c4', cell: matter },
   { name: 'took', word: 'Took', head: 'Took', width: 'w-s', class: 'num dim', cell: (r) => (r.settledAt && r.status !== 'skipped' ? span(Date.parse(r.settledAt) - Date.parse(r.createdAt)) : '') },
   { name: 'next', word: 'Next retry', head: 'Next retry', width: 'w-con', class: 'num dim', cell: (r) => (r.nextRetryAt && r.status === 'failed' ? `in ${span(Date.parse(r.nextRetryAt) - now.value)}` : '') },

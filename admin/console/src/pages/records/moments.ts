@@ -112,7 +112,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
           const saga = out.find((m) => m.to?.[1] === i.sagaId);
           if (saga) Object.assign(saga, { took: Date.parse(i.at) - saga.at, shape: i.status === 'dead' ? 'dead' : undefined, text: `${saga.text ? `${saga.text}: ` : ''}${i.status ?? ''}`, error: i.status === 'dead' ? error : undefined });
         } else if (i.details?.['unowned']) {
-          add(i, { shape: 'done', title: 'Dispatched to taps only', text: `${owner} had no owner`, row: 'Outbox' });
+          add(i, { shape: 'done', title: 'Dispatched to taps only', text: `because ${owner} had no owner`, row: 'Outbox' });
         } else if (!finished.has(idOf(i)) && !decided.has(idOf(i))) {
           add(i, { shape: i.status === 'skipped' ? 'skipped' : 'done', title: i.status === 'skipped' ? 'Skipped' : `${owner} handled it`, row: owner });
         }
