@@ -56,10 +56,10 @@ func (t *endpointTaps) finishMove(ctx context.Context, e *endpoints.Endpoint, ta
 func (t *endpointTaps) inherit(ctx context.Context, e *endpoints.Endpoint, gap mesh.Gap) error {
 	name := endpoints.SubscriptionOf(e.ID)
 	for _, consumer := range gap.Open {
-		own, err := t.s.ownSources(ctx)
-		if err == nil && gap.Since.Before(e.QueuedAt) {
+		var err error
+		if gap.Since.Before(e.QueuedAt) {
 			until := slices.MinFunc([]time.Time{gap.Until, e.QueuedAt}, time.Time.Compare)
-			err = hookqueue.Of(t.s.Mesh).AddGap(ctx, name, hookqueue.Gap{Consumer: consumer, Source: own[0], Since: gap.Since, Until: until})
+			err = t.addQueueGap(ctx, name, hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: until})
 		}
 		if err == nil {
 			err = t.s.Mesh.Engine(sibling.Only).MarkRefilled(ctx, name, consumer, gap.Since, gap.Until)
@@ -96,13 +96,9 @@ func (t *endpointTaps) noteAbsence(ctx context.Context, e *endpoints.Endpoint, s
 	if err != nil {
 		return err
 	}
-	own, err := t.s.ownSources(ctx)
-	if err != nil {
-		return err
-	}
 	for _, consumer := range e.Consumers {
-		gap := hookqueue.Gap{Consumer: consumer, Source: own[0], Since: since, Until: restored.Time}
-		if err := hookqueue.Of(m).AddGap(ctx, endpoints.SubscriptionOf(e.ID), gap); err != nil {
+		gap := hookqueue.Gap{Consumer: consumer, Since: since, Until: restored.Time}
+		if err := t.addQueueGap(ctx, endpoints.SubscriptionOf(e.ID), gap); err != nil {
 			return err
 		}
 	}
@@ -132,7 +128,7 @@ func (t *endpointTaps) refillGaps(ctx context.Context) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	own, err := t.s.ownSources(ctx)
+	own, err := t.refillableSources(ctx)
 	if err != nil {
 		return err
 	}

@@ -75,6 +75,7 @@ func (t *endpointTaps) look(ctx context.Context) error {
 			t.log.Debug().Err(err).Str("subscription", tap).Msg("reconcile the tap of a webhook endpoint")
 		}
 	}
+	note(t.refillHanded(ctx, func(name string) bool { _, has := queues[name]; return has }), "")
 	movable, err := t.movable(ctx, list)
 	note(err, "")
 	routed := map[string]bool{}
@@ -150,13 +151,23 @@ func (t *endpointTaps) refill(ctx context.Context, s *mesh.SubscriptionState) er
 			continue
 		}
 		for _, consumer := range gap.Open {
-			done, err := t.s.Operator.Refill(ctx, s.Name, consumer, gap.Since.Add(-clockSkew), gap.Until.Add(clockSkew))
-			if err != nil {
+			span := hookqueue.Gap{Consumer: consumer, Since: gap.Since, Until: gap.Until}
+			if err := t.handOn(ctx, s.Name, span); err != nil {
 				return err
 			}
-			t.log.Info().Str("subscription", s.Name).Str("consumer", consumer).Int("events", done.Published).Int("missing", done.Missing).
-				Msg("refilled a webhook endpoint with events that the stream no longer holds")
+			if err := t.refillTap(ctx, s.Name, span); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+func (t *endpointTaps) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
+	done, err := t.s.Operator.Refill(ctx, tap, gap.Consumer, gap.Since.Add(-clockSkew), gap.Until.Add(clockSkew))
+	if err == nil {
+		t.log.Info().Str("subscription", tap).Str("consumer", gap.Consumer).Int("events", done.Published).Int("missing", done.Missing).
+			Msg("refilled a webhook endpoint with events that the stream no longer holds")
+	}
+	return err
 }

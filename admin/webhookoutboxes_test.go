@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
+)
+
+func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
+	t.Parallel()
+	shop, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
+	billing := shop.besideIt()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	h := firstFails{got: map[string]int{}}
+	handle := func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.got[d.ID]++
+		return nil
+	}
+	m, _ := shop.Handle(mesh.Tap("router", mesh.OnRaw("orders", mesh.AnyType, handle)))
+	var ids []string
+	var taps []*endpointTaps
+	for _, o := range []*jobsOutbox{shop, billing} {
+		o.Relay(outbox.RelayConfig{})
+		id := o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
+		meshtest.Await(t, "the tap to get the event", func() bool { return h.times(id) == 1 })
+		own, err := o.ownSources(ctx)
+		must(err)
+		o.bucket = newBucket(m)
+		newLookout(o.service, o.Log).register(ctx, &sight{relay: client.Relay{Source: own[0]}})
+		ids, taps = append(ids, id), append(taps, &endpointTaps{o.service, o.Log})
+	}
+	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
+
+	must(taps[0].refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
+	must(taps[1].look(ctx))
+	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
+	must(shop.bucket.All(ctx, refillKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
+
+	must(taps[0].inherit(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
+	all, err := hookqueue.Of(m).Gaps(ctx)
+	if gaps := all[endpoints.SubscriptionOf("partner")]; err != nil || len(gaps) != 2 || gaps[0].Source == gaps[1].Source {
+		t.Errorf("the queue's gaps are %+v, %v", gaps, err)
+	}
+}
