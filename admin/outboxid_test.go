@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/meshtest"
+)
+
+func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
+	t.Parallel()
+	original, ctx := newJobsOutbox(t, meshtest.New(t)).relayed("orders"), t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	deathsOf := func(o *jobsOutbox) *sagaDeaths {
+		return &sagaDeaths{o.Sagas, o.Notifier, o.Jobs.bucket, o.Jobs.own, o.Log}
+	}
+	must(deathsOf(original).look(ctx))
+	id, err := original.Jobs.own.read(ctx)
+	must(err)
+	original.stopRelay()
+	copied, m := newJobsOutbox(t, original.Copy()), original.service.Mesh
+
+	later := meshtest.Event("crm")
+	later.ID, later.Source, later.AggregateID = uuid.NewString(), id.Source, "later"
+	_, err = m.JetStream().PublishMsg(ctx, later.Message("mesh.events.crm."+later.Type, later.ID))
+	must(err)
+	report, err := Eraser{DB: copied.Pool, Mesh: m, DryRun: true}.Erase(ctx, later.AggregateType, later.AggregateID)
+	if err != nil || !slices.Equal(report.OtherOutboxes, []string{id.Source}) {
+		t.Errorf("the copy would erase its original's event: %+v, %v", report, err)
+	}
+
+	// Another outbox has reported its dead sagas up to a later time.
+	deaths, ahead := deathsOf(copied), time.Now().Add(time.Hour)
+	_, revision, err := deaths.load(ctx, deathsKey)
+	must(err)
+	must(deaths.store(ctx, deathsKey, ahead, revision))
+	meshtest.Await(t, "the adoption", func() bool {
+		a, err := copied.Operator.Adoption(ctx)
+		return err == nil && copied.Operator.Adopt(ctx, a) == nil
+	})
+	must(deaths.look(ctx))
+	must(deaths.bucket.All(ctx, deathsKey+".*", func(key string, data []byte, _ uint64) {
+		if at := new(time.Time); at.UnmarshalJSON(data) != nil || !at.Before(ahead) {
+			t.Errorf("%s skips the deaths up to %s", key, data)
+		}
+	}))
+}
