@@ -3,18 +3,19 @@ import type { ComponentChildren } from 'preact';
 import type { Schemas } from '../api/client';
 import { link } from '../router';
 
+// A bulk request only starts a job, which may refuse every record.
 const verbs: Record<string, string> = {
   replayEvent: 'replayed event', skipEvent: 'skipped event', failEvent: 'marked as failed event', dispatchEvent: 'marked as dispatched event', enqueueEvent: 'wrote event',
-  replayEvents: 'replayed events', skipEvents: 'skipped events', failEvents: 'marked events as failed', dispatchEvents: 'marked events as dispatched',
+  replayEvents: 'asked to replay events', skipEvents: 'asked to skip events', failEvents: 'asked to mark events as failed', dispatchEvents: 'asked to mark events as dispatched',
   replayCommand: 'replayed command', skipCommand: 'skipped command', failCommand: 'marked as failed command', succeedCommand: 'marked as succeeded command', runCommand: 'began command', enqueueCommand: 'wrote command',
-  replayCommands: 'replayed commands', skipCommands: 'skipped commands', failCommands: 'marked commands as failed', succeedCommands: 'marked commands as succeeded',
+  replayCommands: 'asked to replay commands', skipCommands: 'asked to skip commands', failCommands: 'asked to mark commands as failed', succeedCommands: 'asked to mark commands as succeeded',
   replaySaga: 'replayed saga', skipSagaStep: 'skipped a step of saga',
-  replayDeadLetter: 'replayed dead letter', discardDeadLetter: 'discarded dead letter', replayDeadLetters: 'replayed dead letters', discardDeadLetters: 'discarded dead letters',
+  replayDeadLetter: 'replayed dead letter', discardDeadLetter: 'discarded dead letter', replayDeadLetters: 'asked to replay dead letters', discardDeadLetters: 'asked to discard dead letters',
   pauseSubscription: 'paused', resumeSubscription: 'resumed', cancelJob: 'cancelled job', pauseJob: 'paused job', resumeJob: 'resumed job',
   createNotificationRule: 'made notification rule', updateNotificationRule: 'changed notification rule', deleteNotificationRule: 'deleted notification rule', testNotificationRule: 'tested notification rule',
   createWebhookEndpoint: 'made endpoint', updateWebhookEndpoint: 'changed endpoint', deleteWebhookEndpoint: 'deleted endpoint', enableWebhookEndpoint: 'enabled endpoint',
   disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'sent an event again to endpoint',
-  replayToWebhookEndpoint: 'replayed events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
+  replayToWebhookEndpoint: 'asked to replay events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
   moveScheduledEvent: 'moved scheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
   createSession: 'logged in', deleteSession: 'logged out',
 };
