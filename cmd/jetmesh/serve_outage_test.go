@@ -103,7 +103,7 @@ func TestDoctorAndReadyzTellOfLostServers(t *testing.T) {
 	awaitDoctor(doctor.OK, "13 streams")
 
 	cluster.All[1].Kill()
-	awaitDoctor(doctor.Warning, "server nats-2 is down or unreachable; it holds a replica of 13 streams")
+	awaitDoctor(doctor.Warning, "server nats-2 is down or unreachable: a replica is missing for 13 streams")
 	serve.await("/readyz", 200, "ready")
 
 	cluster.All[2].Kill()

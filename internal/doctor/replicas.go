@@ -48,7 +48,8 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 				s.silent = append(s.silent, info.Config.Name)
 				continue
 			}
-			if s.heard = true; follower.Lag >= farBehind {
+			s.heard = s.heard || follower.Active > 0 // 0: a new leader has not heard from it yet
+			if follower.Lag >= farBehind {
 				s.behind, s.lag = append(s.behind, info.Config.Name), max(s.lag, follower.Lag)
 			}
 		}
@@ -74,8 +75,8 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 
 func (s *serverState) finding(name string) Finding {
 	switch {
-	case !s.heard:
-		return ok("server %s is down or unreachable; it holds a replica of %s", name, streamCount(s.silent)).
+	case len(s.silent) > 0 && !s.heard:
+		return ok("server %s is down or unreachable: a replica is missing for %s", name, streamCount(s.silent)).
 			level(Warning, "bring the server back: the loss of another one stops these streams").fact("streams", s.silent)
 	case len(s.silent) > 0:
 		return ok("server %s does not answer the leader of %s", name, streamCount(s.silent)).

@@ -17,7 +17,7 @@ func TestReplicaFaultsAreSaidOnceAndOnlyWhenTrue(t *testing.T) {
 		level, found string
 	}{
 		"a write is on its way": {well, jetstream.PeerInfo{Active: time.Millisecond, Lag: 1}, OK, "2 streams are replicated"},
-		"dead":                  {well, dead, Warning, "server c is down or unreachable; it holds a replica of 2 streams"},
+		"dead":                  {well, dead, Warning, "server c is down or unreachable: a replica is missing for 2 streams"},
 		"dead and idle":         {well, jetstream.PeerInfo{Current: true, Active: 6 * time.Second}, Warning, "server c is down"},
 		"dead former leader":    {well, jetstream.PeerInfo{}, Warning, "server c is down"},
 		"catching up":           {well, jetstream.PeerInfo{Active: time.Millisecond, Lag: 50_000}, Warning, "server c is up to 50000 operations behind on 2 streams"},
