@@ -14,7 +14,12 @@ const sections: Record<Cause['code'], string> = {
   'endpoint-failing': 'docs/runbook.md#failing-webhooks',
 };
 
+/** Scheduled events that are due, but not in the outbox. */
+export function isOverdue(c: Cause): boolean {
+  return c.code === 'events-waiting' && (c.errorCode?.startsWith('scheduled_') ?? false);
+}
+
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
-  return link() + sections[c.code];
+  return link() + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[c.code]);
 }

@@ -14,7 +14,7 @@ import { called, endpointOf, useSubscriptions } from '../parts/subscriptions';
 import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link } from '../router';
-import { runbookOf } from '../runbook';
+import { isOverdue, runbookOf } from '../runbook';
 import { may } from '../session';
 import { clock, minute, now, second, span } from '../time';
 import { capital, count, number } from '../words';
@@ -102,7 +102,7 @@ function merge(causes: readonly Cause[]): Cause[] {
 }
 
 function keyOf(c: Cause): string {
-  return [c.code, c.source, c.consumer, c.eventType, c.subscription, c.endpointId].join(' ');
+  return [c.code, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, isOverdue(c) && c.errorCode].join(' ');
 }
 
 /** A webhook endpoint is called by its name: the consumer's own handler may be well. */
@@ -114,6 +114,7 @@ function named(c: Cause, endpoints: ReadonlyMap<string, Endpoint>): Cause {
 /** "mail fails: receipt.requested". */
 function headline(c: Cause): string {
   if (c.code === 'events-failing') return `${c.consumer ?? ''} fails: ${c.eventType ?? ''}`;
+  if (isOverdue(c)) return `Scheduled events for ${c.consumer ?? ''} are overdue`;
   if (c.code === 'events-waiting') return `Events for ${c.consumer ?? ''} wait for a handler`;
   if (c.code === 'subscription-paused') return `${c.subscription ?? ''} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} failed for good`;
@@ -126,7 +127,7 @@ function Need({ cause: c, subscriptions, again }: { cause: Cause; subscriptions:
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs a person' : 'goes on by itself'} />
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class="clip" title={c.error}>{c.code === 'endpoint-disabled' || !c.error ? 'What waits is not lost.' : [c.consumer, c.error.replaceAll('*', '…')].filter(Boolean).join(' · ')}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.error}>{isOverdue(c) ? c.text : c.code === 'endpoint-disabled' || !c.error ? 'What waits is not lost.' : [c.consumer, c.error.replaceAll('*', '…')].filter(Boolean).join(' · ')}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions, again)}</div>
@@ -142,6 +143,7 @@ function stateOf({ code, kind, count: n = 0, exhausted: dead = 0, needsPerson }:
 
 /** Where a cause is shown whole; events of another outbox in its own console. */
 function pageOf(c: Cause): string {
+  if (isOverdue(c)) return runbookOf(c); // no page lists scheduled events
   const there = (address: string) => (c.consoleUrl ? c.consoleUrl.replace(/\/$/, '') + '/' + address.slice(link().length) : address);
   switch (c.kind) {
     case 'events': return c.code === 'events-waiting' ? link('events', { status: 'pending', consumer: c.consumer }) : there(link('failures', { consumer: c.consumer, eventType: c.eventType, fingerprint: c.fingerprint }));

@@ -28,7 +28,7 @@ export function inTrouble(row: Row): boolean {
 /** Subscriptions with what is the matter with each, trouble first. */
 export function rowsOf(subs: readonly Subscription[], causes: readonly Cause[], endpoints: ReadonlyMap<string, Endpoint>): Row[] {
   const gaveUp = new Map<string, number>();
-  for (const c of causes) if (c.kind === 'events' && c.needsPerson && c.consumer) gaveUp.set(c.consumer, (gaveUp.get(c.consumer) ?? 0) + (c.count ?? 0));
+  for (const c of causes) if (c.code === 'events-failing' && c.needsPerson && c.consumer) gaveUp.set(c.consumer, (gaveUp.get(c.consumer) ?? 0) + (c.count ?? 0));
   return subs.map((sub) => rowOf(sub, gaveUp, endpoints.get(sub.name)))
     .sort((a, b) => b.condition.rank - a.condition.rank || b.waiting - a.waiting || a.name.localeCompare(b.name));
 }
