@@ -39,4 +39,7 @@ func TestSoakRelayReadsNoneOfAMillionScheduledEvents(t *testing.T) {
 	if read := number(`select seq_tup_read + idx_tup_fetch` + stats); read > 50_000 {
 		t.Errorf("%.0f rows were read to move 5,020", read)
 	}
+	if read := number(`select idx_tup_read from pg_stat_user_indexes where indexrelname = 'outbox_kind'`); read > 50_000 {
+		t.Errorf("%.0f events of the same type were read to move 5,020", read)
+	}
 }

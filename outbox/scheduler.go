@@ -54,8 +54,11 @@ update {{schema}}.scheduled set retry_at = null where id = any(array(
 		select id from {{schema}}.scheduled where blocked_by = reason and retry_at <= now()
 		order by retry_at, write_order limit 100 for update skip locked) b))`
 
-// sameKey finds the outbox rows that keep the scheduled event s out.
-const sameKey = `select from {{schema}}.outbox o where (o.id = s.id or o.idempotency_key = s.idempotency_key)`
+// sameKey finds the outbox rows that keep the scheduled event s out. The offset keeps outer conditions from choosing another
+// index: planned for a small outbox, they would read all events of the consumer.
+const sameKey = `select from (
+	select consumer, event_type from {{schema}}.outbox where id = s.id union all
+	select consumer, event_type from {{schema}}.outbox where idempotency_key = s.idempotency_key offset 0) o`
 
 // copyDue copies the head of the queue into the outbox. It leaves the ids that it is done with in the setting jetmesh.copied, and
 // those whose keys an open transaction has written in jetmesh.held.
@@ -106,7 +109,7 @@ end $$`
 // nor blocked stays in the queue: its number collided after a reset of the sequence.
 const finishDue = `
 with copied as materialized (
-	select id, blocked_by, exists (` + sameKey + ` and o.consumer = s.consumer and o.event_type = s.event_type) as arrived
+	select id, blocked_by, exists (` + sameKey + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived
 	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])
 ),
 deleted as (
@@ -139,7 +142,8 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	var example string
 	batch := readcommitted.NewBatch()
 	// The statistics of a queue are often wrong; no statement may read a whole table.
-	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true), ` + survive)
+	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
+		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + survive)
 	if requeue {
 		batch.Queue(r.cfg.Schema.sql(requeueBlocked))
 	}

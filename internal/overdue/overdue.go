@@ -51,15 +51,16 @@ explained as (
 		when blocked_by = 'transaction' then '` + KeyHeld + `'
 		when blocked_by is null then '` + NotMoved + `' end as reason
 	from due left join lateral (
-		select o.id, o.consumer, o.event_type from {{schema}}.outbox o
-		where (o.id = due.id or o.idempotency_key = due.idempotency_key) and (o.consumer, o.event_type) <> (due.consumer, due.event_type)
-		limit 1) holder (holder_id, holder_consumer, holder_type) on true
+		select * from (
+			select id, consumer, event_type from {{schema}}.outbox where id = due.id union all
+			select id, consumer, event_type from {{schema}}.outbox where idempotency_key = due.idempotency_key offset 0) o
+		where (o.consumer, o.event_type) <> (due.consumer, due.event_type) limit 1) holder (holder_id, holder_consumer, holder_type) on true
 )
 select distinct on (reason) reason, count(*) over same, max(counted) over same = $1, id::text, consumer, event_type, not_before,
 	(extract(epoch from now() - not_before) * 1e9)::bigint, coalesce(holder_id::text, ''), coalesce(holder_consumer, ''), coalesce(holder_type, '')
 from explained where reason is not null window same as (partition by reason) order by reason, not_before, write_order`
 
-// Find returns one group for each reason that applies. The transaction should have enable_seqscan off.
+// Find returns one group for each reason that applies. The transaction should have enable_seqscan and enable_bitmapscan off.
 func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error) {
 	rows, _ := tx.Query(ctx, schema.SQL(find), maxCounted) // CollectRows returns the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
