@@ -1,0 +1,24 @@
+package main
+
+import (
+	"context"
+	"testing"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestCommandsSayThatNoOwnerHandledAnEvent(t *testing.T) {
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	o.Handle(mesh.Tap("audit", mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })))
+	id := o.Write(meshtest.Event("mail"))[0].Row.ID
+	o.AwaitStatus(id, outbox.StatusDispatched)
+	o.expect(exitOK, "only taps have received it", "", "events show "+id)
+	o.expect(exitOK, "no owner has handled it", "", "trace "+id)
+	if pages := answers[client.EventPage](o, exitOK, "events ls"); len(pages) != 1 || len(pages[0].Items) != 1 || !pages[0].Items[0].Unowned {
+		t.Errorf("%+v", pages)
+	}
+}
