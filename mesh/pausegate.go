@@ -100,10 +100,10 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 			case until.IsZero():
 				g.notPaused()
 			default:
-				g.openUntil.Store(0)
 				if !g.paused.Swap(true) {
 					since = time.Now()
 				}
+				g.openUntil.Store(0) // last: a gate that is both open and paused would skip its next look, and never ask again
 				again = time.After(max(min(time.Since(since)/16, pausedLookMax, until.Sub(g.r.m.Now())), pausedLookMin))
 				g.r.tellFreed()
 			}
