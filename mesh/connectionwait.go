@@ -10,7 +10,7 @@ import (
 
 const (
 	connectionCheck       = 100 * time.Millisecond // between checks whether a waiting event should still wait
-	connectionMinPatience = 30 * time.Second       // before an event is offered to other processes, if AckWait is shorter
+	connectionMinPatience = 30 * time.Second       // before a waiting event is put back, if AckWait is shorter
 )
 
 func (r *runner) warnOfSharedConnection() {
@@ -59,9 +59,6 @@ func (d *delivery) connect(handlers context.Context) bool {
 	if slow && got {
 		d.r.starvation.fed()
 	}
-	if slow && d.permit != nil {
-		d.r.limiter.resumeRate()
-	}
 	return got
 }
 
@@ -98,7 +95,7 @@ func (w *connectionWait) check() {
 		return
 	}
 	if !w.slow && w.d.permit != nil {
-		w.d.r.limiter.suspendRate()
+		w.d.r.limiter.suspendRate(w.d.permit)
 	}
 	w.slow = true
 	w.d.r.starve(w.began)
@@ -120,6 +117,6 @@ func (w *connectionWait) pointless() bool {
 	if !w.decided && r.m.decided.has(r.sub.Name, d.event.ID) {
 		return true
 	}
-	// Another process may have a free connection. An ordered subscription has only one active process.
-	return r.order == nil && time.Since(w.began) >= max(r.sub.AckWait, connectionMinPatience)
+	// Another process may have a free connection, or the one that this wait has picked may never answer.
+	return time.Since(w.began) >= max(r.sub.AckWait, connectionMinPatience)
 }

@@ -144,7 +144,7 @@ func (d *delivery) call(handlers context.Context) {
 		return
 	}
 	if d.permit != nil {
-		d.permit.used = true
+		d.r.limiter.use(d.permit)
 	}
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(handlers)))
 	defer d.ran()

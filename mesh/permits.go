@@ -16,6 +16,7 @@ type permit struct {
 	granted chan struct{}
 	start   time.Time // that it reserved of the rate, by the server's clock
 	used    bool      // its handler has started
+	late    bool      // it has suspended the rate
 }
 
 // permits hands the slots and starts that a [limiter] has reserved to the deliveries of its runner. During the process's turn a slot
@@ -91,6 +92,10 @@ func (l *limiter) release(p *permit) {
 	if !p.used && p.start.After(l.unused) {
 		l.unused = p.start
 	}
+	if !p.used && p.late {
+		l.late--
+		trySend(l.wake, struct{}{})
+	}
 	switch l.reuseLocked(); {
 	case !l.inTurnLocked():
 		trySend(l.wake, struct{}{})
@@ -116,14 +121,18 @@ func (l *limiter) grantLocked(start time.Time) {
 }
 
 // suspendRate stops reserving starts while a permit's handler waits for its connection. Otherwise the starts would pile up there.
-func (l *limiter) suspendRate() {
+func (l *limiter) suspendRate(p *permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	p.late = true
 	l.late++
 }
 
-// resumeRate ends a suspension, one interval after the late start.
-func (l *limiter) resumeRate() {
+// use notes that a permit's handler starts. After a late start the rate resumes one interval later.
+func (l *limiter) use(p *permit) {
+	if p.used = true; !p.late {
+		return
+	}
 	time.AfterFunc(l.r.sub.Limit.interval(), func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -3,7 +3,12 @@
 package outbox_test
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
@@ -21,4 +26,31 @@ func TestSoakEventLeavesAProcessWhosePoolStaysExhausted(t *testing.T) {
 	awaitExhausted(t, log)
 	env.Handle(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, effect))
 	requireFirstAttempts(t, env, 1)
+}
+
+// A silentOnce is a pool whose first connection never answers, as after a failover.
+type silentOnce struct {
+	*pgxpool.Pool
+	met atomic.Bool
+}
+
+func (p *silentOnce) Begin(ctx context.Context) (pgx.Tx, error) {
+	if !p.met.Swap(true) {
+		<-ctx.Done()
+	}
+	return p.Pool.Begin(ctx)
+}
+
+func TestSoakOrderedEventGivesUpAConnectionThatNeverAnswers(t *testing.T) {
+	t.Parallel()
+	env := effects(t)
+	env.Relay(outbox.RelayConfig{})
+	sub := outbox.OnceRaw(&silentOnce{Pool: env.Pool}, "orders", mesh.AnyType, effect)
+	sub.Ordered = true
+	env.Handle(sub)
+	first := env.Write(events("orders", 3)...)[0].Row.ID
+	requireFirstAttempts(t, env, 3)
+	if scan[string](t, env, `select event from effect order by ctid limit 1`) != first {
+		t.Error("the first event was overtaken")
+	}
 }

@@ -359,3 +359,23 @@ func TestEventsReserveNoRateWhileOneWaitsForAConnection(t *testing.T) {
 	release()
 	requireFirstAttempts(t, env, 3)
 }
+
+// The rate allows one start in this test, which must go to the second event.
+func TestEventThatWaitedForAConnectionInVainUsesNoRate(t *testing.T) {
+	t.Parallel()
+	env := effects(t)
+	env.Relay(outbox.RelayConfig{})
+	pool := poolOf(t, env, 1)
+	_, release := takeConn(t, pool)
+	sub := outbox.OnceRaw(pool, "orders", mesh.AnyType, effect)
+	sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
+	log, m, _ := handleLogged(env, sub)
+	skipped := env.Write(meshtest.Event("orders"))[0].Row.ID
+	awaitExhausted(t, log)
+	if _, err := operator(env, m).Skip(t.Context(), skipped, outbox.Action{By: "ann"}); err != nil {
+		t.Fatal(err)
+	}
+	awaitAcked(t, env, "orders", 1)
+	release()
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+}
