@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
@@ -204,6 +205,9 @@ update {{schema}}.outbox set payload = '', headers = '{}', content_type = '` + m
 where id = $1 and status in ('dispatched', 'skipped')`
 
 func (x *erasing) rows(ctx context.Context) ([]func() error, error) {
+	if err := x.findHandovers(ctx); err != nil {
+		return nil, err
+	}
 	return x.table(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
 			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(ctx, id, outbox.Action{By: x.By})
@@ -217,6 +221,38 @@ func (x *erasing) rows(ctx context.Context) ([]func() error, error) {
 		}
 		return err
 	})
+}
+
+// unownedRows reads the column through to_jsonb, because a schema that is not migrated yet lacks it.
+const unownedRows = `select id::text from {{schema}}.outbox o` + ofAggregate + ` and consumer = any($3) and status = 'dispatched'
+	and to_jsonb(o) @> '{"unowned": true}'`
+
+// findHandovers notes the events that only taps have received, and that wait for an owner that exists now. Erased, they would never reach it.
+func (x *erasing) findHandovers(ctx context.Context) error {
+	var owned []string
+	for _, d := range x.durables {
+		if d.Kind == mesh.KindOwner {
+			owned = append(owned, d.Consumers...)
+		}
+	}
+	rows, err := x.db().Query(ctx, x.Schema.SQL(unownedRows), x.aggregateType, x.aggregateID, owned)
+	if err != nil {
+		return err
+	}
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return err
+	}
+	for _, id := range ids {
+		row, _, err := x.Schema.Get(ctx, x.DB, id)
+		if err != nil {
+			return err
+		}
+		if !row.Purged() {
+			x.unfinished[id] = true
+		}
+	}
+	return nil
 }
 
 // table finds rows. query begins with two columns: whether a row is unfinished, and whether it has content.

@@ -224,3 +224,30 @@ func TestEraseSeesWorkThatRowsDoNotShow(t *testing.T) {
 		t.Errorf("the delivery log is %+v", attempts)
 	}
 }
+
+func TestEraseWaitsForAHandover(t *testing.T) {
+	t.Parallel()
+	env, ctx := meshtest.New(t), t.Context()
+	owner := mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	m, _ := env.Handle(mesh.Tap("archive", owner))
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	row := env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
+	stopRelay()
+	eraser := admin.Eraser{DB: env.Pool, Mesh: m, DryRun: true}
+	meshtest.Await(t, "nothing to be unfinished without an owner", func() bool {
+		report, err := eraser.Erase(ctx, row.AggregateType, row.AggregateID)
+		return err == nil && len(report.Unfinished) == 0
+	})
+	if err := m.Place(ctx, owner); err != nil {
+		t.Fatal(err)
+	}
+	eraser.DryRun = false
+	if _, err := eraser.Erase(ctx, row.AggregateType, row.AggregateID); !errors.Is(err, admin.ErrUnfinished) {
+		t.Errorf("before the owner has the event: %v", err)
+	}
+	for _, eraser.SkipUnfinished = range []bool{true, false} {
+		if _, err := eraser.Erase(ctx, row.AggregateType, row.AggregateID); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
