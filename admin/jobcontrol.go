@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 
@@ -20,7 +21,7 @@ func (j *Jobs) cancel(ctx context.Context, id string) (job, error) {
 	doc, err := j.change(ctx, "cancel", id, func(doc *job) bool {
 		// If the holder has died, the job's outbox may have no other server that would end the job.
 		now := j.bucket.Mesh.Now().UTC()
-		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < holderDeadAfter
+		held := doc.Holder != "" && now.Sub(doc.UpdatedAt) < upkeep.JobStalledAfter
 		if doc.Canceled && held {
 			return false
 		}

@@ -207,3 +207,23 @@ func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
 		})
 	}
 }
+
+// A cancel waits for the job's holder, which may just have died.
+func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
+	t.Parallel()
+	gone, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
+	id := gone.skip(gone.pending())
+	doc, revision, err := gone.Jobs.load(ctx, id)
+	if doc.Holder, doc.Canceled, doc.UpdatedAt = "killed", true, doc.UpdatedAt.Add(-35*time.Second); err == nil {
+		_, err = gone.Jobs.put(ctx, jobKey(id), doc, revision, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if list, err := upkeep.StalledJobs(ctx, gone.service.Mesh, 30*time.Second); err != nil || len(list) != 1 {
+		t.Errorf("stalled are %+v, %v", list, err)
+	}
+	if doc, err := gone.Jobs.cancel(ctx, id); err != nil || !doc.finished() {
+		t.Errorf("cancelled as doctor advises: %+v, %v", doc, err)
+	}
+}

@@ -54,22 +54,21 @@ type sign struct {
 }
 
 const (
-	jobsMost        = 100       // unfinished jobs of an outbox
-	jobTargets      = 1_000_000 // events of one job
-	jobChunk        = 1000      // events of one message; each is some 60 bytes
-	jobRefusals     = 1000      // that an answer names
-	jobKept         = 7 * 24 * time.Hour
-	jobMost         = 30 * 24 * time.Hour // an unfinished job expires after this
-	jobLongest      = 20 * 24 * time.Hour // that a pace may make of a job
-	jobAbandoned    = 10 * time.Minute    // then a job whose set was never complete is dropped
-	holderDeadAfter = time.Minute         // without a heartbeat; then a cancel does not wait for the holder
-	jobPoll         = time.Second
-	jobStepTime     = time.Minute // for one step of replays, also when the process ends
-	chunksAtOnce    = 16
-	stateRunning    = "running"
-	stateDone       = "succeeded"
-	stateCanceled   = "cancelled"
-	statePaused     = "paused"
+	jobsMost      = 100       // unfinished jobs of an outbox
+	jobTargets    = 1_000_000 // events of one job
+	jobChunk      = 1000      // events of one message; each is some 60 bytes
+	jobRefusals   = 1000      // that an answer names
+	jobKept       = 7 * 24 * time.Hour
+	jobMost       = 30 * 24 * time.Hour // an unfinished job expires after this
+	jobLongest    = 20 * 24 * time.Hour // that a pace may make of a job
+	jobAbandoned  = 10 * time.Minute    // then a job whose set was never complete is dropped
+	jobPoll       = time.Second
+	jobStepTime   = time.Minute // for one step of replays, also when the process ends
+	chunksAtOnce  = 16
+	stateRunning  = "running"
+	stateDone     = "succeeded"
+	stateCanceled = "cancelled"
+	statePaused   = "paused"
 )
 
 func newJobs(m *mesh.Mesh, operator outbox.Operator, commands command.Commands, tokens *Tokens, log zerolog.Logger) *Jobs {

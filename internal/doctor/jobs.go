@@ -3,15 +3,11 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"jetmesh/internal/upkeep"
 )
 
-const (
-	jobStalledAfter = 30 * time.Second // three leases: a takeover is over by then
-	namedJobs       = 20
-)
+const namedJobs = 20
 
 // checkJobs names the bulk jobs of all outboxes that make no progress. Only the NATS user admin may read jobs.
 var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) ([]Finding, error) {
@@ -21,7 +17,7 @@ var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) 
 	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.All("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
 		return nil, nil
 	}
-	jobs, err := upkeep.StalledJobs(ctx, e.m, jobStalledAfter)
+	jobs, err := upkeep.StalledJobs(ctx, e.m, upkeep.JobStalledAfter)
 	var findings []Finding
 	for _, j := range jobs[:min(len(jobs), namedJobs)] {
 		f := stalledJob(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.For))

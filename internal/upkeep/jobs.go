@@ -20,6 +20,9 @@ const (
 // JobsAtOnce is how many jobs of an outbox run at a time.
 const JobsAtOnce = 2
 
+// JobStalledAfter is three leases: a takeover is over by then. Doctor then names a job, and a cancel no longer waits for its holder.
+const JobStalledAfter = 30 * time.Second
+
 // JobLists are all lists, in the order in which their jobs run.
 func JobLists() []string { return []string{FirstJobList, SecondJobList, JobList} }
 
@@ -38,7 +41,7 @@ type StalledJob struct {
 // jobState is the part of a job's document that shows progress. Package admin writes it.
 type jobState struct {
 	ID, Kind, Outbox, OutboxName, Holder string
-	Paused, Cancelled                    bool
+	Paused                               bool
 	UpdatedAt, FinishedAt, FailingSince  time.Time
 }
 
@@ -59,7 +62,7 @@ func StalledJobs(ctx context.Context, m *mesh.Mesh, after time.Duration) (stalle
 		if s.Held = j.Holder != "" && s.For <= after && !j.FailingSince.IsZero(); s.Held {
 			s.For = now.Sub(j.FailingSince)
 		}
-		if !j.Paused && !j.Cancelled && s.For > after && (s.Held || !j.waitsBehind(running)) {
+		if !j.Paused && s.For > after && (s.Held || !j.waitsBehind(running)) {
 			stalled = append(stalled, s)
 		}
 	}
