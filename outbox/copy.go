@@ -68,7 +68,7 @@ var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it ma
 
 // Detach makes a clone, a physical one too, independent of its original, in one transaction. It skips unsettled events, ends
 // compensation commands, deletes scheduled events, unfinished sagas and the backup of tokens, rules and endpoints, and takes a new source id.
-// Never call it on the original.
+// No owner gets the unowned events afterwards. Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
 	if err := pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return s.ValidateMigrations(ctx, conn.Conn()) }); err != nil {
 		return done, err
@@ -90,11 +90,13 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		run(`set local statement_timeout = 0`)
 		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
 		done.Events += run(`delete from {{schema}}.scheduled`)
+		run(`update {{schema}}.outbox set unowned = null where unowned`) // or an owner would get them
 		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + commandsConsumer + `' and not command_ended`)
 		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)
 		done.Sagas = run(`delete from ` + unfinished)
 		run(`delete from {{schema}}.admin_backup`)
-		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null`)
+		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null,
+			unowned_from = '{}'`)
 		run(`update {{schema}}.meta set original_sources = '{}'`) // which a trigger has just noted
 		if err != nil {
 			return fmt.Errorf("outbox: detach the clone: %w", err)

@@ -79,9 +79,6 @@ func (r *recovery) verifyNotes(ctx context.Context, got []arrived) error {
 		if err != nil {
 			return err
 		}
-		for i := range rows {
-			rows[i].succeeded = true
-		}
 		again, err := r.deliverAgain(ctx, rows)
 		if err != nil {
 			return err
@@ -105,6 +102,9 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*m
 	for i, o := range outcomes {
 		ids[i], generations[i], streamSeqs[i] = o.EventID, o.Generation, int64(o.StreamSeq)
 	}
+	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
+		return nil, err
+	}
 	subscriptions := map[string]string{}
 	owners, _ := r.routes.list()
 	for _, d := range owners {
@@ -117,7 +117,9 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*m
 		return nil, fmt.Errorf("encode the owners of consumers: %w", err)
 	}
 	find := func(note, rows string) ([]doubted, error) {
-		return r.doubted(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, uuids(ids), generations, streamSeqs, string(byConsumer))
+		found, err := r.doubted(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, uuids(ids), generations, streamSeqs, string(byConsumer))
+		setSucceeded(found, ids, generations)
+		return found, err
 	}
 	if inbox == "" {
 		return find(noteOfRow, missingRowsOfOlderHandlers)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
@@ -62,9 +63,13 @@ func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
 
 // The time in milliseconds exceeds every earlier epoch, which counts leases. A relay that still trusts its lease is waited out.
 const restoreMeta = `
-insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until)
-values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms')
+insert into {{schema}}.meta (home, source_id, lease_epoch, lease_until{{column}})
+values ({{schema}}.home(), coalesce(nullif($1, '')::uuid, gen_random_uuid()), extract(epoch from clock_timestamp()) * 1000, clock_timestamp() + $2 * interval '1 ms'{{value}})
 on conflict do nothing`
+
+// firstUnowned rebuilds meta.unowned_from, without which no event is handed over. It reads the whole outbox.
+const firstUnowned = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
+	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + awaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
 
 // RestoreMeta puts the row of table meta back, and changes nothing if it is there. source is the outbox's former source id, see
 // [Schema.LostSource]. With "" the outbox gets a new one, and outcomes under the former id wait for [Operator.Adopt].
@@ -75,7 +80,16 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	if err := checkUUID("source", source); err != nil && source != "" {
 		return err
 	}
-	if _, err := conn.Exec(ctx, s.sql(restoreMeta), source, leaseTime.Milliseconds()); err != nil {
+	var hasUnowned bool // the schema may lack that migration
+	err := conn.QueryRow(ctx, s.sql(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`)).Scan(&hasUnowned)
+	if err == nil {
+		statement := strings.NewReplacer("{{column}}", "", "{{value}}", "").Replace(restoreMeta)
+		if hasUnowned {
+			statement = strings.NewReplacer("{{column}}", ", unowned_from", "{{value}}", ", "+firstUnowned).Replace(restoreMeta)
+		}
+		_, err = conn.Exec(ctx, s.sql(statement), source, leaseTime.Milliseconds())
+	}
+	if err != nil {
 		return fmt.Errorf("outbox: restore table meta: %w", err)
 	}
 	return nil

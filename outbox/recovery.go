@@ -176,6 +176,7 @@ type doubted struct {
 	exhausted    bool
 	streamSeq    int64
 	succeeded    bool // by an outcome that is about to be applied
+	succeededIn  int  // that outcome's generation, which exceeds the row's if a handover was lost
 }
 
 const (
@@ -206,11 +207,15 @@ func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
 // the database knows of no publish.
 func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	var ids []string
+	var generations []int
 	err = r.m.Engine(sibling.Only).EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
 		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
-			ids = append(ids, rec.EventID)
+			ids, generations = append(ids, rec.EventID), append(generations, rec.Generation)
 		}
 	})
+	if err == nil {
+		err = r.reopenUnowned(ctx, ids, generations)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -233,16 +238,50 @@ func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations 
 	if len(ids) == 0 {
 		return nil
 	}
+	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
+		return err
+	}
 	rows, err := r.doubted(ctx, doubtColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
 		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, r.memory.unsure(), uuids(ids), generations, streamSeqs)
 	if err != nil {
 		return err
 	}
-	for i := range rows {
-		rows[i].succeeded = true
-	}
+	setSucceeded(rows, ids, generations)
 	_, err = r.deliverAgain(ctx, rows)
 	return err
+}
+
+// setSucceeded notes the successes that are about to be applied to rows.
+func setSucceeded(rows []doubted, ids []string, generations []int) {
+	latest := map[string]int{}
+	for i, id := range ids {
+		latest[id] = max(latest[id], generations[i])
+	}
+	for i := range rows {
+		rows[i].succeeded, rows[i].succeededIn = true, latest[rows[i].id]
+	}
+}
+
+const reopenUnownedRows = `
+update {{schema}}.outbox set status = 'dispatching', tracked_status = 'dispatching', unowned = false, attempt = 0,
+	next_retry_at = null, settled_at = null, updated_at = now()
+where seq = any(array(
+	select o.seq from unnest($1::uuid[], $2::int[]) u (id, generation), lateral (
+		select o.seq from {{schema}}.outbox o where o.id = u.id and o.generation <= u.generation and ` + awaitsOwner + ` for update skip locked) o))`
+
+// reopenUnowned unsettles the unowned rows among events that their owner has run, so that they are doubted like any other.
+// The database may have lost their handover.
+func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations []int) error {
+	for from := 0; from < len(ids); from += settleMost {
+		to := min(from+settleMost, len(ids))
+		batch := r.lease.fenced(3 * time.Second)
+		batch.Queue(alongIndexes)
+		batch.Queue(r.cfg.Schema.sql(reopenUnownedRows), uuids(ids[from:to]), generations[from:to])
+		if err := r.lease.commit(ctx, batch); err != nil {
+			return fmt.Errorf("look for events whose handover was lost: %w", err)
+		}
+	}
+	return nil
 }
 
 // doubtful reports whether an outcome may tell of an effect that the database has forgotten: doubtOutcomes knows the event's consumer.
@@ -340,7 +379,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 	case rec == nil && d.exhausted && !d.succeeded:
 		return -1, false, nil
 	case rec == nil:
-		return d.generation + 1, false, nil
+		return max(d.generation, d.succeededIn) + 1, false, nil
 	case succeeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
 		next := nextRecord(OpReplay, *rec, d.generation, Action{By: "relay", Reason: "the database lost the handler's committed transaction", ResetRetries: true}, r.m.Now())
