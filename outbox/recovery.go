@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
@@ -94,8 +95,14 @@ func (r *recovery) recall(ctx context.Context, seen *lookout) error {
 		return err
 	}
 	r.memory = memory{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Stream: seen.streamCreated}
-	if known && earlier.Stream.Equal(seen.streamCreated) {
-		r.memory.Unsure = earlier.Unsure
+	if len(earlier.Unsure) > 0 {
+		stream, err := r.streamInfo(ctx)
+		if err != nil {
+			return err
+		}
+		if natsconn.Continues(stream, earlier.Stream) {
+			r.memory.Unsure = earlier.Unsure
+		}
 	}
 	defer func() {
 		for _, upTo := range r.memory.Unsure {

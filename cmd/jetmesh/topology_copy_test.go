@@ -198,6 +198,14 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 	awaitBucketNoted(m)
 	stopBridge()
 	stopRelay()
+	outcomes := func(m *mesh.Mesh) jetstream.ConsumerConfig {
+		name := m.Names.OutcomesDurable(must(outbox.DefaultSchema.Sources(t.Context(), env.Pool))(t).Source)
+		return must(m.JetStream().Consumer(t.Context(), "MESH_OUTCOMES", name))(t).CachedInfo().Config
+	}
+	const unsure = `"unsure":{"mail":1}` // as after a failover of Postgres
+	before := outcomes(m)
+	before.Metadata["mesh.database"] = "{" + unsure + "," + before.Metadata["mesh.database"][1:]
+	must(m.JetStream().UpdateConsumer(t.Context(), "MESH_OUTCOMES", before))(t)
 	env.NC.Close()
 	meshtest.Await(t, "the last pull requests to end", func() bool {
 		code, _, _ := runCommand(t, "topology", "copy", "--nats-url", urls[0], "--to-nats-url", urls[1])
@@ -212,6 +220,9 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 	awaitBucketNoted(m)
 	if log.Has("recreated") {
 		t.Errorf("the relay says:\n%s", &log)
+	}
+	if memory := outcomes(m).Metadata["mesh.database"]; !strings.Contains(memory, unsure) {
+		t.Errorf("the relay forgot which successes it doubts: %s", memory)
 	}
 
 	// A durable that is lost resumes at the checkpoint that was stored before the copy.
