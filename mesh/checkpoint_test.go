@@ -196,7 +196,7 @@ func TestDurableOutOfPlaceIsPutRight(t *testing.T) {
 		"the numbers were taken, the durable is gone": {nil, hour(-1), []int{1, 2, 3, 4, 5, 6}},
 		"gone": {nil, same, []int{5, 6}},
 		"gone, and the checkpoint is beyond the end":    {nil, func(f *mesh.Checkpoint) { f.Seq = 99; f.At = f.At.Add(-time.Hour) }, []int{1, 2, 3, 4, 5, 6}},
-		"gone, and the checkpoint is of another stream": {nil, func(f *mesh.Checkpoint) { f.StreamCreated = f.StreamCreated.Add(1) }, []int{1, 2, 3, 4, 5, 6}},
+		"gone, and the checkpoint is of another stream": {nil, func(f *mesh.Checkpoint) { f.StreamCreated = f.StreamCreated.Add(time.Millisecond) }, []int{1, 2, 3, 4, 5, 6}},
 		"gone, and the checkpoint knows others":         {nil, func(f *mesh.Checkpoint) { f.Consumers = []string{"stock"} }, []int{1, 2, 3, 4, 5, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -12,6 +12,7 @@ type (
 	hasName struct{ Name string }
 	alsoHas struct{ Name string }
 	chained struct {
+		//lint:ignore U1000 the test needs a type that embeds itself
 		*chained
 		ID int
 	}
