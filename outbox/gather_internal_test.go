@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/mesh"
@@ -18,7 +19,8 @@ type outcomesMsg struct {
 	data []byte
 }
 
-func (m outcomesMsg) Data() []byte { return m.data }
+func (m outcomesMsg) Data() []byte       { return m.data }
+func (outcomesMsg) Headers() nats.Header { return nil }
 
 // A further message of the same size arrives every 30 ms, on a simulated clock.
 func TestOnlyABacklogWaitsForMoreOutcomes(t *testing.T) {
