@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsconn"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
@@ -155,6 +156,11 @@ func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	msg, err := natsconn.Of(m.JetStream()).Request(ctx, subject, data)
+	// In a cluster, the subject of a restore may be announced before every server knows it. Nobody has got such a request.
+	for b, began := retry.Start(10*time.Millisecond, 200*time.Millisecond), time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < restoreStall; {
+		b.Wait(ctx)
+		msg, err = natsconn.Of(m.JetStream()).Request(ctx, subject, data)
+	}
 	if err != nil || len(msg.Data) == 0 {
 		return a, err
 	}
