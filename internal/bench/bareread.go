@@ -77,6 +77,7 @@ func (r *BareRelay) read(ctx context.Context, last int64) ([]int64, []*nats.Msg,
 		if err := rows.Scan(&last, &e.ID, &e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.Payload, &e.ContentType, &e.TraceID, &e.Time); err != nil {
 			return nil, nil, fmt.Errorf("read rows: %w", err)
 		}
+		e.Sequence = last
 		seqs, messages = append(seqs, last), append(messages, e.Message(r.names.EventSubject(e.Consumer, e.Type), e.MsgID()))
 	}
 	if err := rows.Err(); err != nil {

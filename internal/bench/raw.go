@@ -51,6 +51,7 @@ func (b *bench) complete(e *mesh.Event) error {
 		return fmt.Errorf("make an event id: %w", err)
 	}
 	e.ID, e.Source = id.String(), b.source
+	e.Sequence = 100_000                           // as long as a usual one
 	e.Time = time.Now().Truncate(time.Microsecond) // as Postgres keeps it
 	e.Trace(context.Background())
 	return nil
