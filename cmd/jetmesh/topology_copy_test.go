@@ -143,8 +143,14 @@ func TestInterruptedCopyCanBeRunAgain(t *testing.T) {
 			interruptCopy(t, from, to, bytes, "--to-replicas", replicas)
 			expectCopy(t, exitOK, "the copy is complete", from, to, "--to-replicas", replicas)
 			durable := must(must(jetstream.New(connectTo(t, to)))(t).Consumer(t.Context(), "MESH_EVENTS", "mail"))(t)
-			if d := durable.CachedInfo(); d.NumPending != 55 || d.NumAckPending != 1 {
-				t.Errorf("the copy has %d pending and %d unacked messages", d.NumPending, d.NumAckPending)
+			if d := durable.CachedInfo(); d.NumAckPending != 1 {
+				t.Errorf("the copy has %d unacked messages, want 1", d.NumAckPending)
+			}
+			// The messages are fetched, since a cluster may count none as pending just after a restore.
+			for want := uint64(6); want <= 60; want++ {
+				if got := must(must(durable.Next())(t).Metadata())(t).Sequence.Stream; got != want {
+					t.Fatalf("the copy delivers message %d, want %d", got, want)
+				}
 			}
 		})
 	}
