@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/natsrights"
 )
 
@@ -66,6 +67,8 @@ var checkNATSClock = check{"clock.nats", func(ctx context.Context, e *examinatio
 type userInfo natsrights.Info
 
 func askUserInfo(ctx context.Context, nc *nats.Conn) (info userInfo, err error) {
+	ctx, cancel := context.WithTimeout(ctx, natsconn.RequestTimeout)
+	defer cancel()
 	msg, err := nc.RequestWithContext(ctx, natsrights.Subject, nil)
 	if err != nil {
 		return info, fmt.Errorf("ask for this user's rights ($SYS.REQ.USER.INFO): %w", err)

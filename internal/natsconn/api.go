@@ -8,18 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/retry"
 )
-
-// Request is a request for which the client's JetStream interface has no method.
-func (g *JS) Request(ctx context.Context, subject string, data []byte) (*nats.Msg, error) {
-	ctx, cancel := inTime(ctx)
-	defer cancel()
-	return guarded(ctx, g, subject, func(ctx context.Context) (*nats.Msg, error) { return g.Conn().RequestWithContext(ctx, subject, data) })
-}
 
 // apiAnswer is embedded in each answer of the JetStream API.
 type apiAnswer struct {
@@ -34,12 +26,12 @@ func (a *apiAnswer) refusal() error {
 }
 
 // call sends JSON to the JetStream API and decodes the answer.
-func (g *JS) call(ctx context.Context, endpoint string, request any, answer interface{ refusal() error }) error {
+func (g *JS) call(ctx context.Context, limit time.Duration, endpoint string, request any, answer interface{ refusal() error }) error {
 	data, err := json.Marshal(request)
 	if err != nil {
 		return err
 	}
-	msg, err := g.Request(ctx, jsAPI+endpoint, data)
+	msg, err := g.RequestWithin(ctx, limit, jsAPI+endpoint, data)
 	if err != nil {
 		return err
 	}
@@ -55,8 +47,6 @@ const listTimeout = 8 * time.Second
 // Durables lists the consumers of a stream, and the names of those whose leader did not answer.
 // (The client's own listing drops those silently, or asks for them for ever if they come last.)
 func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.ConsumerInfo, unanswered []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
 	for offset := 0; ; {
 		var page struct {
 			apiAnswer
@@ -65,7 +55,7 @@ func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.Co
 			Consumers []*jetstream.ConsumerInfo `json:"consumers"`
 			Missing   []string                  `json:"missing"`
 		}
-		if err := g.call(ctx, "CONSUMER.LIST."+stream, map[string]int{"offset": offset}, &page); err != nil {
+		if err := g.call(ctx, listTimeout, "CONSUMER.LIST."+stream, map[string]int{"offset": offset}, &page); err != nil {
 			return nil, nil, fmt.Errorf("mesh: list durables: %w", err)
 		}
 		infos = append(infos, page.Consumers...)
@@ -104,7 +94,7 @@ func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, er
 			apiAnswer
 			Purged int `json:"purged"`
 		}
-		if err := g.call(ctx, "STREAM.PURGE."+stream, map[string]any{"filter": filter, "seq": next}, &purged); err != nil {
+		if err := g.call(ctx, purgeLimit(ctx), "STREAM.PURGE."+stream, map[string]any{"filter": filter, "seq": next}, &purged); err != nil {
 			return n, fmt.Errorf("mesh: delete messages of %s: %w", filter, err)
 		}
 		n += purged.Purged
@@ -117,13 +107,13 @@ func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[stri
 		apiAnswer
 		Config map[string]json.RawMessage `json:"config"`
 	}
-	if err := g.call(ctx, "STREAM.INFO."+stream, struct{}{}, &info); err != nil {
+	if err := g.call(ctx, RequestTimeout, "STREAM.INFO."+stream, struct{}{}, &info); err != nil {
 		return err
 	}
 	for name, value := range fields {
 		info.Config[name] = json.RawMessage(fmt.Sprint(value))
 	}
-	return g.call(ctx, "STREAM.UPDATE."+stream, info.Config, new(apiAnswer))
+	return g.call(ctx, RequestTimeout, "STREAM.UPDATE."+stream, info.Config, new(apiAnswer))
 }
 
 // CountSubjects returns a stream's state with the number of messages of each subject that matches.

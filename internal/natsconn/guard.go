@@ -2,7 +2,6 @@ package natsconn
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -11,45 +10,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// guarded runs a request to a subject, which may end in ".>". It ends at once when the server denies the request.
-func guarded[T any](ctx context.Context, g *JS, subject string, do func(context.Context) (T, error)) (T, error) {
-	var none T
-	ctx, stop := g.UntilDenied(ctx, subject)
-	defer stop()
-	if denied := g.d.answersDenied(g.Conn()); denied != nil {
-		return none, g.asError(denied)
-	}
-	v, err := do(ctx)
-	if err == nil {
-		return v, nil
-	}
-	if denied := context.Cause(ctx); errors.Is(denied, nats.ErrPermissionViolation) {
-		return none, denied
-	}
-	if errors.Is(err, nats.ErrTimeout) || errors.Is(err, context.DeadlineExceeded) {
-		// For a connection whose error handler was replaced.
-		if denied := deniedBy(g.Conn(), g.Conn().LastError()); denied != nil && denied.About(subject) {
-			return none, g.asError(denied)
-		}
-	}
-	return v, err
-}
-
-// requestTimeout ends requests whose context has no deadline. The client does so for most, not for all of them, and a server that
-// dies with a request never answers.
-const requestTimeout = 5 * time.Second
-
-func inTime(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, requestTimeout)
-}
-
 const jsAPI = jetstream.DefaultAPIPrefix
 
-// A JS is the client's JetStream interface whose requests end at once when they are denied.
-// Methods not overridden here are unused, or learn of denials in another way.
+// A JS is the client's JetStream interface whose requests end at once when they are denied, and after [RequestTimeout] when they
+// get no answer. Methods not overridden here are unused, or have limits of their own.
 type JS struct {
 	jetstream.JetStream
 	d       *denials
@@ -58,7 +22,7 @@ type JS struct {
 
 // New makes the interface of a connection. The errors that asError makes must wrap [nats.ErrPermissionViolation].
 func New(nc *nats.Conn, asError func(*Denial) error) (*JS, error) {
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(requestTimeout), jetstream.WithPublishAsyncTimeout(batchTimeout))
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(RequestTimeout), jetstream.WithPublishAsyncTimeout(batchTimeout))
 	return &JS{js, denialsOf(nc), asError}, err
 }
 
@@ -88,6 +52,10 @@ func (g *JS) PublishMsg(ctx context.Context, msg *nats.Msg, opts ...jetstream.Pu
 	})
 }
 
+func (g *JS) Publish(ctx context.Context, subject string, data []byte, opts ...jetstream.PublishOpt) (*jetstream.PubAck, error) {
+	return g.PublishMsg(ctx, &nats.Msg{Subject: subject, Data: data}, opts...)
+}
+
 func (g *JS) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
 	s, err := guarded(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.Stream(ctx, name)
@@ -98,6 +66,13 @@ func (g *JS) Stream(ctx context.Context, name string) (jetstream.Stream, error) 
 func (g *JS) CreateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
 	s, err := guarded(ctx, g, jsAPI+"STREAM.CREATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.CreateStream(ctx, cfg)
+	})
+	return g.stream(s, cfg.Name, err)
+}
+
+func (g *JS) UpdateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
+	s, err := guarded(ctx, g, jsAPI+"STREAM.UPDATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
+		return g.JetStream.UpdateStream(ctx, cfg)
 	})
 	return g.stream(s, cfg.Name, err)
 }
@@ -120,6 +95,24 @@ func (g *JS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jets
 		return WithinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 			return g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
 		})
+	})
+}
+
+func (g *JS) UpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+	return g.consumer(ctx, stream, (&guardedStream{name: stream}).creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
+		return g.JetStream.UpdateConsumer(ctx, stream, cfg)
+	})
+}
+
+func (g *JS) PauseConsumer(ctx context.Context, stream, name string, until time.Time) (*jetstream.ConsumerPauseResponse, error) {
+	return guarded(ctx, g, jsAPI+"CONSUMER.PAUSE."+stream+"."+name, func(ctx context.Context) (*jetstream.ConsumerPauseResponse, error) {
+		return g.JetStream.PauseConsumer(ctx, stream, name, until)
+	})
+}
+
+func (g *JS) ResumeConsumer(ctx context.Context, stream, name string) (*jetstream.ConsumerPauseResponse, error) {
+	return guarded(ctx, g, jsAPI+"CONSUMER.PAUSE."+stream+"."+name, func(ctx context.Context) (*jetstream.ConsumerPauseResponse, error) {
+		return g.JetStream.ResumeConsumer(ctx, stream, name)
 	})
 }
 
@@ -177,8 +170,15 @@ func (s *guardedStream) DeleteMsg(ctx context.Context, seq uint64) error {
 	return s.do(ctx, jsAPI+"STREAM.MSG.DELETE."+s.name, func(ctx context.Context) error { return s.Stream.DeleteMsg(ctx, seq) })
 }
 
+func (s *guardedStream) SecureDeleteMsg(ctx context.Context, seq uint64) error {
+	return s.do(ctx, jsAPI+"STREAM.MSG.DELETE."+s.name, func(ctx context.Context) error { return s.Stream.SecureDeleteMsg(ctx, seq) })
+}
+
 func (s *guardedStream) Purge(ctx context.Context, opts ...jetstream.StreamPurgeOpt) error {
-	return s.do(ctx, jsAPI+"STREAM.PURGE."+s.name, func(ctx context.Context) error { return s.Stream.Purge(ctx, opts...) })
+	_, err := guardedFor(ctx, s.g, jsAPI+"STREAM.PURGE."+s.name, purgeLimit(ctx), func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, s.Stream.Purge(ctx, opts...)
+	})
+	return err
 }
 
 func (s *guardedStream) DeleteConsumer(ctx context.Context, name string) error {
@@ -233,8 +233,6 @@ type guardedConsumer struct {
 }
 
 func (c *guardedConsumer) Info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
-	ctx, cancel := inTime(ctx) // an ordered consumer waits for ever
-	defer cancel()
 	return guarded(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
 }
 

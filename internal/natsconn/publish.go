@@ -37,10 +37,11 @@ func (g *JS) Store(ctx context.Context, msg *nats.Msg) error {
 // batchTimeout is the time that the server may take to store the messages of [JS.PublishAll].
 const batchTimeout = 30 * time.Second
 
-// PublishAll publishes messages without a wait for each. It returns an ack or an error for every message.
+// PublishAll publishes messages without a wait for each. It returns an ack or an error for every message. It gives up on the
+// unanswered ones when it has waited [RequestTimeout] for the next answer.
 func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.PubAck, []error) {
 	acks, errs := make([]*jetstream.PubAck, len(msgs)), make([]error, len(msgs))
-	if len(msgs) == 1 { // a person may wait for this one, so it keeps the shorter timeout of a request
+	if len(msgs) == 1 {
 		acks[0], errs[0] = g.PublishMsg(ctx, msgs[0])
 		return acks, errs
 	}
@@ -52,10 +53,17 @@ func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.Pu
 	defer cancel()
 	ctx, stop := g.UntilDenied(ctx, subjects...)
 	defer stop()
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	silence := time.AfterFunc(RequestTimeout, func() { giveUp(noAnswer(RequestTimeout)) })
+	defer silence.Stop()
 	futures := make([]jetstream.PubAckFuture, len(msgs))
 	for i, msg := range msgs {
 		if errs[i] = context.Cause(ctx); errs[i] == nil {
 			futures[i], errs[i] = g.PublishMsgAsync(msg, jetstream.WithStallWait(PublishTimeout))
+		}
+		if errs[i] == nil {
+			silence.Reset(RequestTimeout)
 		}
 	}
 	for i, future := range futures {
@@ -66,8 +74,14 @@ func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.Pu
 		case acks[i] = <-future.Ok():
 		case errs[i] = <-future.Err():
 		case <-ctx.Done():
-			errs[i] = context.Cause(ctx)
+			select {
+			case acks[i] = <-future.Ok():
+			case errs[i] = <-future.Err():
+			default:
+				errs[i] = context.Cause(ctx)
+			}
 		}
+		silence.Reset(RequestTimeout)
 	}
 	return acks, errs
 }

@@ -153,13 +153,11 @@ type snapshotAnswer struct {
 }
 
 func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte) (a snapshotAnswer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
-	defer cancel()
-	msg, err := natsconn.Of(m.JetStream()).Request(ctx, subject, data)
+	msg, err := natsconn.Of(m.JetStream()).RequestWithin(ctx, snapshotTimeout, subject, data)
 	// In a cluster, the subject of a restore may be announced before every server knows it. Nobody has got such a request.
 	for b, began := retry.Start(10*time.Millisecond, 200*time.Millisecond), time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < restoreStall; {
 		b.Wait(ctx)
-		msg, err = natsconn.Of(m.JetStream()).Request(ctx, subject, data)
+		msg, err = natsconn.Of(m.JetStream()).RequestWithin(ctx, snapshotTimeout, subject, data)
 	}
 	if err != nil || len(msg.Data) == 0 {
 		return a, err
