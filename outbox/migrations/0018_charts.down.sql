@@ -1,0 +1,1 @@
+drop table if exists {{schema}}.chart_minute, {{schema}}.chart_mark;
