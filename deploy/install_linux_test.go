@@ -25,6 +25,10 @@ func TestDebInstallsUnitsUserAndSettings(t *testing.T) {
 		"600 root /etc/jetmesh/jetmesh.env",
 		"/etc/jetmesh/jetmesh.yaml:4", // where jetmesh config found the roles
 		"LimitNOFILE=65536",
+		"active, setup works: [start jetmesh-setup.service,try-restart jetmesh.service]",
+		"active, setup fails: [start jetmesh-setup.service]",
+		"jetmesh was not restarted",
+		"inactive, setup works: []",
 		"after remove: jetmesh.env jetmesh.yaml",
 		"after purge: none",
 	} {

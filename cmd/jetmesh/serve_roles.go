@@ -90,7 +90,8 @@ func isRelay(s *settings) bool {
 type role func(ctx context.Context, started func()) error
 
 // serve runs the enabled roles until ctx ends or one fails, and calls ready once all are running. The role admin first creates
-// missing streams. The relay starts next and the other roles after it, so that a server problem is reported once.
+// missing streams. The relay starts next and the other roles after it, so that a server problem is reported once. The role admin
+// stops last, so that the console answers while the others drain.
 func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]role) error {
 	ctx, end := context.WithCancel(ctx)
 	defer end()
@@ -104,7 +105,9 @@ func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]r
 		r.applied()
 	}
 	var mu sync.Mutex
-	var running sync.WaitGroup
+	var administering, others sync.WaitGroup
+	adminCtx, endAdmin := context.WithCancel(context.WithoutCancel(ctx))
+	defer endAdmin()
 	var errs []error
 	left := len(r.has)
 	for name, run := range roles {
@@ -121,6 +124,10 @@ func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]r
 				ready()
 			}
 		})
+		ctx, running := ctx, &others
+		if name == serveAdmin {
+			ctx, running = adminCtx, &administering
+		}
 		running.Go(func() {
 			before := relaying
 			if name == serveRelay {
@@ -142,6 +149,9 @@ func (r *serveRoles) serve(ctx context.Context, ready func(), roles map[string]r
 			end() // also of a relay that ended before it began
 		})
 	}
-	running.Wait()
+	<-ctx.Done()
+	others.Wait()
+	endAdmin()
+	administering.Wait()
 	return errors.Join(errs...)
 }

@@ -34,8 +34,9 @@ type settings struct {
 	nats        natsSettings
 	admin       askSettings
 
-	level zerolog.Level
-	from  map[string]string // where each of the command's settings came from that is no default
+	command string // such as "jetmesh serve"
+	level   zerolog.Level
+	from    map[string]string // where each of the command's settings came from that is no default
 }
 
 func (s *settings) register(flags *pflag.FlagSet) {
@@ -50,6 +51,7 @@ func (s *settings) register(flags *pflag.FlagSet) {
 
 // complete gives a command the settings that its command line leaves to variables and the file.
 func (s *settings) complete(cmd *cobra.Command) error {
+	s.command = cmd.CommandPath()
 	var errs []error
 	if takesSettings(cmd) && cmd.HasParent() { // the root only prints its help
 		src, err := readSources(cmd.Root())
@@ -200,6 +202,9 @@ func (s *settings) database() (*pgxpool.Config, error) {
 	cfg, err := pgxpool.ParseConfig(s.databaseURL)
 	if err != nil {
 		return nil, databaseError(err)
+	}
+	if params := cfg.ConnConfig.RuntimeParams; params["application_name"] == "" { // the URL and PGAPPNAME come first
+		params["application_name"] = s.command
 	}
 	return cfg, nil
 }

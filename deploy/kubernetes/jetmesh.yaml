@@ -8,6 +8,7 @@ spec:
   replicas: 2
   selector:
     matchLabels: {app.kubernetes.io/name: jetmesh, app.kubernetes.io/component: serve}
+  minReadySeconds: 10 # a release that exits at its start does not replace the running one
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   template:
@@ -36,7 +37,10 @@ spec:
             - {name: JETMESH_ROLES, value: "relay,commands,saga,webhook,admin"}
             - {name: JETMESH_LISTEN, value: ":9464"}
             - {name: JETMESH_ADMIN_LISTEN, value: ":8080"}
-            - {name: JETMESH_ADMIN_HOSTS, value: jetmesh}
+            - name: NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - name: JETMESH_ADMIN_HOSTS # the names of the Service; add that of your Ingress
+              value: jetmesh,jetmesh.$(NAMESPACE),jetmesh.$(NAMESPACE).svc,jetmesh.$(NAMESPACE).svc.cluster.local
           envFrom:
             - secretRef: {name: jetmesh}
           ports:
@@ -49,10 +53,13 @@ spec:
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             timeoutSeconds: 5
-          readinessProbe:
-            httpGet: {path: /readyz, port: metrics}
+          readinessProbe: # not /readyz: the console must stay reachable while NATS or Postgres is down
+            httpGet: {path: /livez, port: admin}
             periodSeconds: 5
             timeoutSeconds: 5
+          lifecycle:
+            preStop: # until the Service no longer sends requests to this pod
+              sleep: {seconds: 5}
           resources:
             requests: {cpu: 250m, memory: 128Mi}
             limits: {memory: 512Mi}
@@ -76,8 +83,7 @@ metadata:
   name: jetmesh
   labels: {app.kubernetes.io/name: jetmesh}
 spec:
-  publishNotReadyAddresses: true # the admin API says what is wrong, also while NATS or Postgres is down
   selector: {app.kubernetes.io/name: jetmesh, app.kubernetes.io/component: serve}
   ports:
     - {name: admin, port: 8080, targetPort: admin}
-    - {name: metrics, port: 9464, targetPort: metrics}
+    - {name: metrics, port: 9464, targetPort: metrics} # any one pod: scrape the pods instead, as podmonitor.yaml does

@@ -17,6 +17,28 @@ stat -c '%a %U %n' /etc/jetmesh/jetmesh.env
 systemd-analyze verify jetmesh.service jetmesh-setup.service 2>&1 | sed 's/^/verify: /'
 grep LimitNOFILE /usr/lib/systemd/system/jetmesh.service
 setpriv --reuid jetmesh --regid jetmesh --clear-groups jetmesh config --config /etc/jetmesh/jetmesh.yaml | grep ^roles
+
+# Upgrades, with a systemctl that records its calls: no systemd runs here.
+mkdir -p /run/systemd/system /root/bin
+cat >/root/bin/systemctl <<'SYSTEMCTL'
+#!/bin/sh
+case $1 in
+is-active) echo "$STATE" && [ "$STATE" = active ] ;;
+start) echo "$*" >>/root/calls && [ "$SETUP" = works ] ;;
+*restart) echo "$*" >>/root/calls ;;
+esac
+SYSTEMCTL
+chmod +x /root/bin/systemctl
+upgrade() {
+	: >/root/calls
+	STATE=$1 SETUP=$2 PATH=/root/bin:$PATH dpkg --install /root/jetmesh.deb 2>&1
+	echo "$1, setup $2: [$(paste -s -d , /root/calls)]"
+}
+upgrade active works
+upgrade active fails
+upgrade inactive works
+rmdir /run/systemd/system
+
 dpkg --remove jetmesh
 echo "after remove:" $(ls /etc/jetmesh)
 dpkg --purge jetmesh

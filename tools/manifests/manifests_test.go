@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -20,6 +21,19 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 	strict "sigs.k8s.io/yaml"
 )
+
+// podMonitor has the fields of the Prometheus Operator's resource that the manifest uses.
+type podMonitor struct {
+	metav1.TypeMeta
+	Metadata metav1.ObjectMeta
+	Spec     struct {
+		Selector            metav1.LabelSelector
+		PodMetricsEndpoints []struct {
+			Port        string
+			HonorLabels bool
+		}
+	}
+}
 
 // objects decodes every manifest; a field that the API does not have is an error, as for kubectl --validate=strict.
 func objects(t *testing.T) map[string]any {
@@ -49,6 +63,7 @@ func objects(t *testing.T) map[string]any {
 			object := map[string]any{
 				"apps/v1 Deployment": new(appsv1.Deployment), "batch/v1 Job": new(batchv1.Job),
 				"policy/v1 PodDisruptionBudget": new(policyv1.PodDisruptionBudget), "v1 Service": new(corev1.Service),
+				"monitoring.coreos.com/v1 PodMonitor": new(podMonitor),
 			}[kind.APIVersion+" "+kind.Kind]
 			if object == nil {
 				t.Fatalf("%s: this test does not know %s %s", name, kind.APIVersion, kind.Kind)
@@ -73,6 +88,7 @@ func TestManifestsFitTheAPIAndEachOther(t *testing.T) {
 	for of, selector := range map[string]*metav1.LabelSelector{
 		"deployment": deployment.Spec.Selector,
 		"budget":     all["PodDisruptionBudget"].(*policyv1.PodDisruptionBudget).Spec.Selector,
+		"monitor":    &all["PodMonitor"].(*podMonitor).Spec.Selector,
 		"service":    {MatchLabels: service.Spec.Selector},
 	} {
 		if s, err := metav1.LabelSelectorAsSelector(selector); err != nil || s.Empty() || !s.Matches(pods) {
@@ -88,6 +104,9 @@ func TestManifestsFitTheAPIAndEachOther(t *testing.T) {
 			t.Errorf("the service asks port %s", p.TargetPort.StrVal)
 		}
 	}
+	if scraped := all["PodMonitor"].(*podMonitor).Spec.PodMetricsEndpoints; len(scraped) != 1 || !ports[scraped[0].Port] || !scraped[0].HonorLabels {
+		t.Errorf("the monitor scrapes %+v, want one of the ports %v with honorLabels", scraped, ports)
+	}
 	job := all["Job"].(*batchv1.Job).Spec.Template.Spec
 	if s := labels.SelectorFromSet(service.Spec.Selector); s.Matches(labels.Set(all["Job"].(*batchv1.Job).Spec.Template.Labels)) {
 		t.Error("the service sends requests to the job")
@@ -101,6 +120,34 @@ func TestManifestsFitTheAPIAndEachOther(t *testing.T) {
 				t.Errorf("container %s may change its files or gain privileges", c.Name)
 			}
 		}
+	}
+}
+
+func TestServiceReachesTheConsoleOfRunningPodsByEveryName(t *testing.T) {
+	all := objects(t)
+	if all["Service"].(*corev1.Service).Spec.PublishNotReadyAddresses {
+		t.Error("the service sends requests to pods that are stopping")
+	}
+	c := all["Deployment"].(*appsv1.Deployment).Spec.Template.Spec.Containers[0]
+	if probe := c.ReadinessProbe.HTTPGet; probe.Path != "/livez" || probe.Port.StrVal != "admin" {
+		t.Errorf("readiness probes %s on %s, want /livez on admin", probe.Path, probe.Port.StrVal)
+	}
+	if c.Lifecycle == nil || c.Lifecycle.PreStop.Sleep.Seconds == 0 {
+		t.Error("a pod stops before the service knows of it")
+	}
+	// Kubernetes expands only the variables that come earlier in the list.
+	var known []string
+	var hosts string
+	for _, v := range c.Env {
+		if v.ValueFrom != nil && v.ValueFrom.FieldRef.FieldPath == "metadata.namespace" {
+			known = append(known, "$("+v.Name+")", "shop")
+		}
+		if v.Name == "JETMESH_ADMIN_HOSTS" {
+			hosts = strings.NewReplacer(known...).Replace(v.Value)
+		}
+	}
+	if want := "jetmesh,jetmesh.shop,jetmesh.shop.svc,jetmesh.shop.svc.cluster.local"; hosts != want {
+		t.Errorf("accepted hosts: got %q, want %q", hosts, want)
 	}
 }
 
