@@ -147,7 +147,7 @@ func TestFilesThatAreNoSettings(t *testing.T) {
 		"- a":                       ":1: must be lines of the form",
 		"a: [":                      "is not valid YAML",
 		"nats-url: \"s3cret":        "is not valid YAML",
-		"schema: a\n---\nschema: b": "more than one document",
+		"schema: a\n---\nschema: b": ":3: schema was given before, in line 1",
 		"{}: a":                     "name is expected",
 		"config: other.yaml":        "there is no setting config",
 		"yes: true":                 "there is no setting yes",

@@ -3,11 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"jetmesh/internal/input"
 )
 
 // file is the YAML file of settings: one mapping from the names of flags to values or lists. One file serves all commands; each
@@ -24,56 +24,19 @@ type entry struct {
 	list   bool
 }
 
-const maxFile = 1 << 20
-
 // readFile reports everything that is wrong at once; with an error, the entries that are well are
 // there. Errors never show a value: it may be a password.
 func readFile(path string) (file, error) {
 	f := file{path: path, entries: map[string]entry{}}
-	text, err := readYAML(path)
-	if err != nil {
-		return f, err
+	read, err := input.ReadYAML(path, input.Settings)
+	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
+		err = fmt.Errorf("read the file of settings: %w", err)
 	}
-	dec := yaml.NewDecoder(strings.NewReader(text))
-	var doc yaml.Node
-	if err := dec.Decode(&doc); err != nil {
-		return f, nil // empty: readYAML has checked the syntax
-	}
-	if err := dec.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return f, fmt.Errorf("%s: holds more than one document: keep only one", path)
-	}
-	top := resolve(doc.Content[0])
-	if top.Kind == yaml.ScalarNode && top.Tag == "!!null" {
-		return f, nil // nothing but comments
-	}
-	if top.Kind != yaml.MappingNode {
-		return f, fmt.Errorf("%s:%d: must be lines of the form `setting: value`", path, top.Line)
-	}
-	var errs []error
-	for i := 0; i < len(top.Content); i += 2 {
-		errs = append(errs, f.add(top.Content[i], resolve(top.Content[i+1])))
+	errs := []error{err}
+	for _, e := range read.Entries {
+		errs = append(errs, f.add(e.Key, e.Value))
 	}
 	return f, errors.Join(errs...)
-}
-
-func readBounded(path string) ([]byte, error) {
-	r, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	data, err := io.ReadAll(io.LimitReader(r, maxFile+1))
-	if err == nil && len(data) > maxFile {
-		err = fmt.Errorf("%s is larger than %d bytes", path, maxFile)
-	}
-	return data, err
-}
-
-func resolve(n *yaml.Node) *yaml.Node {
-	if n.Kind == yaml.AliasNode {
-		return n.Alias
-	}
-	return n
 }
 
 func (f file) add(key, value *yaml.Node) error {
@@ -82,8 +45,6 @@ func (f file) add(key, value *yaml.Node) error {
 	}
 	e := entry{line: key.Line}
 	switch {
-	case key.Kind != yaml.ScalarNode:
-		return fmt.Errorf("%s:%d: a setting's name is expected", f.path, key.Line)
 	case value.Tag == "!!null":
 		return wrong("has no value: give one, or delete the line")
 	case value.Kind == yaml.ScalarNode:
@@ -91,16 +52,13 @@ func (f file) add(key, value *yaml.Node) error {
 	case value.Kind == yaml.SequenceNode:
 		e.list = true
 		for _, item := range value.Content {
-			if item = resolve(item); item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
+			if item = input.Resolve(item); item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
 				return wrong("must be a list of plain values")
 			}
 			e.values = append(e.values, item.Value)
 		}
 	default:
 		return wrong("holds nested settings: write each setting at the top level, under its flag's name")
-	}
-	if first, twice := f.entries[key.Value]; twice {
-		return wrong("was given before, in line %d", first.line)
 	}
 	f.entries[key.Value] = e
 	return nil

@@ -26,7 +26,7 @@ func TestDamagedFilesAreNamedWithLineAndRemedy(t *testing.T) {
 		"```yaml\n" + first + "```":           ":3: this line is a Markdown code fence: delete it",
 		"token: “s3cret”":                     ":1: typographic quotes",
 		first + "roles:\n\t- relay":           ":3: is not valid YAML: indent with spaces",
-		"schema=shop\n" + first:               ":1: is not valid YAML: write `setting: value`, with a colon",
+		"schema=shop\n" + first:               ":1: is not valid YAML: write `name: value`, with a colon",
 		first + `nats-ca: "C:\Users\ca.pem"`:  ":2: is not valid YAML: put a value with backslashes in single quotes",
 		first + "roles: [relay\nschema: shop": ":2: is not valid YAML: close the quote or bracket",
 		"schema: shop\ntoken: *s3cret":        ":2: is not valid YAML: write",

@@ -83,6 +83,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 done in part, 7 not reachable, 
 	root.AddCommand(newServe(&s), newMigrate(&s), newOutbox(&s), newDev(&s), newBench(&s), newSubs(&s), newTopology(&s), newToken(&s), newDoctor(&s), newSupport(&s), newConfig(&s), newNATSServer(), newBareRelay(), newSizeHost(),
 		newOverview(&s), newEvents(&s), newScheduled(&s), newErase(&s), newCommands(&s), newDead(&s), newSagas(&s), newRelays(&s), newAudit(&s), newJobs(&s), newTrace(&s), newRules(&s), newWebhooksGroup(&s), newVersion())
 	root.AddCommand(newMan())
+	acceptDays(root)
 	wrapHelp(root)
 	return root
 }

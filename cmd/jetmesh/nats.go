@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/pflag"
 
+	"jetmesh/internal/input"
 	"jetmesh/mesh"
 )
 
@@ -71,34 +70,25 @@ func (n *natsSettings) read() ([]nats.Option, error) {
 		}
 		opts = append(opts, opt)
 	}
-	if n.ca != "" {
-		pem, err := os.ReadFile(n.ca)
+	if n.ca != "" || n.cert != "" {
+		opt, err := natsTLS(n.ca, n.cert, n.key)
 		if err != nil {
-			return nil, fmt.Errorf("--nats-ca: %w", err)
+			return nil, err
 		}
-		if !x509.NewCertPool().AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--nats-ca: there is no certificate in %s", n.ca)
-		}
-		opts = append(opts, nats.RootCAs(n.ca))
-	}
-	if n.cert != "" {
-		if _, err := tls.LoadX509KeyPair(n.cert, n.key); err != nil {
-			return nil, fmt.Errorf("--nats-cert, --nats-key: %w", err)
-		}
-		opts = append(opts, nats.ClientCert(n.cert, n.key))
+		opts = append(opts, opt)
 	}
 	if n.nkey != "" {
-		opt, err := nats.NkeyOptionFromSeed(n.nkey)
+		opt, err := natsNkey(n.nkey)
 		if err != nil {
 			return nil, fmt.Errorf("--%snats-nkey: %s holds no seed of a user (a line that begins with SU): %w", n.flags, n.nkey, err)
 		}
 		opts = append(opts, opt)
 	}
 	if n.creds != "" {
-		if _, err := os.Stat(n.creds); err != nil {
+		if _, err := input.ReadText(n.creds); err != nil {
 			return nil, fmt.Errorf("--%snats-creds: %w", n.flags, err)
 		}
-		opts = append(opts, nats.UserCredentials(n.creds))
+		opts = append(opts, natsCredentials(n.creds))
 	}
 	if n.inbox != "" {
 		opts = append(opts, nats.CustomInboxPrefix(n.inbox))

@@ -3,13 +3,12 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/pflag"
 
 	"jetmesh/admin/notify"
+	"jetmesh/internal/input"
 )
 
 // notifySettings are those of notifications.
@@ -36,15 +35,13 @@ func (n *notifySettings) config(client notify.HTTPClient) (notify.Config, error)
 	if n.smtp.Password != "" {
 		return cfg, usageError{errors.New("--smtp-password and --smtp-password-file are two passwords: give one of them")}
 	}
-	f, err := os.Open(n.passwordFile)
-	if err != nil {
+	password, err := input.ReadSecret(n.passwordFile, input.Password)
+	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
 		return cfg, usageError{fmt.Errorf("--smtp-password-file: %w", err)}
 	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, mostOfToken+1))
-	if err != nil || len(text) > mostOfToken {
-		return cfg, usageError{fmt.Errorf("--smtp-password-file: %s holds no password", n.passwordFile)}
+	if err != nil && !errors.Is(err, input.ErrNoSecret) { // a server without login needs none
+		return cfg, usageError{fmt.Errorf("--smtp-password-file: %w.\nJETMESH_SMTP_PASSWORD takes a password exactly as it is", err)}
 	}
-	cfg.SMTP.Password = strings.TrimRight(string(text), "\r\n")
+	cfg.SMTP.Password = password
 	return cfg, nil
 }

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +14,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 )
 
 // askSettings hold the admin API's address and token.
@@ -112,8 +111,6 @@ func (s *settings) adminClient(transport http.RoundTripper) (*client.Client, err
 	return c, err
 }
 
-const mostOfToken = 4096
-
 // adminToken returns the token. Flags override variables and the file.
 func (s *settings) adminToken() (string, error) {
 	a := s.admin
@@ -123,18 +120,12 @@ func (s *settings) adminToken() (string, error) {
 	case a.token != "" && (s.from["token-file"] != "--token-file" || s.from["token"] == "--token"):
 		return "", usageError{fmt.Errorf("%s and %s are two tokens: give one of them", s.origin("token"), s.origin("token-file"))}
 	}
-	f, err := os.Open(a.tokenFile)
+	token, err := input.ReadSecret(a.tokenFile, input.Token)
+	if errors.Is(err, input.ErrNoSecret) {
+		err = fmt.Errorf("%s holds no token", a.tokenFile)
+	}
 	if err != nil {
 		return "", usageError{fmt.Errorf("%s: %w", s.origin("token-file"), err)}
-	}
-	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, mostOfToken+1))
-	if err != nil {
-		return "", usageError{fmt.Errorf("%s: %w", s.origin("token-file"), err)}
-	}
-	token := strings.TrimSpace(string(text))
-	if token == "" || len(text) > mostOfToken {
-		return "", usageError{fmt.Errorf("%s: %s holds no token", s.origin("token-file"), a.tokenFile)}
 	}
 	return token, nil
 }

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 )
 
 // mostIDs is as many as the API takes in one batch.
@@ -43,22 +44,38 @@ func (k kind) oneOrMore() cobra.PositionalArgs {
 	}
 }
 
-// ids are the arguments, or with - the lines of stdin.
+// named reports whether the ids are names that a user chose. Those are taken as they are written.
+func (k kind) named() bool { return k.id != "ID" && !k.numbered }
+
+// maxIDList leaves room for a table with more columns than the ids.
+const maxIDList = 32 << 20
+
+func (k kind) readIDs(stdin io.Reader) ([]string, error) {
+	data, err := input.ReadAll(stdin, maxIDList)
+	if err != nil {
+		return nil, err
+	}
+	text, err := input.Text(data)
+	if err != nil || k.named() {
+		return input.Lines(text), err
+	}
+	return input.IDs(text, strings.ToLower(k.id))
+}
+
+// ids are the arguments, or with - the list on stdin.
 func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	ids := slices.Clone(args)
 	if len(args) == 1 && args[0] == "-" {
-		ids = nil
-		lines := bufio.NewScanner(cmd.InOrStdin())
-		for lines.Scan() && len(ids) <= mostIDs {
-			if id := strings.TrimSpace(lines.Text()); id != "" {
-				ids = append(ids, id)
-			}
-		}
-		if err := lines.Err(); err != nil {
-			return nil, fmt.Errorf("read ids from stdin: %w", err)
+		var err error
+		if ids, err = k.readIDs(cmd.InOrStdin()); err != nil {
+			return nil, usageError{fmt.Errorf("read ids from stdin: %w", err)}
 		}
 		if len(ids) == 0 {
 			return nil, usageError{errors.New("there is no id on stdin")}
+		}
+	} else if !k.named() {
+		for i, id := range ids {
+			ids[i] = input.ID(id)
 		}
 	}
 	if len(ids) > mostIDs {

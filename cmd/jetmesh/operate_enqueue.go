@@ -8,7 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"mime"
 	"strings"
 
 	"github.com/google/uuid"
@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 )
 
 const mostOfPayload = 64 << 20
@@ -78,46 +79,49 @@ func (n *newRecord) read(stdin io.Reader) error {
 		}
 		n.headers[name] = value
 	}
-	isJSON := n.contentType == "" || n.contentType == "application/json"
 	payload, err := n.bytes(stdin)
-	switch {
-	case err != nil:
-		errs = append(errs, err)
-	case len(payload) == 0 && isJSON:
-		errs = append(errs, errors.New("give the payload by --payload or --payload-file; use {} for an empty payload"))
-	case len(payload) == 0:
-	case json.Valid(payload) && isJSON:
-		n.json = payload
-	case n.contentType == "":
-		errs = append(errs, errors.New("the payload is not JSON: give its --content-type"))
-	default:
-		n.base64 = base64.StdEncoding.EncodeToString(payload)
+	if err == nil {
+		err = n.setPayload(payload)
 	}
+	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
 		return usageError{err}
 	}
 	return nil
 }
 
-func (n *newRecord) bytes(stdin io.Reader) ([]byte, error) {
-	switch n.payloadFile {
-	case "":
-		return []byte(n.payload), nil
-	case "-":
-	default:
-		f, err := os.Open(n.payloadFile)
-		if err != nil {
-			return nil, fmt.Errorf("--payload-file: %w", err)
+func (n *newRecord) setPayload(payload []byte) error {
+	plainJSON := n.contentType == "" || n.contentType == "application/json"
+	media, _, _ := mime.ParseMediaType(n.contentType)
+	if len(payload) == 0 && plainJSON {
+		return errors.New("give the payload by --payload or --payload-file; use {} for an empty payload")
+	}
+	if len(payload) > 0 && (plainJSON || media == "application/json" || strings.HasSuffix(media, "+json")) {
+		text, err := input.JSON(payload)
+		switch {
+		case err == nil && plainJSON:
+			n.json = text
+			return nil
+		case err == nil:
+			payload = text
+		case plainJSON || !json.Valid(payload): // a content type may name another charset
+			return fmt.Errorf("the payload is not JSON: %w.\nFor another format, give its --content-type", err)
 		}
-		defer f.Close()
-		stdin = f
 	}
-	if n.payload != "" {
+	n.base64 = base64.StdEncoding.EncodeToString(payload)
+	return nil
+}
+
+func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
+	switch {
+	case n.payloadFile == "":
+		return []byte(n.payload), nil
+	case n.payload != "":
 		return nil, errors.New("give --payload or --payload-file, not both")
-	}
-	payload, err := io.ReadAll(io.LimitReader(stdin, mostOfPayload+1))
-	if err == nil && len(payload) > mostOfPayload {
-		err = fmt.Errorf("it is longer than %d MiB", mostOfPayload>>20)
+	case n.payloadFile == "-":
+		payload, err = input.ReadAll(stdin, mostOfPayload)
+	default:
+		payload, err = input.ReadFile(n.payloadFile, mostOfPayload)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--payload-file: %w", err)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -21,14 +22,15 @@ a stream that all outboxes share. jetmesh doctor shows their SOURCE as outboxes.
 It needs the NATS user admin, and refuses an outbox whose relay runs. If the outbox comes back after
 all, its unsettled events are delivered again. If its database has moved, use jetmesh outbox adopt.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			id := input.ID(args[0])
 			ask := func(messages uint64) error {
-				return confirm(cmd, fmt.Sprintf("This deletes %d messages with outcomes of outbox %s.\nIs its database gone for good?", messages, args[0]))
+				return confirm(cmd, fmt.Sprintf("This deletes %d messages with outcomes of outbox %s.\nIs its database gone for good?", messages, id))
 			}
 			if yes {
 				ask = nil
 			}
 			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				purged, err := upkeep.ForgetOutbox(ctx, m, args[0], ask)
+				purged, err := upkeep.ForgetOutbox(ctx, m, id, ask)
 				switch {
 				case errors.Is(err, upkeep.ErrNoOutbox):
 					return operate.NotFound(err.Error())
@@ -37,7 +39,7 @@ all, its unsettled events are delivered again. If its database has moved, use je
 				case err != nil:
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s is forgotten: %d messages purged\n", args[0], purged)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s is forgotten: %d messages purged\n", id, purged)
 				return err
 			})
 		}}

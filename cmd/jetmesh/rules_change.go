@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 )
 
 const ruleHelp = `
@@ -96,7 +97,7 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 			r.Receivers = append(r.Receivers, receiver)
 		}
 	}
-	errs = append(errs, setSecret(r, "--secret-file", f.secretFile, "webhook", "alert"), setSecret(r, "--pagerduty-key-file", f.keyFile, "pagerduty"))
+	errs = append(errs, setSecret(r, "--secret-file", f.secretFile, input.SigningKey, "webhook", "alert"), setSecret(r, "--pagerduty-key-file", f.keyFile, input.Token, "pagerduty"))
 	if err := errors.Join(errs...); err != nil {
 		return usageError{err}
 	}
@@ -104,11 +105,11 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 }
 
 // setSecret gives the content of a file to the receivers of some kinds.
-func setSecret(r *client.NotificationRuleInput, flag, file string, kinds ...string) error {
+func setSecret(r *client.NotificationRuleInput, flag, file string, as input.SecretKind, kinds ...string) error {
 	if file == "" {
 		return nil
 	}
-	secret, err := readSecret(file)
+	secret, err := input.ReadSecret(file, as)
 	if err != nil {
 		return fmt.Errorf("%s: %w", flag, err)
 	}

@@ -202,7 +202,7 @@ func kindOf(f *pflag.Flag) string {
 	case "bool":
 		return "true or false"
 	case "duration":
-		return "a duration like 90s, 10m or 24h"
+		return "a duration like 90s, 10m, 24h or 7d"
 	case "int", "int32", "int64", "uint", "uint32", "uint64":
 		return "a whole number"
 	case "float64":

@@ -136,8 +136,8 @@ func parseTime(flag, text string, def time.Time) (time.Time, error) {
 		return def, nil
 	}
 	var at operate.Moment
-	if at.Set(text) != nil {
-		return def, usageError{fmt.Errorf("%s must be an RFC 3339 time like 2026-01-31T08:00:00Z, or a duration like 30d, not %q", flag, text)}
+	if err := at.Set(text); err != nil {
+		return def, usageError{fmt.Errorf("%s %q %w", flag, clip(text), err)}
 	}
 	return at.Time, nil
 }

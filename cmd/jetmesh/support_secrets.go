@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"jetmesh/internal/input"
 )
 
 // secrets are the passwords, tokens and keys of the settings, the longest first.
@@ -59,9 +61,11 @@ func (s *secrets) learn(cmd *cobra.Command) {
 
 // addFile leaves pipes alone: reading one would take the secret from its real reader.
 func (s *secrets) addFile(path string) {
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() <= maxFile {
-		text, _ := os.ReadFile(path) // a file that cannot be read adds nothing
-		s.add(strings.TrimSpace(string(text)))
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() <= input.MaxFile {
+		text, _ := input.ReadText(path)          // a file that cannot be read adds nothing
+		for _, line := range input.Lines(text) { // also of a file that is refused as a secret
+			s.add(line)
+		}
 	}
 }
 

@@ -3,14 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
 
+	"jetmesh/internal/input"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -125,18 +124,9 @@ type endpointEntry struct {
 
 // readEndpoints never quotes the file in errors, because it holds secrets.
 func readEndpoints(path string) (map[string]webhook.Endpoint, error) {
-	text, err := readYAML(path)
+	entries, err := input.DecodeYAML[endpointEntry](path, input.Settings)
 	if err != nil {
 		return nil, err
-	}
-	var entries map[string]endpointEntry
-	dec := yaml.NewDecoder(strings.NewReader(text))
-	dec.KnownFields(true)
-	if err := dec.Decode(&entries); err != nil && !errors.Is(err, io.EOF) {
-		if at := yamlLine.FindStringSubmatch(err.Error()); at != nil {
-			return nil, fmt.Errorf("%s:%s: unknown endpoint setting, or invalid value", path, at[1])
-		}
-		return nil, fmt.Errorf("%s: holds no endpoints", path)
 	}
 	endpoints := map[string]webhook.Endpoint{}
 	var errs []error

@@ -43,8 +43,8 @@ func TestWebhookSettingsAreCheckedAndHidden(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "endpoints.yaml")
 	for text, want := range map[string]string{
-		"a:\n  endpoint: https://h.example\n  secrt: hunter2": ":3: unknown endpoint setting", "- hunter2": ":1: unknown endpoint setting", "a:\n  secret: hunter2-hunter2": "endpoints.a.endpoint is missing",
-		"a:\n  endpoint: ftp://hunter2": "endpoints.a.url cannot be used", "a:\n  endpoint: https://h.example\n  connect-timeout: hunter2": ":3: unknown endpoint setting",
+		"a:\n  endpoint: https://h.example\n  secrt: hunter2": ":3: unknown field: a takes enabled,", "- hunter2": ":1: must be lines", "a:\n  secret: hunter2-hunter2": "endpoints.a.endpoint is missing",
+		"a:\n  endpoint: ftp://hunter2": "endpoints.a.url cannot be used", "a:\n  endpoint: https://h.example\n  connect-timeout: hunter2": ":3: connect-timeout must be a duration",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 )
 
 // hookFlags are the flags for an endpoint's fields, under the same names.
@@ -112,19 +113,6 @@ func removeHeader(headers map[string]string, name string) bool {
 	return len(headers) < before
 }
 
-// readSecret is the one line of a file.
-func readSecret(path string) (string, error) {
-	text, err := readBounded(path)
-	if err != nil {
-		return "", err
-	}
-	secret := strings.TrimRight(string(text), "\r\n")
-	if secret == "" || strings.ContainsAny(secret, "\r\n") {
-		return "", fmt.Errorf("%s holds no secret in one line", path)
-	}
-	return secret, nil
-}
-
 // secretFlag is a secret from a file, or a new one.
 type secretFlag struct{ file string }
 
@@ -136,7 +124,7 @@ func (f *secretFlag) register(cmd *cobra.Command) {
 // read returns the secret, and whether it is new to everybody.
 func (f *secretFlag) read() (secret string, made bool, err error) {
 	if f.file != "" {
-		if secret, err = readSecret(f.file); err != nil {
+		if secret, err = input.ReadSecret(f.file, input.SigningKey); err != nil {
 			return "", false, usageError{fmt.Errorf("--secret-file: %w", err)}
 		}
 		return secret, false, nil
@@ -237,7 +225,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 		}
 		text := ""
 		if secret != "" {
-			if text, err = readSecret(secret); err != nil {
+			if text, err = input.ReadSecret(secret, input.SigningKey); err != nil {
 				return usageError{fmt.Errorf("--secret-file: %w", err)}
 			}
 		}

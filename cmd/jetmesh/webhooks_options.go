@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 )
 
 // hookOptions are an endpoint's header filter, batches, transformation and credentials. An empty value removes a setting.
@@ -54,9 +55,9 @@ func (o *hookOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointInput)
 			continue
 		}
 		if *field = flags.Lookup(name).Value.String(); *field != "" && strings.HasSuffix(name, "-file") {
-			data, err := readBounded(*field)
-			if *field = strings.TrimSpace(string(data)); *field == "" {
-				errs = append(errs, fmt.Errorf("--%s: %w", name, cmp.Or(err, errors.New("the file is empty"))))
+			var err error
+			if *field, err = readCredential(name, *field); err != nil {
+				errs = append(errs, fmt.Errorf("--%s: %w", name, err))
 			}
 		}
 		switch {
@@ -91,6 +92,18 @@ func (o *hookOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointInput)
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// readCredential reads the file of a flag: the client secret, or PEM.
+func readCredential(flag, path string) (string, error) {
+	if flag == "oauth-secret-file" {
+		return input.ReadSecret(path, input.Token)
+	}
+	text, err := input.ReadText(path)
+	if text = strings.TrimSpace(text); text == "" && err == nil {
+		err = errors.New("the file is empty")
+	}
+	return text, err
 }
 
 func showWebhookOptions(t *operate.Table, e *client.WebhookEndpoint) {

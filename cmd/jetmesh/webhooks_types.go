@@ -11,11 +11,11 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 
 	"jetmesh"
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/input"
 	"jetmesh/webhook/catalog"
 )
 
@@ -59,7 +59,7 @@ func newWebhooksTypesApply(s *settings) *cobra.Command {
 	return s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		types, err := readEventTypes(args[0])
 		if err != nil {
-			return usageError{fmt.Errorf("%s: %w", args[0], err)}
+			return usageError{err}
 		}
 		return c.each(ofEventTypes.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
 			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
@@ -77,30 +77,43 @@ func newWebhooksTypesApply(s *settings) *cobra.Command {
 	})
 }
 
+// An eventTypeEntry is an event type in the file.
+type eventTypeEntry struct {
+	Description string          `yaml:"description"`
+	Schema      json.RawMessage `yaml:"schema"`
+	Example     json.RawMessage `yaml:"example"`
+	Deprecated  bool            `yaml:"deprecated"`
+}
+
 // readEventTypes checks the whole file, so that a mistake stores nothing.
-func readEventTypes(path string) (types map[string]client.WebhookEventTypeInput, err error) {
-	data, err := readBounded(path)
+func readEventTypes(path string) (map[string]client.WebhookEventTypeInput, error) {
+	entries, err := input.DecodeYAML[eventTypeEntry](path, input.Prose)
 	if err != nil {
 		return nil, err
 	}
-	decoder := yaml.NewDecoder(bytes.NewReader(data))
-	decoder.KnownFields(true)
-	if err := decoder.Decode(&types); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("each name takes description, schema, example and deprecated: %w", err)
+	if len(entries) == 0 {
+		return nil, fmt.Errorf("%s: holds no event types", path)
 	}
-	if len(types) == 0 {
-		return nil, errors.New("holds no event types")
-	}
-	for _, name := range slices.Sorted(maps.Keys(types)) {
-		t := catalog.Type{Name: name}
-		text, wrong := json.Marshal(types[name])
-		if wrong != nil {
-			return nil, fmt.Errorf("%s has no JSON form; quote keys that are not text: %w", name, wrong)
+	types := map[string]client.WebhookEventTypeInput{}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		e := entries[name]
+		t := client.WebhookEventTypeInput{Description: e.Description, Deprecated: e.Deprecated}
+		if e.Example != nil {
+			t.Example = e.Example
 		}
-		err = errors.Join(err, json.Unmarshal(text, &t))
-		err = errors.Join(err, t.Validate())
+		err := catalog.Type{Name: name, Description: e.Description, Schema: e.Schema, Example: e.Example}.Validate()
+		schema := json.NewDecoder(bytes.NewReader(e.Schema))
+		schema.UseNumber()
+		if e.Schema != nil && schema.Decode(&t.Schema) != nil {
+			err = fmt.Errorf("schema of %s must be a mapping, such as {type: object}", name)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", path, err))
+		}
+		types[name] = t
 	}
-	return types, err
+	return types, errors.Join(errs...)
 }
 
 func newWebhooksGuide(s *settings) *cobra.Command {

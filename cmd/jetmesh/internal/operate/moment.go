@@ -2,9 +2,9 @@ package operate
 
 import (
 	"errors"
-	"strconv"
-	"strings"
 	"time"
+
+	"jetmesh/internal/input"
 )
 
 // A Moment is a flag's value: a time, or a duration from now. Ahead durations are in the future.
@@ -14,13 +14,16 @@ type Moment struct {
 	text  string
 }
 
-// Set takes 2026-01-31T08:00:00Z, 90m or 7d.
+// Set takes the forms of [input.Time] and [input.Duration].
 func (m *Moment) Set(text string) error {
-	at, err := time.Parse(time.RFC3339, text)
+	at, err := input.Time(text)
+	if errors.Is(err, input.ErrNoZone) {
+		return err
+	}
 	if err != nil {
-		d, ok := duration(text)
-		if !ok {
-			return errors.New("must be a time like 2026-01-31T08:00:00Z, or a duration like 90m or 7d")
+		d, err := input.Duration(text)
+		if err != nil || d < 0 {
+			return errors.New("must be an RFC 3339 time like 2026-01-31T08:00:00Z, a date like 2026-01-31, or a duration like 90m or 7d")
 		}
 		if !m.Ahead {
 			d = -d
@@ -29,15 +32,6 @@ func (m *Moment) Set(text string) error {
 	}
 	m.Time, m.text = at.UTC(), text
 	return nil
-}
-
-func duration(text string) (time.Duration, bool) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 15)
-		return time.Duration(n) * 24 * time.Hour, err == nil
-	}
-	d, err := time.ParseDuration(text)
-	return d, err == nil && d >= 0
 }
 
 func (m *Moment) String() string { return m.text }

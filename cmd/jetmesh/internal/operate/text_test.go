@@ -135,7 +135,7 @@ func TestMomentsAreTimesOrDurations(t *testing.T) {
 			}
 		}
 	}
-	for _, text := range []string{"", "tomorrow", "-5m", "-1d", "d", "2026-01-31", "99999d", "1.5d"} {
+	for _, text := range []string{"", "tomorrow", "-5m", "-1d", "d", "2026-01-31 08:00", "999999d"} {
 		if err := new(Moment).Set(text); err == nil {
 			t.Errorf("%q is taken", text)
 		}

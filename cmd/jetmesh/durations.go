@@ -1,0 +1,36 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"jetmesh/internal/input"
+)
+
+// acceptDays makes every duration flag of cmd and its subcommands take days, and so their variables and keys in the file.
+func acceptDays(cmd *cobra.Command) {
+	wrap := func(f *pflag.Flag) {
+		if _, done := f.Value.(daysValue); done || f.Value.Type() != "duration" {
+			return
+		}
+		f.Value = daysValue{f.Value}
+		if f.DefValue == "0s" {
+			f.DefValue = "0" // which help does not show
+		}
+	}
+	cmd.Flags().VisitAll(wrap)
+	cmd.PersistentFlags().VisitAll(wrap)
+	for _, sub := range cmd.Commands() {
+		acceptDays(sub)
+	}
+}
+
+type daysValue struct{ pflag.Value }
+
+func (v daysValue) Set(text string) error {
+	d, err := input.Duration(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
+}

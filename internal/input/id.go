@@ -1,0 +1,148 @@
+package input
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+// ID returns a UUID in canonical form, also one in upper case, in quotes or braces, or without hyphens. Other text is unchanged.
+func ID(text string) string {
+	candidate := bare(text)
+	if uuid.Validate(candidate) != nil {
+		return text
+	}
+	return uuid.MustParse(candidate).String()
+}
+
+// Lines returns the lines of a text that are not blank, trimmed.
+func Lines(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		if line = trim(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+var (
+	// decoration is a line of psql that holds no data: a rule, the row count, or the time of the query.
+	decoration = regexp.MustCompile(`^(?:[-+|:─┼┌┬┐├┤└┴┘ ]{2,}|\(\d+ \pL+\)|Time: [\d.,]+ ms.*)$`)
+	record     = regexp.MustCompile(`^[-─]\[ RECORD \d+ \]`)
+	idColumn   = regexp.MustCompile(`(?i)^(?:\w+_)?(?:id|seq)$`)
+)
+
+// IDs reads a list of ids: one in each line, a JSON array, or a table as psql and spreadsheets write it. Of a table with several
+// columns it takes the one that the header calls column. Each id has passed through [ID].
+func IDs(text, column string) (ids []string, err error) {
+	var array []json.RawMessage
+	if json.Unmarshal([]byte(text), &array) == nil && array != nil {
+		for _, item := range array {
+			if item[0] == '{' || item[0] == '[' {
+				return nil, errors.New("the JSON array must hold only ids")
+			}
+			ids = append(ids, ID(bare(string(item))))
+		}
+		return ids, nil
+	}
+	lines := Lines(text)
+	if len(lines) == 0 {
+		return nil, nil
+	}
+	if record.MatchString(lines[0]) {
+		return expandedIDs(lines, column)
+	}
+	ruled := len(lines) > 1 && decoration.MatchString(lines[1]) && !strings.ContainsAny(lines[1], "(0123456789")
+	rows, err := table(text)
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	at, header := 0, rows[0].cells
+	if ruled || slices.ContainsFunc(header, idColumn.MatchString) {
+		if rows = rows[1:]; filled(header) == 1 {
+			at = slices.IndexFunc(header, func(name string) bool { return name != "" })
+		} else if at = slices.IndexFunc(header, func(name string) bool { return strings.EqualFold(name, column) }); at < 0 {
+			return nil, fmt.Errorf("the table has no column %s: select only the ids", column)
+		}
+	} else {
+		header = nil
+	}
+	for _, r := range rows {
+		switch {
+		case filled(header) <= 1 && filled(r.cells) > 1:
+			return nil, fmt.Errorf("line %d has several values: give one id in each line, or a header that names the column %s", r.line, column)
+		case filled(header) > 1 && len(r.cells) != len(header):
+			return nil, fmt.Errorf("line %d does not have the columns of the header: select only the ids", r.line)
+		case header == nil:
+			ids = append(ids, ID(strings.Join(r.cells, "")))
+		case at < len(r.cells) && r.cells[at] != "": // empty where another column's value goes on
+			ids = append(ids, ID(r.cells[at]))
+		}
+	}
+	return ids, nil
+}
+
+type row struct {
+	line  int
+	cells []string
+}
+
+func filled(cells []string) (n int) {
+	for _, cell := range cells {
+		if cell != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// table splits the lines with data at the first separator that the text has.
+func table(text string) (rows []row, err error) {
+	var data strings.Builder
+	for line := range strings.SplitSeq(strings.ReplaceAll(text, "│", "|"), "\n") {
+		if !decoration.MatchString(trim(line)) {
+			data.WriteString(strings.Trim(line, " "))
+		}
+		data.WriteByte('\n') // keeps the line numbers
+	}
+	r := csv.NewReader(strings.NewReader(data.String()))
+	r.FieldsPerRecord, r.LazyQuotes = -1, true
+	if i := strings.IndexAny(data.String(), "|,;\t"); i >= 0 {
+		r.Comma = rune(data.String()[i])
+	}
+	for {
+		cells, err := r.Read()
+		if errors.Is(err, io.EOF) {
+			return rows, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		for i := range cells {
+			cells[i] = bare(cells[i])
+		}
+		if line, _ := r.FieldPos(0); filled(cells) > 0 {
+			rows = append(rows, row{line, cells})
+		}
+	}
+}
+
+// expandedIDs reads the output of psql -x.
+func expandedIDs(lines []string, column string) (ids []string, err error) {
+	for _, line := range lines {
+		if name, value, _ := strings.Cut(strings.Replace(line, "│", "|", 1), "|"); strings.EqualFold(trim(name), column) {
+			ids = append(ids, ID(trim(value)))
+		}
+	}
+	if len(ids) == 0 {
+		return nil, fmt.Errorf("the records have no field %s: select only the ids", column)
+	}
+	return ids, nil
+}

@@ -1,0 +1,86 @@
+package input
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+)
+
+// A SyntaxError is a place in a text, and what is wrong there. Lines and columns count characters from 1.
+type SyntaxError struct {
+	Line, Column int
+	Reason       string
+}
+
+func (e *SyntaxError) Error() string {
+	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Reason)
+}
+
+// JSON returns one JSON value as UTF-8 without a byte order mark, and otherwise byte for byte. It takes the encodings of [Text].
+func JSON(data []byte) ([]byte, error) {
+	data, err := decode(data)
+	if err != nil {
+		return nil, err
+	}
+	if wrong := CheckJSON(data); wrong != nil {
+		return nil, wrong
+	}
+	return data, nil
+}
+
+// CheckJSON returns nil if data is one JSON value in UTF-8.
+func CheckJSON(data []byte) *SyntaxError {
+	if !utf8.Valid(data) {
+		for at := 0; ; {
+			c, size := utf8.DecodeRune(data[at:])
+			if c == utf8.RuneError && size == 1 {
+				return syntaxError(data, at, "this byte is not UTF-8: save the text as UTF-8")
+			}
+			at += size
+		}
+	}
+	if json.Valid(data) {
+		return nil
+	}
+	// With a NUL after it, a text that ends early fails at its end, and not at its last character.
+	at := len(data)
+	if wrong, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(append(data[:at:at], 0), new(struct{}))); ok {
+		at = min(at, max(int(wrong.Offset)-1, 0))
+	}
+	return syntaxError(data, at, jsonAdvice(data[:at], data[at:]))
+}
+
+func syntaxError(data []byte, at int, reason string) *SyntaxError {
+	before := data[:at]
+	line := before[bytes.LastIndexAny(before, "\r\n")+1:]
+	breaks := bytes.Count(before, []byte("\n")) + bytes.Count(before, []byte("\r")) - bytes.Count(before, []byte("\r\n"))
+	return &SyntaxError{Line: breaks + 1, Column: utf8.RuneCount(line) + 1, Reason: reason}
+}
+
+// jsonAdvice explains the first character of rest, at which the parser stopped.
+func jsonAdvice(before, rest []byte) string {
+	c, _ := utf8.DecodeRune(rest)
+	switch {
+	case len(rest) == 0:
+		return "the text ends early: close its quotes and brackets"
+	case bytes.HasSuffix(before, []byte(`\`)):
+		return `unknown escape: write a backslash as \\`
+	case c == '\n' || c == '\r' || c == '\t':
+		return `a value is unfinished: close its quote, or write a line break as \n and a tab as \t`
+	case c < ' ' || c != ' ' && blank(c):
+		return fmt.Sprintf("invisible character (%U): delete it", c)
+	case c == '`' || c == '~':
+		return "Markdown code fence: delete it"
+	case c == '/' || c == '#':
+		return "JSON has no comments: delete it"
+	case bytes.ContainsRune([]byte("'“”„‘’"), c):
+		return `JSON takes only plain double quotes: use "`
+	case (c == '}' || c == ']') && bytes.HasSuffix(bytes.TrimSpace(before), []byte(",")):
+		return "delete the comma before this bracket"
+	case json.Valid(before):
+		return "more text follows the value: give one JSON value"
+	}
+	return "unexpected character: check the commas, and put names and text in double quotes"
+}

@@ -1,0 +1,69 @@
+package input
+
+import (
+	"errors"
+	"math"
+	"regexp"
+	"strings"
+	"time"
+)
+
+var (
+	errDuration = errors.New("must be a duration like 90s, 10m, 24h or 7d")
+	errTime     = errors.New("must be a time like 2026-01-31T08:00:00Z, or a date like 2026-01-31")
+	// ErrNoZone says that a time of day lacks its time zone. It could be UTC, the reader's zone or the database's.
+	ErrNoZone = errors.New("must name its time zone: add Z for UTC, or an offset like +01:00")
+)
+
+var leadingDays = regexp.MustCompile(`^([-+]?)([0-9.]+)d([0-9.].*)?$`)
+
+// Duration is [time.ParseDuration] with days of 24 hours: 7d, 1.5d, 1d12h.
+func Duration(text string) (time.Duration, error) {
+	text = bare(text)
+	sign, days, rest := "", "0", text
+	if found := leadingDays.FindStringSubmatch(text); found != nil {
+		sign, days, rest = found[1], found[2], "0s"+found[3]
+	}
+	hours, daysErr := time.ParseDuration(days + "h")
+	d, err := time.ParseDuration(rest)
+	if daysErr != nil || err != nil || hours > (math.MaxInt64-max(d, 0))/24 {
+		return 0, errDuration
+	}
+	if d += 24 * hours; sign == "-" {
+		d = -d
+	}
+	return d, nil
+}
+
+var dateAndTime = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:[.,]\d+)?)? ?(Z|UTC|GMT|[-+]\d\d(?::?\d\d)?)?$`)
+
+// Time reads RFC 3339, what psql prints (2026-01-31 08:00:00.123456+00), and a date, which means its start in UTC.
+func Time(text string) (time.Time, error) {
+	text = strings.ToUpper(bare(text))
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if at, err := time.Parse(layout, text); err == nil {
+			return at, nil
+		}
+	}
+	found := dateAndTime.FindStringSubmatch(text)
+	if found == nil {
+		return time.Time{}, errTime
+	}
+	date, clock, seconds, zone := found[1], found[2], found[3], strings.ReplaceAll(found[4], ":", "")
+	if seconds == "" {
+		seconds = ":00"
+	}
+	switch {
+	case zone == "":
+		return time.Time{}, ErrNoZone
+	case zone == "UTC", zone == "GMT":
+		zone = "Z"
+	case len(zone) == len("+01"):
+		zone += "00"
+	}
+	at, err := time.Parse("2006-01-02 15:04:05Z0700", date+" "+clock+seconds+zone)
+	if err != nil {
+		return time.Time{}, errTime
+	}
+	return at, nil
+}

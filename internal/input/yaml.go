@@ -1,0 +1,153 @@
+package input
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// YAML is a file of YAML or JSON that maps names to values. Several documents count as one.
+type YAML struct {
+	Path    string
+	Entries []Entry
+}
+
+// An Entry is a name and its value. Neither is an alias.
+type Entry struct{ Key, Value *yaml.Node }
+
+// Content says what the values of a file are.
+type Content int
+
+const (
+	// Settings are exact. Typographic quotes and special spaces beside a value come from an editor or a web page, and are refused.
+	Settings Content = iota
+	// Prose may hold any character, and Markdown.
+	Prose
+)
+
+// ReadYAML reads a file in the encodings of [Text]. After an error, the result holds the entries that could be read.
+func ReadYAML(path string, content Content) (YAML, error) {
+	f := YAML{Path: path}
+	text, err := ReadText(path)
+	if err != nil {
+		return f, err
+	}
+	documents, err := f.parse(text, content)
+	if err != nil {
+		return f, err
+	}
+	all := &yaml.Node{Kind: yaml.MappingNode}
+	for _, top := range documents {
+		budget := maxNodes
+		if err := f.check(top, 0, &budget); err != nil {
+			return f, err
+		}
+		switch top = Resolve(top); {
+		case top.Kind == yaml.MappingNode:
+			all.Content = append(all.Content, top.Content...)
+		case !isNull(top):
+			return f, f.errorf(top, "must be lines of the form `name: value`")
+		}
+	}
+	f.Entries, err = f.entries(all)
+	return f, err
+}
+
+func (f YAML) errorf(at *yaml.Node, format string, args ...any) error {
+	return fmt.Errorf("%s:%d: %s", f.Path, at.Line, fmt.Sprintf(format, args...))
+}
+
+// Resolve returns the node that an alias stands for, and any other node itself.
+func Resolve(n *yaml.Node) *yaml.Node {
+	if n.Kind == yaml.AliasNode {
+		return n.Alias
+	}
+	return n
+}
+
+func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
+
+// Limits of a document with its aliases expanded.
+const (
+	maxNodes = 1 << 20
+	maxDepth = 200
+)
+
+// check refuses aliases without end, and values that YAML's punctuation has swallowed.
+func (f YAML) check(n *yaml.Node, depth int, budget *int) error {
+	*budget--
+	switch n = Resolve(n); {
+	case depth > maxDepth || *budget < 0:
+		return f.errorf(n, "is nested too deeply, or its aliases repeat too much")
+	case n.Kind == yaml.ScalarNode && n.Value == "" && (n.Anchor != "" && isNull(n) || !strings.HasPrefix(n.ShortTag(), "!!")):
+		return f.errorf(n, "YAML drops a value that begins with ! or &: put it in single quotes")
+	}
+	for _, child := range n.Content {
+		if err := f.check(child, depth+1, budget); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// plainName matches names that an error may show. A slip of the syntax can turn a secret into a name.
+var plainName = regexp.MustCompile(`^[\w.-]{1,60}$`)
+
+func shown(key *yaml.Node) string {
+	if plainName.MatchString(key.Value) {
+		return key.Value
+	}
+	return "this name"
+}
+
+// entries lists a mapping, with what its merge keys (<<) bring.
+func (f YAML) entries(mapping *yaml.Node) ([]Entry, error) {
+	var own, merged []Entry
+	var errs []error
+	lines := map[string]int{}
+	for i := 0; i < len(mapping.Content); i += 2 {
+		key, value := Resolve(mapping.Content[i]), Resolve(mapping.Content[i+1])
+		switch {
+		case key.Kind != yaml.ScalarNode:
+			errs = append(errs, f.errorf(key, "a name is expected"))
+		case key.ShortTag() == "!!merge":
+			more, err := f.merged(value)
+			merged, errs = append(merged, more...), append(errs, err)
+		case key.Style == 0 && trim(key.Value) != key.Value:
+			errs = append(errs, f.errorf(key, "a no-break space or an invisible character stands beside the name: delete it, and indent with plain spaces"))
+		case lines[key.Value] > 0:
+			errs = append(errs, f.errorf(key, "%s was given before, in line %d", shown(key), lines[key.Value]))
+		default:
+			lines[key.Value] = key.Line
+			own = append(own, Entry{key, value})
+		}
+	}
+	for _, e := range merged {
+		if lines[e.Key.Value] == 0 {
+			lines[e.Key.Value] = e.Key.Line
+			own = append(own, e)
+		}
+	}
+	return own, errors.Join(errs...)
+}
+
+func (f YAML) merged(value *yaml.Node) (all []Entry, err error) {
+	sources := []*yaml.Node{value}
+	if value.Kind == yaml.SequenceNode {
+		sources = value.Content
+	}
+	for _, source := range sources {
+		if source = Resolve(source); source.Kind != yaml.MappingNode {
+			return nil, f.errorf(source, "<< takes a mapping, or a list of mappings")
+		}
+		more, err := f.entries(source)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, more...)
+	}
+	return all, nil
+}
