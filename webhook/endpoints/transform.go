@@ -2,15 +2,19 @@ package endpoints
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
@@ -28,6 +32,7 @@ const (
 
 var celEnv = sync.OnceValues(func() (*cel.Env, error) {
 	return cel.NewEnv(
+		cel.Lib(numbers{}),
 		cel.Variable("event", cel.MapType(cel.StringType, cel.DynType)), cel.Variable("data", cel.DynType),
 		cel.OptionalTypes(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(mostExpression), cel.ParserRecursionLimit(32),
 		cel.ASTValidators(cel.ValidateComprehensionNestingLimit(3)),
@@ -41,6 +46,9 @@ type sizeCost struct{}
 func (sizeCost) CallCost(function, _ string, args []ref.Val, _ ref.Val) *uint64 {
 	if function == "matches" || function == "size" {
 		return nil
+	}
+	if function == plainFunction {
+		return new(uint64(0)) // the call that takes its result pays
 	}
 	cost := uint64(1)
 	for _, arg := range args {
@@ -77,16 +85,11 @@ func compile(expression string) (func(context.Context, *mesh.Event) ([]byte, err
 	if expression == "" {
 		return nil, nil
 	}
-	env, err := celEnv()
+	env, checked, err := check(expression)
 	if err != nil {
 		return nil, err
 	}
-	ast, issues := env.Compile(expression)
-	if issues.Err() != nil {
-		first := issues.Errors()[0]
-		return nil, fmt.Errorf("line %d, column %d: %s", first.Location.Line(), first.Location.Column()+1, first.Message)
-	}
-	program, err := env.Program(ast, cel.CostTracking(sizeCost{}), cel.CostLimit(mostCost), cel.InterruptCheckFrequency(100))
+	program, err := env.Program(checked, cel.CostTracking(sizeCost{}), cel.CostLimit(mostCost), cel.InterruptCheckFrequency(100))
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +98,7 @@ func compile(expression string) (func(context.Context, *mesh.Event) ([]byte, err
 		defer cancel()
 		value, _, err := program.ContextEval(ctx, variablesOf(e))
 		if err != nil {
-			return nil, errors.Join(ctx.Err(), err)
+			return nil, errors.Join(ctx.Err(), located(checked.NativeRep(), err))
 		}
 		if value == types.NullValue {
 			return nil, nil
@@ -113,6 +116,53 @@ func compile(expression string) (func(context.Context, *mesh.Event) ([]byte, err
 	}, nil
 }
 
+// check parses an expression and checks its types.
+func check(expression string) (*cel.Env, *cel.Ast, error) {
+	env, err := celEnv()
+	if err != nil {
+		return nil, nil, err
+	}
+	tree, issues := env.Parse(expression)
+	if issues.Err() == nil {
+		unwrapOperands(tree.NativeRep())
+		tree, issues = env.Check(tree)
+	}
+	if issues.Err() != nil {
+		first := issues.Errors()[0]
+		return nil, nil, fmt.Errorf("%s: %s", place(first.Location), first.Message)
+	}
+	return env, tree, nil
+}
+
+func place(l common.Location) string {
+	return fmt.Sprintf("line %d, column %d", l.Line(), l.Column()+1)
+}
+
+// located adds the place of an evaluation error, and the operator or function there.
+func located(tree *ast.AST, err error) error {
+	failed, ok := errors.AsType[*types.Err](err)
+	if !ok {
+		return err
+	}
+	at := tree.SourceInfo().GetStartLocation(failed.NodeID())
+	if at.Line() < 1 {
+		return err
+	}
+	where := place(at)
+	for _, call := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.CallKind)) {
+		if call.ID() != failed.NodeID() {
+			continue
+		}
+		name := call.AsCall().FunctionName()
+		if symbol, isOperator := operators.FindReverse(name); isOperator {
+			where += ": operator " + cmp.Or(symbol, strings.ReplaceAll(name, "_", ""))
+		} else {
+			where += ": function " + name
+		}
+	}
+	return fmt.Errorf("%s: %w", where, err)
+}
+
 // variablesOf holds no more of an event than a request would. data is the payload's bytes if it is not JSON.
 func variablesOf(e *mesh.Event) map[string]any {
 	var data any = e.Payload
@@ -126,30 +176,6 @@ func variablesOf(e *mesh.Event) map[string]any {
 	}}
 }
 
-// withNumbers keeps whole numbers whole: ids beyond 2^53 must not be rounded.
-func withNumbers(v any) any {
-	switch v := v.(type) {
-	case json.Number:
-		if n, err := v.Int64(); err == nil {
-			return n
-		}
-		if n, err := strconv.ParseUint(v.String(), 10, 64); err == nil {
-			return n
-		}
-		f, _ := v.Float64() // infinite if it is too large, which no result can hold
-		return f
-	case []any:
-		for i := range v {
-			v[i] = withNumbers(v[i])
-		}
-	case map[string]any:
-		for key := range v {
-			v[key] = withNumbers(v[key])
-		}
-	}
-	return v
-}
-
 var errLargeResult = errors.New("the result is larger than 1 MiB")
 
 // fromCEL returns a value for encoding/json. It counts down room as it goes: a small value may refer to the payload many times.
@@ -158,6 +184,9 @@ func fromCEL(v ref.Val, room *int) (_ any, err error) {
 		return nil, errLargeResult
 	}
 	switch v := v.(type) {
+	case exactNumber:
+		*room -= len(v.text)
+		return v.text, nil
 	case types.Null:
 		return nil, nil
 	case types.Bool, types.Int, types.Uint, types.Double, types.Timestamp:

@@ -1,0 +1,209 @@
+package endpoints
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+	"cel.dev/cel-go/interpreter"
+)
+
+// An exactNumber is a double that remembers how the payload wrote it. Operations return plain doubles, so only a number that is
+// passed through keeps its text.
+type exactNumber struct {
+	types.Double
+	text json.Number
+}
+
+// withNumbers converts the numbers of a decoded payload. Whole numbers stay whole: ids beyond 2^53 must not be rounded.
+func withNumbers(v any) any {
+	switch v := v.(type) {
+	case json.Number:
+		if n, err := v.Int64(); err == nil {
+			return n
+		}
+		if n, err := strconv.ParseUint(v.String(), 10, 64); err == nil {
+			return n
+		}
+		f, _ := v.Float64() // infinite if it is too large
+		return exactNumber{types.Double(f), v}
+	case []any:
+		for i := range v {
+			v[i] = withNumbers(v[i])
+		}
+	case map[string]any:
+		for key := range v {
+			v[key] = withNumbers(v[key])
+		}
+	}
+	return v
+}
+
+// plainFunction calls plain. No expression can spell its name.
+const plainFunction = "@plain"
+
+// plain replaces the exact numbers in a value by doubles.
+func plain(v ref.Val) ref.Val {
+	switch v := v.(type) {
+	case exactNumber:
+		return v.Double
+	case *types.Optional:
+		if v.HasValue() {
+			return types.OptionalOf(plain(v.GetValue()))
+		}
+	case traits.Mapper:
+		entries := map[ref.Val]ref.Val{}
+		for it := v.Iterator(); it.HasNext() == types.True; {
+			key := it.Next()
+			entries[key] = plain(v.Get(key))
+		}
+		return types.NewRefValMap(types.DefaultTypeAdapter, entries)
+	case traits.Lister:
+		var elements []ref.Val
+		for it := v.Iterator(); it.HasNext() == types.True; {
+			elements = append(elements, plain(it.Next()))
+		}
+		return types.NewRefValList(types.DefaultTypeAdapter, elements)
+	}
+	return v
+}
+
+// unwrapOperands applies plainFunction wherever CEL recognises a double by its Go type: in comparisons and keys.
+func unwrapOperands(tree *ast.AST) {
+	factory, nextID := ast.NewExprFactory(), ast.MaxID(tree)
+	unwrap := func(e ast.Expr) ast.Expr {
+		if e.Kind() == ast.LiteralKind {
+			return e
+		}
+		nextID++
+		return factory.NewCall(nextID, plainFunction, e)
+	}
+	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		call := e.AsCall() // without a name for other kinds
+		args, from := slices.Clone(call.Args()), 0
+		switch call.FunctionName() {
+		case operators.Index, operators.OptIndex:
+			from = 1
+		case operators.Equals, operators.NotEquals, operators.In, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals,
+			overloads.TypeConvertDouble:
+		default:
+			return
+		}
+		for i := from; i < len(args); i++ {
+			args[i] = unwrap(args[i])
+		}
+		if !call.IsMemberFunction() {
+			e.SetKindCase(factory.NewCall(e.ID(), call.FunctionName(), args...))
+		}
+	}))
+}
+
+// arithmetic holds the operators. Each returns nil if it does not apply to its left operand.
+var arithmetic = map[string]func(a, b ref.Val) ref.Val{
+	operators.Add:      method(traits.Adder.Add),
+	operators.Subtract: method(traits.Subtractor.Subtract),
+	operators.Multiply: method(traits.Multiplier.Multiply),
+	operators.Divide:   method(traits.Divider.Divide),
+	operators.Modulo: func(a, b ref.Val) ref.Val {
+		x, first := a.(types.Double)
+		if y, second := b.(types.Double); first && second {
+			return types.Double(math.Mod(float64(x), float64(y)))
+		}
+		return method(traits.Modder.Modulo)(a, b)
+	},
+}
+
+func method[T any](operator func(T, ref.Val) ref.Val) func(a, b ref.Val) ref.Val {
+	return func(a, b ref.Val) ref.Val {
+		if receiver, ok := a.(T); ok {
+			return operator(receiver, b)
+		}
+		return nil
+	}
+}
+
+// numbers is a CEL library that lets arithmetic mix int, uint and double: JSON has one kind of number, and 10 follows 10.5.
+type numbers struct{}
+
+func (numbers) CompileOptions() []cel.EnvOption {
+	anything := cel.TypeParamType("T")
+	options := []cel.EnvOption{cel.Function(plainFunction, cel.Overload(plainFunction, []*cel.Type{anything}, anything, cel.UnaryBinding(plain)))}
+	kinds := []*cel.Type{cel.IntType, cel.UintType, cel.DoubleType}
+	for operator := range arithmetic {
+		for _, a := range kinds {
+			for _, b := range kinds {
+				result := cel.DynType
+				if a == cel.DoubleType || b == cel.DoubleType {
+					result = cel.DoubleType
+				}
+				if a != b || a == cel.DoubleType && operator == operators.Modulo { // CEL declares the others
+					options = append(options, cel.Function(operator, cel.Overload(fmt.Sprint(a, operator, b), []*cel.Type{a, b}, result)))
+				}
+			}
+		}
+	}
+	return options
+}
+
+func (numbers) ProgramOptions() []cel.ProgramOption {
+	return []cel.ProgramOption{cel.CustomDecoratorV2(func(step interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
+		call, ok := step.(interpreter.InterpretableCall)
+		if !ok || arithmetic[call.Function()] == nil {
+			return step, nil
+		}
+		operator := arithmetic[call.Function()]
+		return interpreter.NewCall(call.ID(), call.Function(), call.OverloadID(), call.Args(), func(args ...ref.Val) ref.Val {
+			result := operator(alike(args[0], args[1]))
+			if err, failed := result.(*types.Err); result == nil || failed && err.Error() == "no such overload" {
+				return types.NewErr("cannot be applied to %s and %s", args[0].Type().TypeName(), args[1].Type().TypeName())
+			}
+			return result
+		}), nil
+	})}
+}
+
+// alike converts two numbers to one type. Other operands are returned as they are.
+func alike(a, b ref.Val) (ref.Val, ref.Val) {
+	isNumber := func(v ref.Val) bool {
+		return v.Type() == types.IntType || v.Type() == types.UintType || v.Type() == types.DoubleType
+	}
+	if !isNumber(a) || !isNumber(b) {
+		return a, b
+	}
+	if a, b = plain(a), plain(b); a.Type() == b.Type() {
+		return a, b
+	}
+	if a.Type() != types.DoubleType && b.Type() != types.DoubleType {
+		for _, whole := range []ref.Type{types.IntType, types.UintType} {
+			if x, y := a.ConvertToType(whole), b.ConvertToType(whole); !types.IsError(x) && !types.IsError(y) {
+				return x, y
+			}
+		}
+	}
+	return a.ConvertToType(types.DoubleType), b.ConvertToType(types.DoubleType)
+}
+
+// divisionWarning names the first division that drops its remainder if the payload has whole numbers, or is empty.
+func divisionWarning(expression string) string {
+	_, checked, err := check(expression)
+	if err != nil {
+		return ""
+	}
+	tree := checked.NativeRep()
+	for _, division := range ast.MatchDescendants(ast.NavigateAST(tree), ast.FunctionMatcher(operators.Divide)) {
+		if !slices.ContainsFunc(division.AsCall().Args(), func(e ast.Expr) bool { return tree.GetType(e.ID()).Kind() == types.DoubleKind }) {
+			return fmt.Sprintf("transform, %s: / drops the remainder of whole numbers, so 490 / 100 is 4. For 4.9, divide by 100.0 or by double(…)",
+				place(tree.SourceInfo().GetStartLocation(division.ID())))
+		}
+	}
+	return ""
+}
