@@ -3,6 +3,7 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -57,9 +58,19 @@ type Attempt struct {
 
 	retryAfter time.Duration      // as the answer asked for
 	request    *map[string]string // a pointer keeps attempts comparable
+	halved     *[]string          // see Halved
 }
 
-// RequestHeaders are all headers that were sent, without the values of configured ones and with signatures cut short.
+// Halved returns the ids of the events of a batch that was refused and sent again in halves. Such an attempt has the batch's id and
+// [BatchType], and counts for none of its events. For other attempts Halved returns nil.
+func (a *Attempt) Halved() []string {
+	if a.halved == nil {
+		return nil
+	}
+	return *a.halved
+}
+
+// RequestHeaders are all headers that were sent, without the values of configured ones and of the event's own, and with signatures cut short.
 func (a *Attempt) RequestHeaders() map[string]string {
 	if a.request == nil {
 		return nil
@@ -98,6 +109,9 @@ type attemptError struct {
 	code  string
 	text  string
 	event bool // it is likely to be the event's fault, not the endpoint's
+	// verdict: an owner has rejected the event as documented, which shows that it works.
+	verdict bool
+	tripped bool // the circuit breaker allowed no request
 }
 
 func (e *attemptError) Error() string     { return e.text }
@@ -110,9 +124,16 @@ func failure(code, format string, args ...any) error {
 // send makes one attempt. The timeouts end it, whatever the receiver does.
 func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt {
 	a := &Attempt{Endpoint: d.key, Host: d.url.Scheme + "://" + d.url.Host, EventID: e.ID, Type: e.Type, Number: number, StartedAt: time.Now()}
+	if d.owner && len(e.Headers) > 0 {
+		d = new(*d)
+		d.passed, d.hides = passedHeaders(e.Headers), nil
+	}
 	if d.tokens != nil {
 		token, err := d.tokens.get(ctx)
 		if err != nil {
+			if answer, ok := errors.AsType[*tokenRefusal](err); ok {
+				a.retryAfter = answer.retryAfter
+			}
 			a.Duration, a.Err = time.Since(a.StartedAt), failure(CodeOAuth, "%s (%s) got no OAuth token: %s", d.key, a.Host, d.clean([]byte(err.Error())))
 			return a
 		}
@@ -200,7 +221,7 @@ func (d *delivery) judge(a *Attempt, header http.Header) error {
 	err := &attemptError{code: CodeStatus, text: a.String(), event: slices.Contains(aboutEvent, status)}
 	switch {
 	case d.owner && (status == http.StatusGone || status == http.StatusUnprocessableEntity):
-		err.event = true // the handler rejects this event; the endpoint stays enabled
+		err.event, err.verdict = true, true // the handler rejects this event; the endpoint stays enabled
 		return mesh.Permanent(err)
 	case status == http.StatusGone:
 		return mesh.Permanent(failure(CodeGone, "%s", a))
@@ -228,6 +249,7 @@ func (d *delivery) location(value string) string {
 // aboutEvent are answers that a receiver gives to one event and not to the next.
 var aboutEvent = []int{
 	http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity,
+	http.StatusRequestHeaderFieldsTooLarge,
 }
 
 const mostRetryAfter = time.Hour
@@ -297,8 +319,17 @@ func (d *delivery) sensitive() []string {
 		add(s.Value, 1)
 		add(strings.TrimPrefix(s.Value, secretPrefix), 1)
 	}
-	if d.OAuth != nil {
-		add(d.OAuth.ClientSecret, 1)
+	urls := []*url.URL{d.url}
+	if o := d.OAuth; o != nil {
+		add(o.ClientSecret, 1)
+		add(base64.StdEncoding.EncodeToString([]byte(url.QueryEscape(o.ClientID)+":"+url.QueryEscape(o.ClientSecret))), 1)
+		if u, err := url.Parse(o.TokenURL); err == nil {
+			urls = append(urls, u)
+		}
+	}
+	for _, value := range d.passed {
+		add(value, 8)
+		add(escape(value), 8)
 	}
 	for _, value := range d.Headers {
 		add(value, 8)
@@ -310,19 +341,21 @@ func (d *delivery) sensitive() []string {
 			add(password, 4)
 		}
 	}
-	add(d.url.RawQuery, 4)
-	for _, values := range d.url.Query() {
-		for _, value := range values {
+	for _, u := range urls {
+		add(u.RawQuery, 4)
+		for _, values := range u.Query() {
+			for _, value := range values {
+				add(value, 4)
+			}
+		}
+		for pair := range strings.SplitSeq(u.RawQuery, "&") {
+			_, value, _ := strings.Cut(pair, "=")
 			add(value, 4)
 		}
-	}
-	for pair := range strings.SplitSeq(d.url.RawQuery, "&") {
-		_, value, _ := strings.Cut(pair, "=")
-		add(value, 4)
-	}
-	add(d.url.EscapedPath(), 16)
-	for part := range strings.SplitSeq(d.url.Path, "/") {
-		add(part, 16)
+		add(u.EscapedPath(), 16)
+		for part := range strings.SplitSeq(u.Path, "/") {
+			add(part, 16)
+		}
 	}
 	slices.SortFunc(list, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), strings.Compare(a, b)) })
 	return slices.Compact(list)

@@ -79,7 +79,7 @@ func (o *OAuth) check(f *faults, headers map[string]string) {
 
 // tokens keeps an endpoint's access token until it expires or the receiver rejects it.
 type tokens struct {
-	credentials clientcredentials.Config
+	credentials clientcredentials.Config // its AuthStyle is the one that has worked, guarded by mu
 	client      *http.Client
 
 	mu       sync.Mutex // held during a request for a token, whose result serves all who wait
@@ -112,23 +112,74 @@ func (t *tokens) get(ctx context.Context) (string, error) {
 		return "", t.err
 	}
 	if !t.token.Valid() {
-		if t.token, t.err = t.credentials.Token(context.WithValue(ctx, oauth2.HTTPClient, t.client)); t.err != nil {
-			t.err, t.failedAt = tokenError(t.err), time.Now()
+		if t.token, t.err = t.fetch(ctx); t.err != nil {
+			t.failedAt = time.Now()
 			return "", t.err
 		}
 	}
 	return t.token.AccessToken, nil
 }
 
-// tokenError leaves out the token URL and the answer's body.
-func tokenError(err error) error {
-	if answer := (*oauth2.RetrieveError)(nil); errors.As(err, &answer) {
-		return fmt.Errorf("the token server answered %d %s", answer.Response.StatusCode, answer.ErrorCode)
+// fetch asks for a token. Until one way has worked, it sends the credentials by Basic authentication and then in the body. Package oauth2
+// would do so too, but after any error, and would report only the second answer.
+func (t *tokens) fetch(ctx context.Context) (*oauth2.Token, error) {
+	if style := t.credentials.AuthStyle; style != oauth2.AuthStyleAutoDetect {
+		return t.ask(ctx, style)
 	}
-	if request := (*url.Error)(nil); errors.As(err, &request) {
-		return request.Err
+	token, err := t.ask(ctx, oauth2.AuthStyleInHeader)
+	first, _ := errors.AsType[*tokenRefusal](err)
+	if first == nil || first.code == "invalid_scope" || first.status == http.StatusTooManyRequests || first.retryAfter > 0 {
+		return token, err
 	}
-	return err
+	token, err = t.ask(ctx, oauth2.AuthStyleInParams)
+	second, _ := errors.AsType[*tokenRefusal](err)
+	if second != nil && second.text != first.text && (second.ofClient() || !first.ofClient()) {
+		second.text = first.text + "; with the credentials in the body, " + second.text
+	}
+	return token, err
+}
+
+// ask makes one request. Its error leaves out the token URL and the answer's body.
+func (t *tokens) ask(ctx context.Context, style oauth2.AuthStyle) (*oauth2.Token, error) {
+	credentials := t.credentials
+	credentials.AuthStyle = style
+	token, err := credentials.Token(context.WithValue(ctx, oauth2.HTTPClient, t.client))
+	if answer, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return nil, refusalOf(answer)
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		return nil, request.Err
+	}
+	if err == nil {
+		t.credentials.AuthStyle = style
+	}
+	return token, err
+}
+
+// A tokenRefusal is a token server's error response (RFC 6749, 5.2).
+type tokenRefusal struct {
+	status     int
+	code, text string
+	retryAfter time.Duration
+}
+
+func refusalOf(answer *oauth2.RetrieveError) *tokenRefusal {
+	r := &tokenRefusal{status: answer.Response.StatusCode, code: answer.ErrorCode}
+	r.text = strings.TrimSpace(fmt.Sprintf("%d %s", r.status, r.code))
+	if answer.ErrorDescription != "" {
+		r.text += ": " + answer.ErrorDescription
+	}
+	if r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable {
+		r.retryAfter = retryAfter(answer.Response.Header.Get("Retry-After"), time.Now())
+	}
+	return r
+}
+
+func (r *tokenRefusal) Error() string { return "the token server answered " + r.text }
+
+// ofClient reports whether the server did not recognise the client.
+func (r *tokenRefusal) ofClient() bool {
+	return r.code == "invalid_client" || r.status == http.StatusUnauthorized
 }
 
 func (t *tokens) reject(token string) {

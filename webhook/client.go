@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/mesh"
@@ -45,10 +47,12 @@ type ClientConfig struct {
 // environment. Its errors hold neither path nor query; [RefusedError]s are [mesh.PermanentError]s. It is safe for concurrent use, and is an
 // HTTPClient of package admin/notify.
 type Client struct {
-	guard   *guard
-	proxied bool
-	connect func() *http.Transport
-	renew   time.Duration
+	guard          *guard
+	proxied        bool
+	connect        func() *http.Transport
+	renew          time.Duration
+	hasCertificate bool
+	http1          atomic.Bool // a receiver has demanded HTTP/1.1
 
 	mu   sync.Mutex
 	http *http.Transport // not an http.Client, which follows redirects
@@ -71,7 +75,18 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{guard: newGuard(&cfg, trusted), proxied: proxy != nil, renew: renewAfter}
-	c.connect = func() *http.Transport { return newTransport(&cfg, c.guard, proxy) }
+	if t := cfg.TLSConfig; t != nil && (len(t.Certificates) > 0 || t.GetClientCertificate != nil) {
+		// IIS and Azure API Management ask for the certificate by renegotiation, when they have seen the request's path.
+		c.hasCertificate, cfg.TLSConfig = true, t.Clone()
+		cfg.TLSConfig.Renegotiation = cmp.Or(t.Renegotiation, tls.RenegotiateFreelyAsClient)
+	}
+	c.connect = func() *http.Transport {
+		t := newTransport(&cfg, c.guard, proxy)
+		if c.http1.Load() {
+			t.ForceAttemptHTTP2, t.HTTP2, t.TLSClientConfig.NextProtos = false, nil, nil
+		}
+		return t
+	}
 	return c, nil
 }
 
@@ -147,7 +162,7 @@ func (c *Client) Do(req *http.Request) (*http.Response, error) {
 	}
 	var answer *http.Response
 	if err == nil {
-		answer, err = c.transport().RoundTrip(sentOnce(req))
+		answer, err = c.roundTrip(sentOnce(req))
 	}
 	if err == nil {
 		return answer, nil
@@ -156,6 +171,28 @@ func (c *Client) Do(req *http.Request) (*http.Response, error) {
 		return nil, mesh.Permanent(r)
 	}
 	return nil, cleanError(req, err)
+}
+
+// roundTrip falls back to HTTP/1.1 when a receiver demands it, as those do that need to renegotiate. A client without a certificate
+// never does: it may be shared by all endpoints.
+func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
+	answer, err := c.transport().RoundTrip(req)
+	if err == nil || !c.hasCertificate || !strings.Contains(err.Error(), "HTTP_1_1_REQUIRED") { // net/http exports no type for it
+		return answer, err
+	}
+	c.mu.Lock()
+	if !c.http1.Swap(true) {
+		c.made = time.Time{} // renews the transport
+	}
+	c.mu.Unlock()
+	if req.GetBody == nil {
+		return nil, err
+	}
+	req = req.Clone(req.Context())
+	if req.Body, err = req.GetBody(); err != nil {
+		return nil, err
+	}
+	return c.transport().RoundTrip(req)
 }
 
 // Check returns a [RefusedError] if requests to a URL would be refused. It looks up the host and connects to nothing. A host that cannot

@@ -47,7 +47,7 @@ type Endpoint struct {
 
 	Concurrency  int           // requests at once, of this process; default 16, at most 1000
 	Rate         float64       // requests a second, of this process; default: no bound
-	DisableAfter time.Duration // of nothing but failures; default 120h, at least 1m; negative: never
+	DisableAfter time.Duration // of nothing but failures, without idle time; default 120h, at least 1m; negative: never
 }
 
 var leastDisableAfter = time.Minute
@@ -63,6 +63,7 @@ const (
 type Secret struct {
 	Value    string    // at least 8 bytes; of Standard Webhooks: whsec_ and base64 of 24 to 64 random bytes
 	NotAfter time.Time // zero: no end
+	Scheme   string    `json:",omitempty"` // by which it signs; default: the endpoint's
 }
 
 // String hides it.
@@ -190,7 +191,9 @@ func checkSecrets(secrets []Secret, scheme string) error {
 			return refused("a secret begins with whsec_, but the rest is not base64")
 		case standard && (len(key) < 24 || len(key) > 64):
 			return refused("a secret that begins with whsec_ must decode to 24 to 64 bytes")
-		case !standard && scheme != SchemeMesh:
+		case !slices.Contains([]string{"", SchemeMesh, SchemeStandard, SchemeBoth}, s.Scheme):
+			return refused("a secret's scheme is not sha256, standard or both")
+		case !standard && cmp.Or(s.Scheme, scheme) != SchemeMesh:
 			return refused("Standard Webhooks needs a secret of whsec_ and base64 of 24 to 64 random bytes")
 		case len(s.Value) < leastSecret:
 			return refused("a secret is shorter than 8 bytes")
@@ -218,7 +221,8 @@ func checkHeaders(headers map[string]string) error {
 		size += len(name) + len(headers[name])
 		switch {
 		case !httpguts.ValidHeaderFieldName(name):
-			return refused(fmt.Sprintf("%.60q is not a valid header name", name))
+			// Not quoted: it may be a whole header line, with its secret.
+			return refused("a header name is empty, or holds a colon, a space or another character that is not allowed")
 		case slices.Contains(denied, lower) || strings.HasPrefix(lower, "webhook-") || strings.HasPrefix(lower, "proxy-"):
 			return refused(fmt.Sprintf("the header %.60s is reserved", name))
 		case !httpguts.ValidHeaderFieldValue(headers[name]):

@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -40,6 +41,7 @@ type lane struct {
 	next     time.Time     // when the event comes again that was put off last
 	failing  time.Time     // nothing but failures in this process since then
 	failures int           // since then
+	failed   time.Time     // the latest of them
 	worked   time.Time     // its latest success
 	state    State
 	known    bool      // the state was read
@@ -57,13 +59,6 @@ const (
 
 	moment = 250 * time.Millisecond
 )
-
-// An endpoint is stored as failing after failingAfter failures in a row, but not within calmFor after it
-// recovered: an endpoint that fails half of its requests would change its state all the time.
-const failingAfter, calmFor = 3, 10 * time.Second
-
-// rememberAfter is how long an endpoint with fewer failures fails before that is stored.
-var rememberAfter = time.Minute
 
 func newLane(subscription, key string, e *Endpoint, states *States, metrics *Metrics, log zerolog.Logger) *lane {
 	l := &lane{
@@ -186,7 +181,14 @@ func (l *lane) enter(ctx context.Context, room chan struct{}) bool {
 }
 
 func (l *lane) away() error {
-	return putOff(spread(openFor), CodeUnavailable, "endpoint %s keeps failing: its events wait until a periodic trial request succeeds", l.key)
+	text := fmt.Sprintf("endpoint %s keeps failing: its events wait until a periodic trial request succeeds", l.key)
+	return mesh.Postpone(spread(openFor), &attemptError{code: CodeUnavailable, text: text, tripped: true})
+}
+
+// tripped reports whether an error is that of away.
+func tripped(err error) bool {
+	a, ok := errors.AsType[*attemptError](err)
+	return ok && a.tripped
 }
 
 func putOff(d time.Duration, code, format string, args ...any) error {
@@ -222,75 +224,12 @@ func (l *lane) turn() time.Duration {
 	return min(l.next.Sub(now), mostPutOff)
 }
 
-// note updates the endpoint's state from an attempt.
-func (l *lane) note(ctx context.Context, a *Attempt, err error) {
-	if errors.Is(err, errCutOff) {
-		return
-	}
-	l.mu.Lock()
-	l.pace, l.answered = (7*l.pace+a.Duration/time.Duration(cap(l.slots)))/8, time.Now()
-	if until := time.Now().Add(a.retryAfter); a.retryAfter > 0 && until.After(l.quiet) {
-		l.quiet = until
-	}
-	if l.failures++; a.Err == nil {
-		l.failing, l.failures, l.worked = time.Time{}, 0, time.Now()
-	} else if l.failing.IsZero() {
-		l.failing = time.Now() // never before the success
-	}
-	failing, worked, state := l.failing, l.worked, l.state
-	often := l.failures >= failingAfter && time.Since(state.WorkedAt) > calmFor
-	l.mu.Unlock()
-	if until := l.now().Add(a.retryAfter).UTC(); a.retryAfter > time.Second && until.Sub(state.PausedUntil) > time.Second {
-		l.change(ctx, func(st *State) bool {
-			longer := !st.Disabled && until.Sub(st.PausedUntil) > time.Second
-			if longer {
-				st.PausedUntil = until
-			}
-			return longer
-		})
-	}
-	known := state.failsSince(worked)
-	switch {
-	case a.Err == nil && !state.FailingSince.IsZero():
-		l.change(ctx, func(st *State) bool { return st.succeed(worked) })
-	case a.Err == nil:
-	case coded(a.Err, CodeGone) && l.shared == nil: // of a host that events name, one URL may be gone and the next not
-		began := l.now().Add(-time.Since(a.StartedAt))
-		l.disable(ctx, "it answered 410 Gone", func(st *State) bool { return began.After(st.ChangedAt) }) // else somebody has enabled it since
-	case !known && (often || time.Since(failing) >= rememberAfter):
-		news := false
-		if l.change(ctx, func(st *State) bool { news = st.fail(failing, worked); return news }) && news {
-			l.log.Warn().Err(a.Err).Msg("webhook endpoint fails every request")
-		}
-	case known && l.expired(&state):
-		l.disable(ctx, "nothing but failures since "+state.FailingSince.Format(time.RFC3339), l.expired)
-	}
-}
-
 // now is the time of the server, by which people enable and disable endpoints.
 func (l *lane) now() time.Time {
 	if l.states == nil {
 		return time.Now()
 	}
 	return l.states.m.Now()
-}
-
-func (l *lane) expired(st *State) bool {
-	return l.disableAfter > 0 && !st.FailingSince.IsZero() && time.Since(st.FailingSince) >= l.disableAfter
-}
-
-// disable keeps back the endpoint's events from now on, if still holds of its state.
-func (l *lane) disable(ctx context.Context, reason string, still func(*State) bool) {
-	ours := false
-	stored := l.change(ctx, func(st *State) bool {
-		if ours = !st.Disabled && still(st); ours {
-			*st = State{Disabled: true, Reason: reason, ChangedBy: ChangedBySelf, ChangedAt: l.now().UTC()}
-		}
-		return ours
-	})
-	if stored && ours { // of those that meet, one says so
-		l.log.Warn().Str("reason", reason).Msg("webhook endpoint is disabled, its events wait")
-	}
 }
 
 // change changes the state for all processes, or for this one alone where they share none. It reports whether the state is what fn left.

@@ -3,6 +3,10 @@ package webhook
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
 
 	"jetmesh/mesh"
 )
@@ -10,6 +14,7 @@ import (
 // Owner makes an endpoint the handler of its consumers, so that a service in any language handles events as signed HTTP requests.
 // The answer is the event's status: 2xx is handled, 410 and 422 are dead letters, and everything else is retried. MaxRetries
 // defaults to 10, as for a Go handler. Types, Match and Start must be empty: an owner gets every event, beginning with the oldest.
+// Requests carry the event's headers, see [EventHeaderPrefix].
 func Owner(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(true, nil)
 	if err == nil && (len(cfg.Types) > 0 || cfg.Match != nil) {
@@ -20,4 +25,28 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 		s.Name, s.MaxRetries = cmp.Or(cfg.Name, consumer), cfg.MaxRetries
 		return s
 	})
+}
+
+// EventHeaderPrefix precedes the names of an event's own headers in a request to an [Owner]: version is sent as Webhook-Header-Version.
+// Values are percent-encoded like the aggregate's id. Headers named webhook.* are never sent. Beyond 4 KiB the longest are left out, and
+// Webhook-Headers-Omitted counts them.
+const EventHeaderPrefix = "Webhook-Header-"
+
+// maxPassedBytes keeps a request's headers below 8 KiB, the default limit of Tomcat and others.
+const maxPassedBytes = 4 << 10
+
+// passedHeaders returns the request headers for an event's own headers.
+func passedHeaders(headers map[string]string) map[string]string {
+	size := func(key string) int { return len(EventHeaderPrefix) + len(key) + len(escape(headers[key])) }
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(headers)), func(key string) bool { return strings.HasPrefix(strings.ToLower(key), headersBegin) })
+	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(cmp.Compare(size(a), size(b)), strings.Compare(a, b)) })
+	passed, room := make(map[string]string, len(keys)), maxPassedBytes
+	for i, key := range keys {
+		if room -= size(key); room < 0 {
+			passed["Webhook-Headers-Omitted"] = strconv.Itoa(len(keys) - i)
+			break
+		}
+		passed[EventHeaderPrefix+key] = headers[key]
+	}
+	return passed
 }

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -21,8 +22,9 @@ type delivery struct {
 	key    string // of the endpoint
 	url    *url.URL
 	client *Client
-	tokens *tokens  // nil without OAuth
-	hides  []string // what sensitive returns; nil: not known yet
+	tokens *tokens           // nil without OAuth
+	hides  []string          // what sensitive returns; nil: not known yet
+	passed map[string]string // the event's own headers that an owner gets, see passedHeaders
 
 	owner    bool // the receiver is the event's handler, see [Owner]
 	unwanted bool // the event itself says that it is not to be sent
@@ -63,6 +65,9 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 	}
 	if d.owner {
 		h.Set("Webhook-Idempotency-Key", escape(e.MsgID()))
+		for name, value := range d.passed {
+			h.Set(name, escape(value))
+		}
 	}
 	d.passTrace(ctx, e, h)
 	if !*d.Signing {
@@ -73,7 +78,7 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 		return nil, refused("the request cannot be signed")
 	}
 	h.Set(HeaderSignature, strings.Join(signatures, " "))
-	if d.Scheme != SchemeMesh {
+	if strings.HasPrefix(signatures[0], standardPrefix) {
 		h.Set(headerStandardID, e.ID)
 	}
 	return req, nil
@@ -84,7 +89,9 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 func (d *delivery) shownRequest(h http.Header) map[string]string {
 	shown := make(map[string]string, len(h))
 	for name, values := range h {
-		shown[name] = values[0]
+		if shown[name] = values[0]; strings.HasPrefix(name, EventHeaderPrefix) {
+			shown[name] = hidden
+		}
 	}
 	for name := range d.Headers {
 		shown[http.CanonicalHeaderKey(name)] = hidden
@@ -126,10 +133,11 @@ func (d *delivery) signatures(m *Message, hash string, now time.Time) (list []st
 		if err != nil {
 			return nil, err
 		}
-		if d.Scheme != SchemeMesh {
+		scheme := cmp.Or(s.Scheme, d.Scheme)
+		if scheme != SchemeMesh {
 			list = append(list, m.signStandard(key))
 		}
-		if d.Scheme != SchemeStandard {
+		if scheme != SchemeStandard {
 			signature, err := m.sign(key, hash)
 			if err != nil {
 				return nil, err

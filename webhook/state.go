@@ -26,6 +26,10 @@ type State struct {
 	FailingSince time.Time `json:"failingSince,omitzero"` // nothing but failures since then; zero: it works
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`  // the receiver asked by Retry-After for no requests until then
 	ByTenant     bool      `json:"byTenant,omitempty"`    // ChangedBy is the endpoint's tenant
+
+	// FailedFor is how long requests have failed between FailingSince and CountedAt. Time without requests is left out.
+	FailedFor time.Duration `json:"failedForNs,omitempty"`
+	CountedAt time.Time     `json:"countedAt,omitzero"` // zero: FailingSince
 }
 
 func (st *State) disabledByOperator() bool {
@@ -42,7 +46,7 @@ func (st *State) succeed(at time.Time) bool {
 	if st.FailingSince.IsZero() {
 		return false
 	}
-	st.FailingSince, st.WorkedAt = time.Time{}, at.UTC()
+	st.FailingSince, st.FailedFor, st.CountedAt, st.WorkedAt = time.Time{}, 0, time.Time{}, at.UTC()
 	return true
 }
 
@@ -58,7 +62,7 @@ func (st *State) fail(since, worked time.Time) bool {
 			since = later
 		}
 	}
-	st.FailingSince = since.UTC()
+	st.FailingSince, st.FailedFor, st.CountedAt = since.UTC(), 0, time.Time{}
 	return true
 }
 

@@ -72,7 +72,7 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 		return nil, &mesh.FieldError{Field: "batch", Reason: "must be 0 to 100"}
 	}
 	if cfg.Batch > 1 {
-		h.batcher = &batcher{size: cfg.Batch}
+		h.batcher = &batcher{size: cfg.Batch, maxRetries: cmp.Or(cfg.MaxRetries, defaultMaxRetries), observe: cfg.Observe}
 	}
 	h.endpoints[defaultKey].owner, h.transform = owner, cfg.Transform
 	return h, nil

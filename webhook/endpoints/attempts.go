@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -32,6 +33,7 @@ type Attempt struct {
 	Error     string        `json:"error,omitempty"`
 
 	Request *Request `json:"request,omitempty"` // nil: none was made, or the first release made it
+	Halved  []string `json:"halved,omitempty"`  // see [webhook.Attempt.Halved]
 
 	Seq      uint64 `json:"-"` // in the stream
 	Endpoint string `json:"-"` // its id, in the result of a search
@@ -42,11 +44,27 @@ type Request struct {
 	Headers map[string]string `json:"headers"` // see [webhook.Attempt.RequestHeaders]
 }
 
+// BatchID is the Webhook-Id of the request if that was a batch, else empty.
+func (a *Attempt) BatchID() string {
+	if a.Request == nil || !strings.HasPrefix(a.Request.Headers[webhook.HeaderEventID], webhook.BatchIDPrefix) {
+		return ""
+	}
+	return a.Request.Headers[webhook.HeaderEventID]
+}
+
+// EventIDs are the events that the entry is about. A batch has an entry for each of its events, unless it was halved.
+func (a *Attempt) EventIDs() []string {
+	if len(a.Halved) > 0 {
+		return a.Halved
+	}
+	return []string{a.EventID}
+}
+
 // AttemptOf converts a request's result to its stored form.
 func AttemptOf(a *webhook.Attempt) Attempt {
 	kept := Attempt{
 		EventID: a.EventID, EventType: a.Type, Number: a.Number, StartedAt: a.StartedAt.UTC(), Connected: a.Connected, FirstByte: a.FirstByte, Duration: a.Duration,
-		Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Err == nil,
+		Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Err == nil, Halved: a.Halved(),
 	}
 	if headers := a.RequestHeaders(); headers != nil {
 		kept.Request = &Request{headers}
@@ -95,14 +113,19 @@ func (l Attempts) Forget(ctx context.Context, endpoint string) error {
 	return nil
 }
 
-// Of calls fn with those of an endpoint that were about some events, the oldest first.
+// Of calls fn with those of an endpoint that were about some events, the oldest first. It gets a halved batch once for each of them.
 func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]bool, fn func(Attempt)) error {
 	attempts := read.Source{JS: l.Mesh.JetStream(), Stream: l.Mesh.Names.AttemptsStream(), Subject: l.Mesh.Names.AttemptSubject(endpoint)}
 	return attempts.All(ctx, func(msg *read.Message) bool {
 		var a Attempt
-		if json.Unmarshal(msg.Data, &a) == nil && events[a.EventID] {
-			a.Seq = msg.Seq
-			fn(a)
+		if json.Unmarshal(msg.Data, &a) != nil {
+			return true
+		}
+		for _, id := range a.EventIDs() {
+			if events[id] {
+				a.Seq, a.EventID = msg.Seq, id
+				fn(a)
+			}
 		}
 		return true
 	})

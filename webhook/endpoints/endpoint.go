@@ -40,7 +40,7 @@ type Endpoint struct {
 	QueuedAt time.Time `json:"queuedAt,omitzero"`
 	// Draining says that its durable still delivers the events from before QueuedAt.
 	Draining bool `json:"draining,omitempty"`
-	// DefaultScheme says that Settings.Scheme was left unset: it is both while all secrets begin with whsec_, else sha256.
+	// DefaultScheme says that Settings.Scheme was left unset: secrets that begin with whsec_ sign by both schemes, others by sha256.
 	DefaultScheme bool `json:"defaultScheme,omitempty"`
 
 	Settings webhook.Endpoint `json:"settings"` // without those about what may be reached, which are the process's
@@ -170,9 +170,7 @@ func (e *Endpoint) complete() error {
 	if o := e.Settings.OAuth; o != nil && strings.HasSuffix(o.TokenURL, Hidden) {
 		wrong("oauth.tokenUrl", "is a masked value: give the full URL")
 	}
-	if e.DefaultScheme {
-		e.Settings.Scheme = schemeFor(e.Settings.Secrets)
-	}
+	e.chooseSchemes()
 	if e.MaxRetries < 0 || e.MaxRetries > 1000 {
 		wrong("maxRetries", "must be 0 (the default, 300) to 1000, not %d", e.MaxRetries)
 	}
@@ -187,6 +185,33 @@ func (e *Endpoint) complete() error {
 		}
 	}
 	return errors.Join(append(errs, e.Settings.Validate())...)
+}
+
+// chooseSchemes applies DefaultScheme. Among mixed secrets each has its own scheme: the endpoint's stays sha256, because earlier releases
+// refuse to run an endpoint whose scheme does not suit every secret.
+func (e *Endpoint) chooseSchemes() {
+	if e.DefaultScheme {
+		e.Settings.Scheme = schemeFor(e.Settings.Secrets)
+	}
+	secrets := slices.Clone(e.Settings.Secrets)
+	for i := range secrets {
+		if secrets[i].Scheme = ""; e.DefaultScheme && e.Settings.Scheme == "" {
+			secrets[i].Scheme = schemeFor(secrets[i : i+1])
+		}
+	}
+	e.Settings.Secrets = secrets
+}
+
+// Warnings say why a valid endpoint may not work as its author expects.
+func (e *Endpoint) Warnings() (warnings []string) {
+	if text := divisionWarning(e.Transform); text != "" {
+		warnings = append(warnings, text)
+	}
+	if s := e.Settings.Secrets; len(s) > 1 && s[0].Scheme == "" && s[1].Scheme != "" {
+		warnings = append(warnings, fmt.Sprintf("the new secret does not begin with whsec_, so v1 signatures and the header Webhook-Id end at %s. "+
+			"If the receiver verifies Standard Webhooks, rotate to a whsec_ secret", s[1].NotAfter.Format(time.RFC3339)))
+	}
+	return warnings
 }
 
 // schemeFor signs by Standard Webhooks too, if the secrets allow it.

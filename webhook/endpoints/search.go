@@ -19,13 +19,13 @@ type Query struct {
 	Among             func(id string) bool // chooses endpoints
 	Succeeded, Failed bool                 // Failed searches the log of failures, which reaches further back
 	Status            int
-	EventID, Type     string
+	EventID, Type     string // EventID may be that of a batch
 	From, To          time.Time
 }
 
 func (q *Query) matches(a *Attempt) bool {
 	return (!q.Succeeded || a.Succeeded) && (!q.Failed || !a.Succeeded) && cmp.Or(q.Status, a.Status) == a.Status &&
-		cmp.Or(q.EventID, a.EventID) == a.EventID && cmp.Or(q.Type, a.EventType) == a.EventType &&
+		(q.EventID == "" || q.EventID == a.BatchID() || slices.Contains(a.EventIDs(), q.EventID)) && cmp.Or(q.Type, a.EventType) == a.EventType &&
 		!a.StartedAt.Before(q.From) && (q.To.IsZero() || a.StartedAt.Before(q.To))
 }
 

@@ -1,0 +1,245 @@
+package webhook_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+)
+
+func newSender(t *testing.T, cfg webhook.TapConfig) *webhook.Sender {
+	t.Helper()
+	client, err := webhook.NewClient(webhook.ClientConfig{AllowedHosts: cfg.Endpoint.AllowedHosts})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.CloseIdleConnections)
+	cfg.Name = "partner"
+	s, err := webhook.NewSender(cfg, client, webhook.State{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestAnswerAboutOneEventIsNoEvidenceAgainstTheEndpoint(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newReceiver(t, func(w http.ResponseWriter, r *http.Request, _ int) {
+		var status int
+		fmt.Sscan(r.Header.Get("Webhook-Aggregate-Id"), &status)
+		w.WriteHeader(status)
+	})
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(webhook.Owner(webhook.TapConfig{Name: "billing", Consumers: []string{"billing"}, Endpoint: endpoint(r.URL), Mesh: m, MaxRetries: 1})...)
+	failsAfter := func(statuses ...string) bool {
+		for _, status := range statuses {
+			e := meshtest.Event("billing")
+			e.AggregateID = status
+			env.AwaitStatus(env.Write(e)[0].Row.ID, outbox.StatusFailed)
+		}
+		st, err := webhook.NewStates(m).Get(t.Context(), "billing", "default")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return st.Disabled || !st.FailingSince.IsZero()
+	}
+	if failsAfter("422", "410", "422", "400", "409", "413") {
+		t.Error("rejected events count against the endpoint")
+	}
+	if !failsAfter("502", "502", "502", "400") {
+		t.Error("an endpoint that is down is not reported")
+	}
+	if failsAfter("422") {
+		t.Error("an owner that rejects an event is still reported as down")
+	}
+}
+
+func TestTimeWithoutRequestsDisablesNoEndpoint(t *testing.T) {
+	t.Parallel()
+	for _, after := range []time.Duration{10 * time.Minute, 120 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			l := webhook.NewLane(webhook.Endpoint{URL: "https://example.com", DisableAfter: after})
+			fail := func(length time.Duration) {
+				for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(after / 1000) {
+					l.Note(errors.New("no answer"))
+				}
+			}
+			fail(after / 4)
+			time.Sleep(30 * 24 * time.Hour)
+			fail(after / 4)
+			if st := l.State(); st.Disabled || st.FailingSince.IsZero() {
+				t.Errorf("%s: after an idle month: %+v", after, st)
+			}
+			fail(after * 51 / 100)
+			if st := l.State(); !st.Disabled {
+				t.Errorf("%s: after failing for that long: %+v", after, st)
+			}
+		})
+	}
+}
+
+func TestBatchIsHalvedBeforeEventsAreGivenUp(t *testing.T) {
+	t.Parallel()
+	const size = 8
+	poisoned := func(status int) func([]string) int {
+		return func(ids []string) int {
+			if slices.Contains(ids, "5") {
+				return status
+			}
+			return http.StatusOK
+		}
+	}
+	for name, test := range map[string]struct {
+		answer     func(ids []string) int
+		maxRetries int
+		failed     string // ids
+		whole      bool   // no batch is halved
+	}{
+		"refused event": {answer: poisoned(422), failed: "5"},
+		"firewall":      {answer: poisoned(403), failed: "5"},
+		"last attempt":  {answer: poisoned(500), maxRetries: 1, failed: "5"},
+		"too large":     {answer: func(ids []string) int { return map[bool]int{true: 413, false: 200}[len(ids) > 2] }},
+		"outage":        {answer: func([]string) int { return 500 }, failed: "01234567", whole: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var mu sync.Mutex
+			requests, logged, delivered := map[string]bool{}, map[string]bool{}, map[string]int{}
+			seen := 0
+			r := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				var items []struct{ ID string }
+				if body, err := webhook.Verify(r, secret); err != nil || json.Unmarshal(body, &items) != nil {
+					t.Errorf("%s, %v", body, err)
+				}
+				var ids []string
+				for _, item := range items {
+					ids = append(ids, item.ID)
+				}
+				status := test.answer(ids)
+				mu.Lock()
+				defer mu.Unlock()
+				requests[r.Header.Get(webhook.HeaderEventID)], seen = true, seen+len(ids)
+				for _, id := range ids {
+					if status == http.StatusOK {
+						delivered[id]++
+					}
+				}
+				w.WriteHeader(status)
+			}))
+			defer r.Close()
+			e := endpoint(r.URL)
+			e.RetryClientErrors = new(false)
+			s := newSender(t, webhook.TapConfig{Endpoint: e, Batch: size, MaxRetries: test.maxRetries, Observe: func(a *webhook.Attempt) {
+				mu.Lock()
+				defer mu.Unlock()
+				logged[a.RequestHeaders()[webhook.HeaderEventID]] = true
+			}})
+			var handlers sync.WaitGroup
+			for i := range size {
+				handlers.Go(func() {
+					d := mesh.Delivery[[]byte]{Event: meshtest.Event("webhook"), Attempt: 1}
+					d.ID = fmt.Sprint(i)
+					err := s.Handle(t.Context(), d)
+					mu.Lock()
+					defer mu.Unlock()
+					if fails := strings.Contains(test.failed, d.ID); fails != (err != nil) || !fails && delivered[d.ID] != 1 {
+						t.Errorf("event %s was delivered %d times: %v", d.ID, delivered[d.ID], err)
+					}
+				})
+			}
+			handlers.Wait()
+			if len(logged) != len(requests) || test.whole && seen != size {
+				t.Errorf("%d requests with %d events, %d are logged", len(requests), seen, len(logged))
+			}
+		})
+	}
+}
+
+func TestTokenServersAnswerIsReported(t *testing.T) {
+	t.Parallel()
+	const badClient, badScope = `401 {"error":"invalid_client"}`, `400 {"error":"invalid_scope","error_description":"no scope read for s3cr3t"}`
+	for name, test := range map[string]struct {
+		basic, form, want string
+		requests          int
+		pause             time.Duration
+	}{
+		"scope":             {basic: badScope, form: badClient, want: "answered 400 invalid_scope: no scope read for [secret]", requests: 1},
+		"scope, form alone": {basic: badClient, form: badScope, want: "answered 400 invalid_scope: no scope read for [secret]", requests: 2},
+		"wrong secret":      {basic: badClient, form: badClient, want: "answered 401 invalid_client", requests: 2},
+		"two answers":       {basic: `400 {"error":"invalid_target"}`, form: badClient, want: "400 invalid_target; with the credentials in the body, 401 invalid_client", requests: 2},
+		"rate limit":        {basic: "429 {}", form: badClient, want: "answered 429", requests: 1, pause: 90 * time.Second},
+		"form alone":        {basic: badClient, form: `200 {"access_token":"t"}`, want: "<nil>", requests: 2},
+	} {
+		issuer := newReceiver(t, func(w http.ResponseWriter, r *http.Request, _ int) {
+			answer := test.form
+			if _, _, basic := r.BasicAuth(); basic {
+				answer = test.basic
+			}
+			var status int
+			fmt.Sscan(answer, &status)
+			if w.Header().Set("Content-Type", "application/json"); status == http.StatusTooManyRequests {
+				w.Header().Set("Retry-After", "90")
+			}
+			w.WriteHeader(status)
+			fmt.Fprint(w, answer[4:])
+		})
+		e := endpoint(newReceiver(t, nil).URL)
+		e.OAuth = &webhook.OAuth{TokenURL: issuer.URL, ClientID: "shop", ClientSecret: "s3cr3t", Scopes: []string{"read"}}
+		a := send(t, e, meshtest.Event("webhook"))
+		if !strings.HasSuffix(fmt.Sprint(a.Err), test.want) || len(issuer.all()) != test.requests || a.RetryAfter() != test.pause {
+			t.Errorf("%s: %v, after %d requests, with a pause of %s", name, a.Err, len(issuer.all()), a.RetryAfter())
+		}
+	}
+}
+
+func TestOnlyOwnersGetTheEventsHeaders(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	owner := newReceiver(t, func(w http.ResponseWriter, r *http.Request, _ int) { fmt.Fprint(w, r.Header) })
+	tap := newReceiver(t, nil)
+	attempts := make(chan *webhook.Attempt, 10)
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(append(
+		webhook.Owner(webhook.TapConfig{Name: "billing", Consumers: []string{"billing"}, Endpoint: endpoint(owner.URL), Observe: func(a *webhook.Attempt) { attempts <- a }}),
+		webhook.Tap(webhook.TapConfig{Name: "partner", Consumers: []string{"billing"}, Endpoint: endpoint(tap.URL)})...)...)
+	e := meshtest.Event("billing")
+	e.Headers = map[string]string{"version": "2", "user": "Jürgen s3cr3t", "Webhook.Secret": "never to be sent"}
+	env.AwaitStatus(env.Write(e)[0].Row.ID, outbox.StatusDispatched)
+	meshtest.Await(t, "the tap's request", func() bool { return len(tap.all()) > 0 })
+	got := owner.all()[0].Header
+	if got.Get("Webhook-Header-Version") != "2" || got.Get("Webhook-Header-User") != "J%C3%BCrgen%20s3cr3t" || strings.Contains(fmt.Sprint(got), "never") {
+		t.Errorf("the owner got %v", got)
+	}
+	if got := fmt.Sprint(tap.all()[0].Header); strings.Contains(got, "Webhook-Header-") {
+		t.Errorf("the tap got %v", got)
+	}
+	if a := <-attempts; a.RequestHeaders()["Webhook-Header-Version"] != "…" || strings.Contains(fmt.Sprint(a, a.RequestHeaders()), "s3cr3t") {
+		t.Errorf("logged: %v, %v", a, a.RequestHeaders())
+	}
+}
+
+func TestInvalidHeaderNameIsNotQuoted(t *testing.T) {
+	t.Parallel()
+	e := endpoint("https://example.com")
+	e.Headers = map[string]string{"Authorization: Basic s3cr3t": "="}
+	if err := e.Validate(); err == nil || strings.Contains(err.Error(), "s3cr3t") {
+		t.Errorf("%v", err)
+	}
+}
