@@ -40,6 +40,10 @@ var ErrNoDeadLetter = errors.New("mesh: no such dead letter")
 // is the one that the page before returned, "" for the first. The cursor returned is "" on the
 // last page. Of a subscription that was renamed, those under its former names are listed too.
 func (m *Mesh) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
+	return m.deadLetters(ctx, f, limit, cursor, func(*DeadLetter) bool { return true })
+}
+
+func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, keep func(*DeadLetter) bool) (page []DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", fieldErrorf("limit", "must be 1 to 200, not %d", limit)
 	}
@@ -68,6 +72,7 @@ func (m *Mesh) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor 
 		if err != nil {
 			return nil, "", err
 		}
+		found = slices.DeleteFunc(found, func(d DeadLetter) bool { return !keep(&d) })
 		slices.Reverse(found)
 		page = append(page, found...)
 		below = from

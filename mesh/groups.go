@@ -18,12 +18,19 @@ type FailureGroup struct {
 	Total, Retryable                           int
 	FirstSeenAt, LastSeenAt                    time.Time
 	NextRetryAt                                time.Time // the first one planned; zero: none
-	Sample                                     string    // id of the event that failed last
+	Sample                                     string    // id of the event that failed last in the largest variant
+	VariantCount                               int
+	Variants                                   []FailureVariant // the largest ten, the largest first
 }
 
 // GroupsBeside groups the failed and skipped records that match and that no row of an outbox tells of: those of taps, and of events of other
 // outboxes. own are the present and the former source ids of that outbox.
 func (v *View) GroupsBeside(f RecordFilter, own []string) ([]*FailureGroup, Freshness) {
+	return v.SearchGroupsBeside(f, ErrorFilter{}, own)
+}
+
+// SearchGroupsBeside is [View.GroupsBeside] for the records whose errors match.
+func (v *View) SearchGroupsBeside(f RecordFilter, by ErrorFilter, own []string) ([]*FailureGroup, Freshness) {
 	type key struct{ subscription, source, fingerprint, status string }
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -38,35 +45,47 @@ func (v *View) GroupsBeside(f RecordFilter, own []string) ([]*FailureGroup, Fres
 	}
 	groups := map[key]*FailureGroup{}
 	var list []*FailureGroup
-	patterns := map[string]string{} // of messages: most are the same
+	variants := map[*FailureGroup]variantTally{}
+	causes, matches := map[string]cause{}, by.matcher()
 	for _, r := range v.records {
 		if r.Status != RecordFailed && r.Status != RecordSkipped || !tells[origin{r.Subscription, r.Source}] || !f.matches(&r.Record) {
 			continue
 		}
-		r.group(patterns)
+		if r.group(causes); !matches(r) {
+			continue
+		}
 		k := key{r.Subscription, r.Source, r.fingerprint, r.Status}
 		g := groups[k]
 		if g == nil {
 			g = &FailureGroup{Subscription: r.Subscription, Source: r.Source, Consumer: r.Consumer, EventType: r.EventType, AggregateType: r.AggregateType, Status: r.Status,
 				ErrorCode: r.ErrorCode, Error: errorgroup.Pattern(r.ErrorMessage), Fingerprint: r.fingerprint, FirstSeenAt: r.CreatedAt}
 			groups[k], list = g, append(list, g)
+			variants[g] = variantTally{}
 		}
 		g.add(&r.Record)
+		variants[g].add(r)
+	}
+	for g, tally := range variants {
+		g.Variants, g.VariantCount = tally.largest(), len(tally)
+		g.Sample = g.Variants[0].Sample
 	}
 	return list, v.freshness()
 }
 
-// group sets the fingerprint. patterns are those of messages that were seen already.
-func (r *viewed) group(patterns map[string]string) {
+// A cause is what an error's message decides of its group.
+type cause struct{ pattern, variant string }
+
+// group sets the fingerprint and the variant. causes caches them by message, since most messages repeat.
+func (r *viewed) group(causes map[string]cause) {
 	if r.fingerprint != "" {
 		return
 	}
-	pattern, known := patterns[r.ErrorMessage]
+	c, known := causes[r.ErrorMessage]
 	if !known {
-		pattern = errorgroup.Pattern(r.ErrorMessage)
-		patterns[r.ErrorMessage] = pattern
+		c = cause{errorgroup.Pattern(r.ErrorMessage), errorgroup.Variant(r.ErrorMessage)}
+		causes[r.ErrorMessage] = c
 	}
-	r.fingerprint = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, pattern)
+	r.fingerprint, r.variant = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, c.pattern), c.variant
 }
 
 // Fingerprint names the failure group that a dead letter's event is in at its subscription. Without a record the letter itself tells, of whose
@@ -74,11 +93,21 @@ func (r *viewed) group(patterns map[string]string) {
 func (v *View) Fingerprint(d *DeadLetter) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if r := v.records[d.Subscription+"."+d.ID]; r != nil && (r.Status == RecordFailed || r.Status == RecordSkipped) {
-		r.group(map[string]string{})
-		return r.fingerprint
+	return v.failureOf(d).fingerprint
+}
+
+// failureOf returns a dead letter's record, or a stand-in made from the letter.
+func (v *View) failureOf(d *DeadLetter) *viewed {
+	r := v.records[d.Subscription+"."+d.ID]
+	if r != nil && (r.Status == RecordFailed || r.Status == RecordSkipped) {
+		r.group(map[string]cause{})
+		return r
 	}
-	return errorgroup.Fingerprint(d.Consumer, d.Type, d.AggregateType, d.ErrorCode, errorgroup.Pattern(d.ErrorMessage))
+	r = &viewed{Record: Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
+	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadText {
+		r.variant = "" // a code may have been cut off, so the letter belongs to no variant
+	}
+	return r
 }
 
 func (g *FailureGroup) add(r *Record) {
@@ -92,7 +121,7 @@ func (g *FailureGroup) add(r *Record) {
 	if r.CreatedAt.Before(g.FirstSeenAt) {
 		g.FirstSeenAt = r.CreatedAt
 	}
-	if !r.UpdatedAt.Before(g.LastSeenAt) {
-		g.LastSeenAt, g.Sample = r.UpdatedAt, r.EventID
+	if r.UpdatedAt.After(g.LastSeenAt) {
+		g.LastSeenAt = r.UpdatedAt
 	}
 }

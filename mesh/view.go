@@ -45,6 +45,7 @@ type viewed struct {
 	Record
 	revision    uint64
 	fingerprint string // see FailureGroup; "" until somebody asks
+	variant     string // set with it
 }
 
 // An origin is a subscription and the outbox whose events it has records of.

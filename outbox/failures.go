@@ -9,7 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/errorgroup"
 	"jetmesh/internal/readcommitted"
+	"jetmesh/mesh"
 )
 
 // failures reads one page of failed and skipped events, from the table that holds nothing else.
@@ -59,10 +61,14 @@ func (q *Query) addFailures(c *clauses) {
 	for _, v := range []struct {
 		column string
 		values []string
-	}{{"consumer", q.Consumers}, {"event_type", q.Types}, {"aggregate_type", q.AggregateTypes}, {"error_code", q.ErrorCodes}} {
+	}{{"consumer", q.Consumers}, {"event_type", q.Types}, {"aggregate_type", q.AggregateTypes}, {"error_code", q.ErrorCodes}, {"variant", q.Variants}} {
 		if len(v.values) > 0 {
 			c.add("f."+v.column+" = any($%d)", v.values)
 		}
+	}
+	if q.ErrorText != "" {
+		c.add("strpos(f.error_text, lower($%d)) > 0", q.ErrorText)
+		c.add("f.consumer <> $%d", q.Unsearched)
 	}
 	if len(q.Fingerprints) > 0 {
 		list := make([]int64, len(q.Fingerprints))
@@ -120,11 +126,19 @@ type FailureGroup struct {
 	FirstSeenAt   time.Time // the first failure of an event that is in the group now
 	LastSeenAt    time.Time
 	NextRetryAt   *time.Time // the first one planned
-	Sample        string     // id of the youngest event
+	Sample        string     // id of the youngest event of the largest variant
+	VariantCount  int
+	Variants      []FailureVariant // the largest ten, the largest first
 }
 
+// A FailureVariant is the events of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
+type FailureVariant = mesh.FailureVariant
+
 // A GroupFilter selects failure groups; fields that are set must all match.
-type GroupFilter struct{ Consumer, EventType, AggregateType string }
+type GroupFilter struct {
+	Consumer, EventType, AggregateType string
+	ErrorText, Unsearched              string // as in [Query]; groups count only the events that match
+}
 
 // GroupsMost is the number of groups that [Schema.FailureGroups] returns.
 const GroupsMost = 1000
@@ -134,7 +148,10 @@ const GroupsMost = 1000
 func (s Schema) FailureGroups(ctx context.Context, db snapshots, f GroupFilter) (groups []FailureGroup, more bool, err error) {
 	groups, err = groupFailures(ctx, s, db, f, `
 		select g.fingerprint, f.consumer, f.event_type, f.aggregate_type, g.skipped, f.error_code, {{schema}}.error_pattern(coalesce(o.error_message, '')),
-			g.total, g.retryable, g.postponed, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text
+			g.total, g.retryable, g.postponed, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text, g.variants, (
+				select json_agg(json_build_object('Key', g.keys[i], 'Total', g.totals[i], 'Retryable', g.retryables[i], 'Sample', s.id,
+					'Error', left(s.error_message, `+strconv.Itoa(errorgroup.SampleLength)+`)) order by i)
+				from generate_subscripts(g.keys, 1) i, lateral (select id, error_message from {{schema}}.outbox s where s.seq = g.seqs[i] offset 0) s)
 		from (select * from g order by case when skipped then 0 else total - retryable end desc, total desc, fingerprint, skipped limit 1001) g,
 			{{schema}}.failure f, {{schema}}.outbox o where f.seq = g.seq and o.seq = g.seq
 		order by case when g.skipped then 0 else total - retryable end desc, total desc, g.fingerprint, g.skipped`)
@@ -144,11 +161,11 @@ func (s Schema) FailureGroups(ctx context.Context, db snapshots, f GroupFilter) 
 	return groups, false, err
 }
 
-// FailureSummary groups them without regard to their errors: Fingerprint, ErrorCode, Error and Sample are empty.
+// FailureSummary groups them without regard to their errors: Fingerprint, ErrorCode, Error, Sample and Variants are empty.
 func (s Schema) FailureSummary(ctx context.Context, db snapshots, f GroupFilter) ([]FailureGroup, error) {
 	return groupFailures(ctx, s, db, f, `
 		select 0::bigint, f.consumer, f.event_type, f.aggregate_type, g.skipped, '', '', sum(g.total)::bigint, sum(g.retryable)::bigint, sum(g.postponed)::bigint,
-			min(g.first_failed_at), max(g.failed_at), min(g.next_retry_at), ''
+			min(g.first_failed_at), max(g.failed_at), min(g.next_retry_at), '', 0, null::json
 		from g join {{schema}}.failure f on f.seq = g.seq group by f.consumer, f.event_type, f.aggregate_type, g.skipped
 		order by f.consumer, f.event_type, f.aggregate_type, g.skipped`)
 }
@@ -157,21 +174,30 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 	if err := s.check(); err != nil {
 		return nil, err
 	}
-	q := Query{Consumers: listOf(f.Consumer), Types: listOf(f.EventType), AggregateTypes: listOf(f.AggregateType)}
+	q := Query{Consumers: listOf(f.Consumer), Types: listOf(f.EventType), AggregateTypes: listOf(f.AggregateType), ErrorText: f.ErrorText, Unsearched: f.Unsearched}
 	if err := q.check(); err != nil {
 		return nil, err
 	}
 	var c clauses
-	q.addTo(&c, func(string) bool { return false })
+	q.addFailures(&c)
+	largest := func(column string) string {
+		return fmt.Sprintf("(array_agg(%s order by total desc, variant))[:%d]", column, errorgroup.MaxVariants)
+	}
 	err = pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('statement_timeout', '5s', true)`); err != nil {
 			return err
 		}
 		rows, err := tx.Query(ctx, s.sql(`
-			with g as materialized (
-				select fingerprint, skipped, count(*) as total, count(next_retry_at) as retryable, count(*) filter (where postponed) as postponed,
+			with v as materialized (
+				select fingerprint, skipped, variant, count(*) as total, count(next_retry_at) as retryable, count(*) filter (where postponed) as postponed,
 					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq
-				from {{schema}}.failure o where `+c.where()+` group by fingerprint, skipped
+				from {{schema}}.failure f where `+c.where()+` group by fingerprint, skipped, variant
+			), g as materialized (
+				select fingerprint, skipped, sum(total)::bigint as total, sum(retryable)::bigint as retryable, sum(postponed)::bigint as postponed,
+					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, count(*) as variants,
+					`+largest("variant")+` as keys, `+largest("total")+` as totals, `+largest("retryable")+` as retryables,
+					`+largest("seq")+` as seqs, (`+largest("seq")+`)[1] as seq
+				from v group by fingerprint, skipped
 			)`+query), c.args...)
 		if err != nil {
 			return err
@@ -180,7 +206,7 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 			var fingerprint int64
 			var skipped bool
 			err = row.Scan(&fingerprint, &g.Consumer, &g.EventType, &g.AggregateType, &skipped, &g.ErrorCode, &g.Error,
-				&g.Total, &g.Retryable, &g.Postponed, &g.FirstSeenAt, &g.LastSeenAt, &g.NextRetryAt, &g.Sample)
+				&g.Total, &g.Retryable, &g.Postponed, &g.FirstSeenAt, &g.LastSeenAt, &g.NextRetryAt, &g.Sample, &g.VariantCount, &g.Variants)
 			if fingerprint != 0 {
 				g.Fingerprint = fmt.Sprintf("%016x", uint64(fingerprint))
 			}

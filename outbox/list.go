@@ -61,7 +61,7 @@ func (f Filter) query() Query {
 
 // filter asks the same, if a filter can.
 func (q *Query) filter() (f Filter, ok bool) {
-	if len(q.ErrorCodes) > 0 || len(q.Fingerprints) > 0 || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed {
+	if q.hasFailureFilter() {
 		return f, false
 	}
 	f = Filter{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/errorgroup"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 )
@@ -34,6 +35,13 @@ type Query struct {
 	Exhausted    *bool     // whether a failed event has no other attempt
 	FailedFrom   time.Time // of the last failure, inclusive
 	LatestFailed bool      // sorts by the last failure, the latest first
+
+	// The tags keep the cursors of queries without these fields valid for older programs.
+
+	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
+	ErrorText string   `json:",omitempty"` // part of the last error's message, in any case
+	// Unsearched is a consumer whose errors the caller may not read: ErrorText matches none of its events.
+	Unsearched string `json:"-"`
 }
 
 // queryMost bounds the values of one list.
@@ -96,7 +104,8 @@ func (q *Query) check() error {
 		field  string
 		values []string
 	}{{"consumer", q.Consumers}, {"eventType", q.Types}, {"aggregateType", q.AggregateTypes}, {"aggregateId", []string{q.AggregateID}},
-		{"idempotencyKey", []string{q.IdempotencyKey}}, {"traceId", []string{q.TraceID}}, {"errorCode", q.ErrorCodes}, {"fingerprint", q.Fingerprints}} {
+		{"idempotencyKey", []string{q.IdempotencyKey}}, {"traceId", []string{q.TraceID}}, {"errorCode", q.ErrorCodes}, {"fingerprint", q.Fingerprints},
+		{"variant", q.Variants}, {"errorText", []string{q.ErrorText}}} {
 		if len(v.values) > queryMost {
 			return &mesh.FieldError{Field: v.field, Reason: fmt.Sprintf("has %d values: give at most %d", len(v.values), queryMost)}
 		}
@@ -109,6 +118,11 @@ func (q *Query) check() error {
 	for _, f := range q.Fingerprints {
 		if !fingerprintText.MatchString(f) {
 			return &mesh.FieldError{Field: "fingerprint", Reason: fmt.Sprintf("must be 16 hexadecimal digits, as a failure group has, not %.40q", f)}
+		}
+	}
+	for _, key := range q.Variants {
+		if err := errorgroup.CheckVariant(key); err != nil {
+			return &mesh.FieldError{Field: "variant", Reason: err.Error()}
 		}
 	}
 	for _, v := range []struct {
@@ -128,8 +142,11 @@ func (q *Query) check() error {
 // ofFailures reports whether only failed and skipped events can match: they are found in a table of their own.
 func (q *Query) ofFailures() bool {
 	failed := func(status string) bool { return status == StatusFailed || status == StatusSkipped }
-	return len(q.ErrorCodes) > 0 || len(q.Fingerprints) > 0 || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed ||
-		len(q.Statuses) > 0 && !slices.ContainsFunc(q.Statuses, func(status string) bool { return !failed(status) })
+	return q.hasFailureFilter() || len(q.Statuses) > 0 && !slices.ContainsFunc(q.Statuses, func(status string) bool { return !failed(status) })
+}
+
+func (q *Query) hasFailureFilter() bool {
+	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed
 }
 
 // clauses collects the conditions of a statement and their arguments.

@@ -1,0 +1,86 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/errorgroup"
+)
+
+// A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
+type FailureVariant struct {
+	Key              string // the codes, such as "503", "23505" or "451/4.7.1"; "none" without any
+	Total, Retryable int
+	Sample           string // id of one of the latest events
+	Error            string // the first 500 characters of that event's error
+}
+
+// An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
+type ErrorFilter struct {
+	Fingerprints []string // of [FailureGroup]
+	Variants     []string // keys of [FailureVariant]
+	Text         string   // part of the error's message, in any case
+	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
+	Unsearched string
+}
+
+// matcher returns the filter as a test of grouped records.
+func (f ErrorFilter) matcher() func(*viewed) bool {
+	text := strings.ToLower(f.Text)
+	return func(r *viewed) bool {
+		return (len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
+			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
+			(text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && strings.Contains(errorgroup.Searchable(r.ErrorMessage), text))
+	}
+}
+
+// Matches reports whether a dead letter's error matches. The letter's record decides, since it has the whole error.
+func (v *View) Matches(d *DeadLetter, f ErrorFilter) bool {
+	if len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" {
+		return true
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return f.matcher()(v.failureOf(d))
+}
+
+// DeadLetters is [Mesh.DeadLetters] for the letters whose errors match.
+func (v *View) DeadLetters(ctx context.Context, f DeadFilter, by ErrorFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
+	return v.m.deadLetters(ctx, f, limit, cursor, func(d *DeadLetter) bool { return v.Matches(d, by) })
+}
+
+// A variantTally counts a group's records by variant.
+type variantTally map[string]*countedVariant
+
+type countedVariant struct {
+	FailureVariant
+	sampledAt time.Time
+}
+
+func (t variantTally) add(r *viewed) {
+	c := t[r.variant]
+	if c == nil {
+		c = &countedVariant{FailureVariant: FailureVariant{Key: r.variant}}
+		t[r.variant] = c
+	}
+	if c.Total++; r.Status == RecordFailed && !r.Exhausted {
+		c.Retryable++
+	}
+	if !r.UpdatedAt.Before(c.sampledAt) {
+		c.sampledAt, c.Sample, c.Error = r.UpdatedAt, r.EventID, r.ErrorMessage
+	}
+}
+
+func (t variantTally) largest() (list []FailureVariant) {
+	all := slices.SortedFunc(maps.Values(t), func(a, b *countedVariant) int { return cmp.Or(b.Total-a.Total, strings.Compare(a.Key, b.Key)) })
+	for _, c := range all[:min(len(all), errorgroup.MaxVariants)] {
+		c.Error = fmt.Sprintf("%.*s", errorgroup.SampleLength, c.Error)
+		list = append(list, c.FailureVariant)
+	}
+	return list
+}

@@ -1,0 +1,1 @@
+select 1; -- 0019 drops the columns
