@@ -69,7 +69,10 @@ func (a *Audit) write(ctx context.Context, e client.AuditEntry) error {
 }
 
 // An AuditFilter selects entries; fields that are set must all match.
-type AuditFilter struct{ Actor, Target, Outcome string }
+type AuditFilter struct {
+	Actor, Target, Outcome string
+	From, To               time.Time // inclusive, exclusive
+}
 
 const (
 	auditWindow   = 256    // entries read at once, at first,
@@ -93,6 +96,9 @@ func (a *Audit) list(ctx context.Context, f AuditFilter, limit int, cursor strin
 			return nil, "", err
 		}
 		before = min(before, state.LastSeq+1)
+	}
+	if state.FirstSeq, before, err = a.narrow(ctx, f, state, before); err != nil {
+		return nil, "", err
 	}
 	ended := map[string]bool{} // request ids of actions whose end was seen
 	if before <= state.LastSeq {
@@ -176,7 +182,8 @@ func (a *Audit) shown(e client.AuditEntry, ended map[string]bool) (client.AuditE
 }
 
 func (f AuditFilter) matches(e client.AuditEntry) bool {
-	return (f.Actor == "" || f.Actor == e.Actor) && (f.Target == "" || f.Target == e.Target) && (f.Outcome == "" || f.Outcome == string(e.Outcome))
+	return (f.Actor == "" || f.Actor == e.Actor) && (f.Target == "" || f.Target == e.Target) && (f.Outcome == "" || f.Outcome == string(e.Outcome)) &&
+		!e.At.Before(f.From) && (f.To.IsZero() || e.At.Before(f.To))
 }
 
 // read calls fn with the entries from one sequence up to another, in order.
@@ -187,7 +194,7 @@ func (a *Audit) read(ctx context.Context, from, before uint64, fn func(client.Au
 	err := entries.Log(ctx, from, before, func(msg *read.Message) {
 		var e client.AuditEntry
 		if json.Unmarshal(msg.Data, &e) == nil {
-			e.Seq = int64(msg.Seq)
+			e.Seq, e.DryRun = int64(msg.Seq), e.DryRun || wasPreview(&e)
 			fn(e)
 		}
 	})
@@ -204,6 +211,7 @@ type auditCursor struct {
 }
 
 func (f AuditFilter) hash() []byte {
+	// The times are left out: "the last hour" moves between two pages, and a cursor is a valid place in any period.
 	sum := sha256.Sum256([]byte(strings.Join([]string{f.Actor, f.Target, f.Outcome}, "\x00")))
 	return sum[:8]
 }
@@ -234,10 +242,12 @@ func (s *service) listAudit(ctx context.Context, r in[client.ListAuditParams, no
 	if limit == 0 {
 		limit = 50
 	}
-	items, next, err := s.Audit.list(ctx, AuditFilter{r.Params.Actor, r.Params.Target, string(r.Params.Outcome)}, limit, r.Params.Cursor)
+	p := r.Params
+	items, next, err := s.Audit.list(ctx, AuditFilter{Actor: p.Actor, Target: p.Target, Outcome: string(p.Outcome), From: p.From, To: p.To}, limit, p.Cursor)
 	if err != nil {
 		return out{}, err
 	}
+	s.nameTargets(ctx, items)
 	if items == nil {
 		items = []client.AuditEntry{}
 	}

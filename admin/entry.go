@@ -10,11 +10,17 @@ import (
 	"jetmesh/mesh"
 )
 
-// note writes an entry to the audit log.
+// note writes an entry to the audit log. A preview changes nothing, so it gets none.
 func (x *exchange) note(ctx context.Context, outcome string, status int, code, target, event string) error {
 	e := x.entry(outcome, status, code)
+	if e.DryRun {
+		return nil
+	}
 	if e.EventId = event; e.Target == "" {
 		e.Target = target
+	}
+	if name := targetName(x.c.Response().Body()); outcome == outcomeOK && e.Target != "" && name != e.Target {
+		e.TargetName = name
 	}
 	return x.a.Service.Audit.write(ctx, e)
 }
@@ -36,9 +42,10 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 	}
 	var said struct {
 		Reason string `json:"reason"`
+		DryRun bool   `json:"dryRun"`
 	}
 	if x.known && len(x.body) <= maxActionBody && len(x.op.raw) == 0 && json.Unmarshal(x.body, &said) == nil {
-		e.Reason = said.Reason
+		e.Reason, e.DryRun = said.Reason, said.DryRun && x.op.body != nil && x.op.body.Properties["dryRun"] != nil
 	}
 	return e
 }

@@ -59,7 +59,9 @@ func (s *service) summarizeEvents(ctx context.Context, r in[client.SummarizeEven
 // listFailureGroups answers the operation.
 func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
 	p := r.Params
-	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType})
+	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
+		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: unsearched(ctx),
+	})
 	if err != nil {
 		return out{}, err
 	}
@@ -71,15 +73,19 @@ func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailure
 	for i := range rows {
 		answer.Groups[i] = groupOfRows(&rows[i], own[0])
 	}
-	records, freshness := s.recordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType}, own)
+	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
+		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: unsearched(ctx)}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
-	if p.EventType == "" && p.AggregateType == "" { // messages are held whatever their types
+	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
 		answer.Groups = append(answer.Groups, s.heldGroups(p.Consumer, records)...)
 	}
 	slices.SortStableFunc(answer.Groups, func(a, b client.FailureGroup) int { return cmp.Or(b.Exhausted-a.Exhausted, b.Total-a.Total) })
 	if len(answer.Groups) > outbox.GroupsMost {
 		answer.Groups, answer.More = answer.Groups[:outbox.GroupsMost], true
+	}
+	for i := range answer.Groups {
+		actorOf(ctx).showGroup(&answer.Groups[i])
 	}
 	return out{Body: answer}, nil
 }
@@ -95,17 +101,21 @@ func (s *service) ownSources(ctx context.Context) ([]string, error) {
 }
 
 func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
-	return client.FailureGroup{
+	return withVariants(client.FailureGroup{
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed,
 		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: timeOf(g.NextRetryAt), SampleId: g.Sample, Source: source,
-	}
+	}, g.Variants, g.VariantCount)
 }
 
 // recordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
 // and the answer is not complete.
 func (s *service) recordGroups(f mesh.RecordFilter, own []string) ([]client.FailureGroup, client.Freshness) {
-	found, fresh := s.Failures.GroupsBeside(f, own)
+	return s.searchRecordGroups(f, mesh.ErrorFilter{}, own)
+}
+
+func (s *service) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, own []string) ([]client.FailureGroup, client.Freshness) {
+	found, fresh := s.Failures.SearchGroupsBeside(f, by, own)
 	freshness, err := freshnessOf(fresh, "failure records")
 	if err != nil {
 		freshness = client.Freshness{AsOf: s.Now().UTC()}
@@ -120,11 +130,11 @@ func (s *service) recordGroups(f mesh.RecordFilter, own []string) ([]client.Fail
 	}
 	groups := make([]client.FailureGroup, len(found))
 	for i, g := range found {
-		groups[i] = client.FailureGroup{
+		groups[i] = withVariants(client.FailureGroup{
 			Fingerprint: g.Fingerprint, Subscription: g.Subscription, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 			ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), SampleId: g.Sample,
 			Source: g.Source, ConsoleUrl: consoles[g.Source],
-		}
+		}, g.Variants, g.VariantCount)
 		if g.Status == mesh.RecordFailed {
 			groups[i].Exhausted = g.Total - g.Retryable
 		}

@@ -250,10 +250,14 @@ func (s *service) selectEvents(ctx context.Context, op string, ids []string, f *
 		}
 		return fixedSelection(targets), nil
 	}
+	if err := maySearch(ctx, f.ErrorText, viewEvents); err != nil {
+		return nil, err
+	}
 	query := outbox.Query{
 		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: unsearched(ctx),
 	}
 	return func(take func(target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
@@ -278,13 +282,14 @@ func (s *service) selectDead(ctx context.Context, replay bool, seqs []int64, f *
 		return target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 	}
 	if f != nil {
+		if err := maySearch(ctx, f.ErrorText, viewDeadLetters); err != nil {
+			return nil, err
+		}
+		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: unsearched(ctx)}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
-				if len(f.Fingerprint) > 0 && !slices.Contains(f.Fingerprint, s.Failures.Fingerprint(&d)) {
-					return nil
-				}
-				if replay && s.Failures.Settled(&d) {
+				if !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
 					return nil
 				}
 				return take(of(&d))

@@ -18,8 +18,8 @@ paths:
       tags: [events]
       summary: "A page of events, newest first, without payloads"
       description: >-
-        Filters must all match; of one that is repeated, as in ?status=failed&status=skipped, one value must. With errorCode, fingerprint,
-        exhausted, failedFrom or sort=failed only events match that are failed or skipped now. A page is full, or the last; while `jetmesh
+        Filters must all match; of one that is repeated, as in ?status=failed&status=skipped, one value must. With errorCode, fingerprint, variant,
+        errorText, exhausted, failedFrom or sort=failed only events match that are failed or skipped now. A page is full, or the last; while `jetmesh
         migrate up` builds indexes, and where next to no event of very many of the consumers and types has the status, it may be short, and nextCursor goes on.
       x-permission: outbox:event:view
       parameters:
@@ -36,6 +36,8 @@ paths:
         - {$ref: '#/components/parameters/CreatedTo'}
         - {$ref: '#/components/parameters/ErrorCodes'}
         - {$ref: '#/components/parameters/Fingerprints'}
+        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/ErrorText'}
         - {$ref: '#/components/parameters/Exhausted'}
         - {$ref: '#/components/parameters/FailedFrom'}
         - {$ref: '#/components/parameters/SortOfEvents'}
@@ -98,12 +100,14 @@ paths:
       summary: "What fails, or was skipped, for the same reason; first what waits for a person, then the largest"
       description: >-
         Groups are exact: they count this outbox's events as they stand now, in its database. Of taps and of other outboxes, whose groups name a
-        subscription, they count failure records, and of a disabled webhook endpoint what its tap holds back.
+        subscription, they count failure records, and of a disabled webhook endpoint what its tap holds back. With errorText, groups count
+        only the events that match.
       x-permission: outbox:event:view
       parameters:
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
         - {$ref: '#/components/parameters/AggregateType'}
+        - {$ref: '#/components/parameters/ErrorText'}
       responses:
         '200':
           description: "The groups"
@@ -836,6 +840,9 @@ paths:
         - {$ref: '#/components/parameters/SubscriptionName'}
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/Fingerprints'}
+        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/ErrorText'}
       responses:
         '200':
           description: "The page"
@@ -1763,6 +1770,8 @@ paths:
         - {$ref: '#/components/parameters/Actor'}
         - {$ref: '#/components/parameters/Target'}
         - {$ref: '#/components/parameters/Outcome'}
+        - {$ref: '#/components/parameters/AuditFrom'}
+        - {$ref: '#/components/parameters/AuditTo'}
       responses:
         '200':
           description: "The page"
@@ -1821,6 +1830,10 @@ components:
     AggregateTypes: {name: aggregateType, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}}
     ErrorCodes: {name: errorCode, in: query, description: of the last failure; may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}}
     Fingerprints: {name: fingerprint, in: query, description: of a failure group; may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}}
+    Variants: {name: variant, in: query, description: 'key of a failure group''s variant; may be repeated', schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}}
+    ErrorText: {name: errorText, in: query, description: 'part of the last error''s message, in any case; no character is a wildcard', schema: {type: string, minLength: 1, maxLength: 256}}
+    AuditFrom: {name: from, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
+    AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     Exhausted: {name: exhausted, in: query, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     SortOfEvents: {name: sort, in: query, description: 'created: the newest event first; failed: the latest failure first', schema: {type: string, enum: [created, failed], default: created}}
@@ -2001,7 +2014,7 @@ components:
     EventFilter:
       type: object
       description: >-
-        As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, exhausted or failedFrom only events
+        As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events
         match that are failed or skipped now.
       minProperties: 1
       additionalProperties: false
@@ -2017,6 +2030,8 @@ components:
         createdTo: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}
         errorCode: {x-go-type: Values, type: [string, array], description: of the last failure; one or several, minLength: 1, maxLength: 256, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}
         fingerprint: {x-go-type: Values, type: [string, array], description: of a failure group; one or several, pattern: '^[0-9a-f]{16}$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}
+        variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
+        errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
         exhausted: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned'}
         failedFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-', description: 'of the last failure, inclusive'}
     EventReplayBatch:
@@ -2060,6 +2075,17 @@ components:
         groups: {type: array, items: {$ref: '#/components/schemas/FailureGroup'}}
         more: {type: boolean, description: 'there are more than 1,000 groups; filter by consumer or type'}
         freshness: {$ref: '#/components/schemas/Freshness'}
+    FailureVariant:
+      type: object
+      description: The events of a failure group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
+      required: [key, total, retryable, exhausted, sampleId]
+      properties:
+        key: {type: string, description: 'the codes, such as 503, 23505 or 451/4.7.1, or none; the value of the filter variant'}
+        total: {type: integer}
+        retryable: {type: integer}
+        exhausted: {type: integer}
+        sampleId: {type: string}
+        sampleError: {type: string, description: 'the first 500 characters of that event''s error; absent if the token may not read it'}
     FailureGroup:
       type: object
       required: [fingerprint, consumer, eventType, aggregateType, status, errorCode, error, total, retryable, exhausted, postponed, firstSeenAt, lastSeenAt]
@@ -2079,7 +2105,10 @@ components:
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastSeenAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}
-        sampleId: {type: string, description: id of an event of the group}
+        sampleId: {type: string, description: id of an event of the group's most frequent variant}
+        sampleError: {type: string, description: 'the first 500 characters of that event''s error; absent if the token may not read it'}
+        variantCount: {type: integer, description: 'more than 1: the group mixes errors with different status codes'}
+        variants: {type: array, description: 'the ten most frequent, in that order; held events have none', items: {$ref: '#/components/schemas/FailureVariant'}}
         source: {type: string, description: 'id of the outbox that its events belong to; absent of held events, which may be of several'}
         consoleUrl: {type: string, description: 'of another outbox: its console, which opens the events; absent where no admin server of it runs with a console URL'}
     Command:
@@ -2287,6 +2316,8 @@ components:
         consumer: {type: string, minLength: 1, maxLength: 64}
         eventType: {type: string, minLength: 1, maxLength: 128}
         fingerprint: {x-go-type: Values, type: [string, array], description: 'of a failure group; one or several', pattern: '^[0-9a-f]{16}$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}
+        variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
+        errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
     DeadLetterReplayBatch:
       type: object
       additionalProperties: false
@@ -2407,6 +2438,8 @@ components:
         done: {type: integer}
         replayed: {type: integer, description: 'to how many it was done, whatever the job does'}
         failedAgain: {type: integer, description: 'of those replayed: how many have failed since, and nobody has decided about them yet'}
+        pending: {type: integer, description: 'of those replayed: how many have no outcome yet'}
+        selection: {type: string, description: 'the job''s filter in words; absent for a list of ids'}
         refusedCount: {type: integer}
         refused: {type: array, description: the first 1000, items: {$ref: '#/components/schemas/Refusal'}}
         perSecond: {type: integer}
@@ -2488,6 +2521,8 @@ components:
         fingerprint: {type: string, description: of the failure group}
         errorCode: {type: string}
         error: {type: string, description: 'of a failure group its pattern, where an asterisk stands for numbers, ids and quoted values; else the latest one'}
+        sampleError: {type: string, description: 'of a failure group: one of its real errors'}
+        variantCount: {type: integer, description: of a failure group}
         sampleId: {type: string, description: 'id of one of the events or commands'}
         sagaId: {type: string, description: the saga that waits longest}
         subscription: {type: string, description: 'the one that fails or waits; of events, the one that handles them'}
@@ -2811,6 +2846,8 @@ components:
         action: {type: string, description: the operation's id}
         permission: {type: string}
         target: {type: string}
+        targetName: {type: string, description: 'the target in words, such as an event''s type and aggregate; absent if unknown, or if the token may not view the target'}
+        dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or that an earlier release recorded'}
         eventId: {type: string, description: 'of the event that was replayed or sent again, where target is another thing'}
         outbox: {type: string, description: database and schema of the admin server or command that acted}
         outcome: {type: string, enum: [ok, refused, failed]}

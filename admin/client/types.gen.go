@@ -686,6 +686,9 @@ type AuditEntry struct {
 	// Count requests that the entry stands for, the latest of which it shows: refused ones of an unknown caller, from one address, or without a remote from several; absent: one
 	Count int `json:"count,omitempty,omitzero"`
 
+	// DryRun the request was a preview: one that was refused, or that an earlier release recorded
+	DryRun bool `json:"dryRun,omitempty,omitzero"`
+
 	// EventId of the event that was replayed or sent again, where target is another thing
 	EventId string `json:"eventId,omitempty,omitzero"`
 
@@ -699,10 +702,13 @@ type AuditEntry struct {
 	Seq        int64             `json:"seq"`
 
 	// Status of the HTTP answer
-	Status  int    `json:"status,omitempty,omitzero"`
-	Target  string `json:"target,omitempty,omitzero"`
-	TokenId string `json:"tokenId,omitempty,omitzero"`
-	TraceId string `json:"traceId,omitempty,omitzero"`
+	Status int    `json:"status,omitempty,omitzero"`
+	Target string `json:"target,omitempty,omitzero"`
+
+	// TargetName the target in words, such as an event's type and aggregate; absent if unknown, or if the token may not view the target
+	TargetName string `json:"targetName,omitempty,omitzero"`
+	TokenId    string `json:"tokenId,omitempty,omitzero"`
+	TraceId    string `json:"traceId,omitempty,omitzero"`
 }
 
 // AuditEntryOutcome defines model for AuditEntry.Outcome.
@@ -770,6 +776,9 @@ type Cause struct {
 	// SagaId the saga that waits longest
 	SagaId string `json:"sagaId,omitempty,omitzero"`
 
+	// SampleError of a failure group: one of its real errors
+	SampleError string `json:"sampleError,omitempty,omitzero"`
+
 	// SampleId id of one of the events or commands
 	SampleId string    `json:"sampleId,omitempty,omitzero"`
 	Since    time.Time `json:"since,omitempty,omitzero"`
@@ -782,6 +791,9 @@ type Cause struct {
 
 	// Text in a sentence
 	Text string `json:"text"`
+
+	// VariantCount of a failure group
+	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
 // CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
@@ -1022,12 +1034,18 @@ type DeadLetterBatch struct {
 
 // DeadLetterFilter defines model for DeadLetterFilter.
 type DeadLetterFilter struct {
-	Consumer  string `json:"consumer,omitempty,omitzero"`
+	Consumer string `json:"consumer,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; needs the permission to view these records
+	ErrorText string `json:"errorText,omitempty,omitzero"`
 	EventType string `json:"eventType,omitempty,omitzero"`
 
 	// Fingerprint of a failure group; one or several
 	Fingerprint  Values `json:"fingerprint,omitempty,omitzero"`
 	Subscription string `json:"subscription,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; one or several
+	Variant Values `json:"variant,omitempty,omitzero"`
 }
 
 // DeadLetterPage defines model for DeadLetterPage.
@@ -1083,7 +1101,7 @@ type Event struct {
 type EventBatch struct {
 	DryRun bool `json:"dryRun,omitempty,omitzero"`
 
-	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, exhausted or failedFrom only events match that are failed or skipped now.
+	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
 
@@ -1155,7 +1173,7 @@ type EventFailBatch struct {
 	ErrorCode    string `json:"errorCode,omitempty,omitzero"`
 	ErrorMessage string `json:"errorMessage,omitempty,omitzero"`
 
-	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, exhausted or failedFrom only events match that are failed or skipped now.
+	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
 
@@ -1167,7 +1185,7 @@ type EventFailBatch struct {
 	Reason  string `json:"reason,omitempty,omitzero"`
 }
 
-// EventFilter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, exhausted or failedFrom only events match that are failed or skipped now.
+// EventFilter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
 type EventFilter struct {
 	AggregateId string `json:"aggregateId,omitempty,omitzero"`
 
@@ -1181,6 +1199,9 @@ type EventFilter struct {
 
 	// ErrorCode of the last failure; one or several
 	ErrorCode Values `json:"errorCode,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; needs the permission to view these records
+	ErrorText string `json:"errorText,omitempty,omitzero"`
 
 	// EventType one or several
 	EventType Values `json:"eventType,omitempty,omitzero"`
@@ -1198,6 +1219,9 @@ type EventFilter struct {
 	// Status one or several; to be replayed: failed or skipped (default: failed); else failed, pending or dispatching (default: failed)
 	Status  Values `json:"status,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; one or several
+	Variant Values `json:"variant,omitempty,omitzero"`
 }
 
 // EventGroup defines model for EventGroup.
@@ -1257,7 +1281,7 @@ type EventPage struct {
 type EventReplayBatch struct {
 	DryRun bool `json:"dryRun,omitempty,omitzero"`
 
-	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, exhausted or failedFrom only events match that are failed or skipped now.
+	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
 
@@ -1321,7 +1345,10 @@ type FailureGroup struct {
 	// Retryable of total: they go on by themselves
 	Retryable int `json:"retryable"`
 
-	// SampleId id of an event of the group
+	// SampleError the first 500 characters of that event's error; absent if the token may not read it
+	SampleError string `json:"sampleError,omitempty,omitzero"`
+
+	// SampleId id of an event of the group's most frequent variant
 	SampleId string `json:"sampleId,omitempty,omitzero"`
 
 	// Source id of the outbox that its events belong to; absent of held events, which may be of several
@@ -1333,6 +1360,12 @@ type FailureGroup struct {
 	// Subscription a tap, or the owner of another outbox's events; without it, these are events of this outbox
 	Subscription string `json:"subscription,omitempty,omitzero"`
 	Total        int    `json:"total"`
+
+	// VariantCount more than 1: the group mixes errors with different status codes
+	VariantCount int `json:"variantCount,omitempty,omitzero"`
+
+	// Variants the ten most frequent, in that order; held events have none
+	Variants []FailureVariant `json:"variants,omitempty,omitzero"`
 }
 
 // FailureGroupStatus held: they wait for a disabled webhook endpoint
@@ -1365,6 +1398,20 @@ type FailureRecord struct {
 	UpdatedAt    time.Time `json:"updatedAt,omitempty,omitzero"`
 }
 
+// FailureVariant The events of a failure group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
+type FailureVariant struct {
+	Exhausted int `json:"exhausted"`
+
+	// Key the codes, such as 503, 23505 or 451/4.7.1, or none; the value of the filter variant
+	Key       string `json:"key"`
+	Retryable int    `json:"retryable"`
+
+	// SampleError the first 500 characters of that event's error; absent if the token may not read it
+	SampleError string `json:"sampleError,omitempty,omitzero"`
+	SampleId    string `json:"sampleId"`
+	Total       int    `json:"total"`
+}
+
 // Freshness How old the failure ledger's view is that answered
 type Freshness struct {
 	AsOf time.Time `json:"asOf"`
@@ -1386,7 +1433,10 @@ type Job struct {
 	Kind        JobKind   `json:"kind"`
 
 	// Outbox database and schema whose admin servers run the job; absent if any admin server may
-	Outbox    string `json:"outbox,omitempty,omitzero"`
+	Outbox string `json:"outbox,omitempty,omitzero"`
+
+	// Pending of those replayed: how many have no outcome yet
+	Pending   int    `json:"pending,omitempty,omitzero"`
 	PerSecond int    `json:"perSecond,omitempty,omitzero"`
 	Reason    string `json:"reason,omitempty,omitzero"`
 
@@ -1399,6 +1449,9 @@ type Job struct {
 
 	// Result of a finished job. complete: no record was refused; partial: some were; refused: all were, and nothing has changed
 	Result JobResult `json:"result,omitempty,omitzero"`
+
+	// Selection the job's filter in words; absent for a list of ids
+	Selection string `json:"selection,omitempty,omitzero"`
 
 	// State succeeded only means that the job ran to its end: see result
 	State     JobState  `json:"state"`
@@ -2161,6 +2214,12 @@ type AggregateType = string
 // AggregateTypes defines model for AggregateTypes.
 type AggregateTypes = []string
 
+// AuditFrom defines model for AuditFrom.
+type AuditFrom = time.Time
+
+// AuditTo defines model for AuditTo.
+type AuditTo = time.Time
+
 // CommandType defines model for CommandType.
 type CommandType = string
 
@@ -2202,6 +2261,9 @@ type DeliveryType = string
 
 // ErrorCodes defines model for ErrorCodes.
 type ErrorCodes = []string
+
+// ErrorText defines model for ErrorText.
+type ErrorText = string
 
 // EventType defines model for EventType.
 type EventType = string
@@ -2278,6 +2340,9 @@ type TraceId = string
 // TraceKey defines model for TraceKey.
 type TraceKey = string
 
+// Variants defines model for Variants.
+type Variants = []string
+
 // ListAuditParams defines parameters for ListAudit.
 type ListAuditParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -2291,6 +2356,12 @@ type ListAuditParams struct {
 	// Target id of what was acted on
 	Target  Target                 `form:"target,omitempty" json:"target,omitempty,omitzero"`
 	Outcome ListAuditParamsOutcome `form:"outcome,omitempty" json:"outcome,omitempty,omitzero"`
+
+	// From inclusive
+	From AuditFrom `form:"from,omitempty" json:"from,omitempty,omitzero"`
+
+	// To exclusive
+	To AuditTo `form:"to,omitempty" json:"to,omitempty,omitzero"`
 }
 
 // ListAuditParamsOutcome defines parameters for ListAudit.
@@ -2408,6 +2479,15 @@ type ListDeadLettersParams struct {
 	Subscription SubscriptionName `form:"subscription,omitempty" json:"subscription,omitempty,omitzero"`
 	Consumer     Consumer         `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
 	EventType    EventType        `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+
+	// Fingerprint of a failure group; may be repeated
+	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; may be repeated
+	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
 }
 
 // DiscardDeadLettersParams defines parameters for DiscardDeadLetters.
@@ -2467,6 +2547,12 @@ type ListEventsParams struct {
 
 	// Fingerprint of a failure group; may be repeated
 	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; may be repeated
+	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
 
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
@@ -2559,6 +2645,9 @@ type ListFailureGroupsParams struct {
 	Consumer      Consumer      `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
 	EventType     EventType     `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 	AggregateType AggregateType `form:"aggregateType,omitempty" json:"aggregateType,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
 }
 
 // ListJobsParams defines parameters for ListJobs.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -21,20 +22,25 @@ func newAudit(s *settings) *cobra.Command {
 func newAuditList(s *settings, use string) *cobra.Command {
 	var p paging
 	var actor, target, outcome string
+	var since, until operate.Moment
 	outcomes := []string{"ok", "refused", "failed"}
 	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, the newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.AuditEntry]{
 			many: "audit records",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListAudit(ctx, client.ListAuditParams{Limit: p.limit, Cursor: p.cursor, Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome)})
+				return c.ListAudit(ctx, client.ListAuditParams{Limit: p.limit, Cursor: p.cursor, Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome),
+					From: since.Time, To: until.Time})
 			},
-			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON"},
+			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON", "TARGET NAME"},
 			row: func(e client.AuditEntry) []any {
 				if e.Count > 1 { // refusals of an unauthenticated caller; their reasons are not kept
 					e.Reason = operate.Number(e.Count) + " requests"
 				}
-				return []any{e.At, e.Actor, e.Action, e.Target, e.Outcome, e.Code, e.Remote, e.Reason}
+				if e.DryRun {
+					e.Code = cmp.Or(e.Code, "preview")
+				}
+				return []any{e.At, e.Actor, e.Action, e.Target, e.Outcome, e.Code, e.Remote, e.Reason, e.TargetName}
 			},
 		}.run(c, p)
 	})
@@ -42,7 +48,9 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	cmd.Flags().StringVar(&actor, "actor", "", "only actions by the token with this name")
 	cmd.Flags().StringVar(&target, "target", "", "only actions on this id")
 	cmd.Flags().StringVar(&outcome, "outcome", "", "with this outcome: "+oneOf(outcomes))
-	argument(cmd, "actor", "target", "outcome")
+	cmd.Flags().Var(&since, "since", "at or after this time (from): 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	cmd.Flags().Var(&until, "until", "before this time (to), in the same form")
+	argument(cmd, "actor", "target", "outcome", "since", "until")
 	complete(cmd, "outcome", outcomes...)
 	return cmd
 }

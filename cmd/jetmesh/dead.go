@@ -12,7 +12,10 @@ import (
 )
 
 // deadFilter are the flags that choose dead letters.
-type deadFilter struct{ subscription, consumer, kind string }
+type deadFilter struct {
+	errorFilter
+	subscription, consumer, kind string
+}
 
 func (f *deadFilter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
@@ -20,9 +23,12 @@ func (f *deadFilter) register(cmd *cobra.Command) {
 	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
 	flags.StringVar(&f.kind, "type", "", "only this event type (eventType)")
 	argument(cmd, "subscription", "consumer", "type")
+	f.errorFilter.register(cmd)
 }
 
-func (f *deadFilter) given() bool { return cmp.Or(f.subscription, f.consumer, f.kind) != "" }
+func (f *deadFilter) given() bool {
+	return cmp.Or(f.subscription, f.consumer, f.kind) != "" || f.errorFilter.given()
+}
 
 // seqOf is a number that [kind.ids] has checked.
 func seqOf(id string) int64 {
@@ -52,7 +58,8 @@ func newDeadList(s *settings) *cobra.Command {
 		return listing[client.DeadLetter]{
 			many: "dead letters",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListDeadLetters(ctx, client.ListDeadLettersParams{Limit: p.limit, Cursor: p.cursor, Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind})
+				return c.ListDeadLetters(ctx, client.ListDeadLettersParams{Limit: p.limit, Cursor: p.cursor, Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
+					Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)})
 			},
 			header: []string{"SEQ", "SUBSCRIPTION", "DIED", "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT"},
 			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", "DIED"},
@@ -67,7 +74,7 @@ func newDeadList(s *settings) *cobra.Command {
 }
 
 func newDeadReplay(s *settings) *cobra.Command {
-	var f deadGroupFilter
+	var f deadFilter
 	replayOne := action{name: "replay", flags: actFlags{hasReset: true},
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.ReplayDeadLetter(ctx, seqOf(id), client.ReplayAction{Reason: a.reason, ResetRetries: a.resetRetries}, client.ReplayDeadLetterParams{IdempotencyKey: a.keyOf(id)})
@@ -84,7 +91,7 @@ func newDeadReplay(s *settings) *cobra.Command {
 }
 
 func newDeadDiscard(s *settings) *cobra.Command {
-	var f deadGroupFilter
+	var f deadFilter
 	one := action{name: "discard", short: "Remove dead letters; the events' rows and failure records stay",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.DiscardDeadLetter(ctx, seqOf(id), client.Action{Reason: a.reason}, client.DiscardDeadLetterParams{IdempotencyKey: a.keyOf(id)})
@@ -104,24 +111,10 @@ func seqsOf(ids []string) (seqs []int64) {
 	return seqs
 }
 
-// deadGroupFilter are the flags that choose dead letters for a batch.
-type deadGroupFilter struct {
-	deadFilter
-	groups []string
-}
-
-func (f *deadGroupFilter) register(cmd *cobra.Command) {
-	f.deadFilter.register(cmd)
-	cmd.Flags().StringArrayVar(&f.groups, "group", nil, "only this failure group, as events summary --errors shows it; may be repeated")
-	argument(cmd, "group")
-}
-
-func (f *deadGroupFilter) given() bool { return f.deadFilter.given() || len(f.groups) > 0 }
-
 // body is the filter of a request about many, nil where it names them.
-func (f *deadGroupFilter) body(r *bulkRequest) *client.DeadLetterFilter {
+func (f *deadFilter) body(r *bulkRequest) *client.DeadLetterFilter {
 	if !r.byFilter() {
 		return nil
 	}
-	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind, Fingerprint: f.groups}
+	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
 }

@@ -64,9 +64,11 @@ func newEventsSummary(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "summary", Short: "Count failed and skipped events by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
 	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
 	argument(cmd, "errors")
+	var text searchText
+	text.register(cmd)
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
-		if *errors {
-			return c.showFailureGroups(&f)
+		if *errors || text != "" {
+			return c.showFailureGroups(&f, text)
 		}
 		var freshness client.Freshness
 		err := one(c, func(ctx context.Context) (client.EventSummary, error) {

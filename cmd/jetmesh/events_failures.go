@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,10 +14,11 @@ import (
 // eventFilter are the flags that choose events.
 type eventFilter struct {
 	recordFilter
-	cmd           *cobra.Command
-	codes, groups []string
-	exhausted     bool
-	failedSince   operate.Moment
+	cmd *cobra.Command
+	errorFilter
+	codes       []string
+	exhausted   bool
+	failedSince operate.Moment
 }
 
 func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
@@ -28,15 +30,15 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 		code = "last-error-code"
 	}
 	flags.StringArrayVar(&f.codes, code, nil, "failures with this code; may be repeated")
-	flags.StringArrayVar(&f.groups, "group", nil, "failures of this group, as events summary --errors shows it; may be repeated")
+	f.errorFilter.register(cmd)
 	flags.BoolVar(&f.exhausted, "exhausted", false, "failures that wait for an operator; =false: those with another attempt planned")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
-	argument(cmd, code, "group", "exhausted", "failed-since")
+	argument(cmd, code, "exhausted", "failed-since")
 }
 
 // given tells whether anything is chosen.
 func (f *eventFilter) given() bool {
-	return f.recordFilter.given() || len(f.codes)+len(f.groups) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
+	return f.recordFilter.given() || f.errorFilter.given() || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
 }
 
 func (f *eventFilter) isExhausted() *bool {
@@ -53,14 +55,14 @@ func (f *eventFilter) body(r *bulkRequest) *client.EventFilter {
 	}
 	return &client.EventFilter{Status: several[string](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
-		ErrorCode: f.codes, Fingerprint: f.groups, Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
+		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // query is the same for a list.
 func (f *eventFilter) query() client.ListEventsParams {
 	return client.ListEventsParams{Status: several[client.EventStatus](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
-		ErrorCode: f.codes, Fingerprint: f.groups, Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
+		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // listOf is a list of a value, empty if the value is.
@@ -83,18 +85,26 @@ func several[T ~string](flag string) (values []T) {
 }
 
 // showFailureGroups prints failures grouped by cause.
-func (c *adminCall) showFailureGroups(f *recordFilter) error {
+func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 	var list client.FailureGroupList
 	err := one(c, func(ctx context.Context) (client.FailureGroupList, error) {
-		return c.ListFailureGroups(ctx, client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType})
+		return c.ListFailureGroups(ctx, client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)})
 	}, func(t *operate.Table, a operate.Answer[client.FailureGroupList]) {
 		list = a.Value
-		t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "ERROR", "RETRYABLE", "EXHAUSTED", "POSTPONED", "SINCE", "LAST", "NEXT RETRY", "GROUP", "SUBSCRIPTION")
+		if operate.Width(c.out) > 0 {
+			showVariants(t, list.Groups)
+			return
+		}
+		t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "ERROR", "RETRYABLE", "EXHAUSTED", "POSTPONED", "SINCE", "LAST", "NEXT RETRY", "GROUP", "SUBSCRIPTION", "VARIANTS", "SAMPLE ERROR")
 		for _, g := range list.Groups {
-			t.Row(g.Consumer, g.EventType, g.Status, g.Total, failure(g.ErrorCode, g.Error), g.Retryable, g.Exhausted, g.Postponed, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt, g.Fingerprint, g.Subscription)
+			t.Row(g.Consumer, g.EventType, g.Status, g.Total, failure(g.ErrorCode, g.Error), g.Retryable, g.Exhausted, g.Postponed, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt, g.Fingerprint, g.Subscription,
+				variantCounts(&g), operate.Clip(g.SampleError, 200))
 		}
 	})
 	c.noteFreshness(err, list.Freshness)
+	if err == nil && !c.json && slices.ContainsFunc(list.Groups, func(g client.FailureGroup) bool { return g.VariantCount > 1 }) {
+		c.note("Some groups mix errors with different codes. --group with --variant selects one of them.")
+	}
 	if err == nil && list.More {
 		c.note("There are more groups: choose by --consumer or --type.")
 	}

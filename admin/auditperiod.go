@@ -1,0 +1,53 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/read"
+	"jetmesh/mesh"
+)
+
+// An entry's time differs from the time at which the stream stored it: clocks differ, and logins during an outage are stored after it.
+const (
+	auditStoredEarly = time.Hour
+	auditStoredLate  = 24 * time.Hour
+)
+
+// narrow returns the sequences, from first up to before, that may hold entries of the filter's period.
+func (a *Audit) narrow(ctx context.Context, f AuditFilter, state jetstream.StreamState, end uint64) (first, before uint64, err error) {
+	if !f.To.IsZero() && !f.From.Before(f.To) {
+		return 0, 0, &mesh.FieldError{Field: "from", Reason: "must be earlier than to"}
+	}
+	first, before = state.FirstSeq, end
+	if at := f.To.Add(auditStoredLate); !f.To.IsZero() && at.Before(state.LastTime) {
+		if _, before, err = a.bisect(ctx, at, first, before); err != nil {
+			return 0, 0, err
+		}
+	}
+	if at := f.From.Add(-auditStoredEarly); at.After(state.FirstTime) {
+		first, _, err = a.bisect(ctx, at, first, before)
+	}
+	return first, before, err
+}
+
+// bisect narrows a range of sequences to a small one around the first entry that was stored at or after a time.
+func (a *Audit) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
+	entries := read.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
+	for low+auditWindow < high {
+		middle := low + (high-low)/2
+		var stored time.Time // stays zero if the entry has just expired
+		if err := entries.Log(ctx, middle, middle+1, func(msg *read.Message) { stored = msg.Time }); err != nil {
+			return 0, 0, fmt.Errorf("admin: read the audit log: %w", err)
+		}
+		if stored.Before(at) {
+			low = middle + 1
+		} else {
+			high = middle
+		}
+	}
+	return low, high, nil
+}

@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+)
+
+// A namedRecord has the fields by which people know a record of any kind.
+type namedRecord struct {
+	Name, EventType, CommandType, AggregateType, AggregateID string
+	Kind, Selection                                          string // of a job
+	Total                                                    *int
+	Record, Endpoint                                         json.RawMessage
+}
+
+// targetName describes the record in an action's response. It is stored with the entry, which outlives the record.
+func targetName(response []byte) string {
+	var r namedRecord
+	if json.Unmarshal(response, &r) != nil {
+		return ""
+	}
+	kind := cmp.Or(r.EventType, r.CommandType, r.Name)
+	name := ""
+	switch {
+	case r.Total != nil && r.Kind != "":
+		_, nouns, _ := strings.Cut(r.Kind, "-")
+		name = count(*r.Total, strings.TrimSuffix(strings.ReplaceAll(nouns, "-", " "), "s"))
+		if r.Selection != "" {
+			name += " (" + r.Selection + ")"
+		}
+	case kind != "" && r.AggregateID != "":
+		name = kind + " of " + strings.TrimSpace(r.AggregateType+" "+r.AggregateID)
+	case kind != "":
+		name = kind
+	case r.Record != nil:
+		return targetName(r.Record)
+	case r.Endpoint != nil:
+		return targetName(r.Endpoint)
+	}
+	return clip(name, 256)
+}
+
+// nameTargets adds the names of webhook endpoints where an entry has none, and removes the names that the token may not view.
+func (s *service) nameTargets(ctx context.Context, entries []client.AuditEntry) {
+	endpoints := map[string]string{}
+	if s.lookout != nil {
+		for _, e := range s.lookout.glance().endpoints {
+			endpoints[e.Id] = e.Name
+		}
+	}
+	for i := range entries {
+		e := &entries[i]
+		e.TargetName = cmp.Or(endpoints[e.Target], e.TargetName)
+		if view := e.Permission[:strings.LastIndex(e.Permission, ":")+1] + "view"; !actorOf(ctx).may(view) {
+			e.TargetName = ""
+		}
+	}
+}
+
+var bulkActions = []string{"replayEvents", "skipEvents", "failEvents", "dispatchEvents", "replayCommands", "skipCommands", "failCommands", "succeedCommands",
+	"replayDeadLetters", "discardDeadLetters", "replayToWebhookEndpoint"}
+
+// wasPreview recognizes a preview that an earlier release recorded as an action: a job is answered with 202.
+func wasPreview(e *client.AuditEntry) bool {
+	return e.Status == http.StatusOK && slices.Contains(bulkActions, e.Action)
+}
