@@ -1426,6 +1426,7 @@ paths:
     put:
       operationId: updateWebhookEndpoint
       tags: [webhook-endpoints]
+      description: "Without eventTypes the endpoint gets every type, and without headers it loses its headers. secret, match, transform, batchSize, tls and oauth are kept if left out; other settings return to their defaults. The answer's warnings name what was removed."
       summary: "Put other settings in the place of its own; what is given as it is shown stays what it was, and so does the secret if none is given"
       x-permission: outbox:webhook-endpoint:update
       parameters:
@@ -2731,6 +2732,7 @@ components:
         pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         waiting: {type: integer, description: 'events in its queue'}
+        warnings: {type: array, items: {type: string}, description: 'in the answer to a create, update or rotation: why the endpoint may not work as expected'}
         tenant: {type: string}
         ordered: {type: boolean}
         match: {type: object, additionalProperties: {type: string}}
@@ -2795,6 +2797,7 @@ components:
       properties:
         secret: {type: string, minLength: 8, maxLength: 256, writeOnly: true}
         overlapSeconds: {type: integer, minimum: 1, maximum: 2592000, description: 'for which the old one signs, too (default: 86400)'}
+        expireNow: {type: boolean, description: 'the old secrets stop signing now; not with overlapSeconds'}
         reason: {type: string, maxLength: 1024}
     WebhookRedelivery:
       type: object
@@ -2823,6 +2826,8 @@ components:
         status: {type: integer, description: 'absent: no answer'}
         answer: {type: string, description: 'its beginning, without secrets'}
         endpointId: {type: string}
+        batchId: {type: string, description: 'the Webhook-Id of the request, if that was a batch; the parameter eventId and trace take it'}
+        halvedEventIds: {type: array, items: {type: string}, description: 'the events of a batch that was refused and sent again in halves; eventId is then the batch''s'}
         requestHeaders: {type: object, description: 'all that were sent; configured values are hidden and signatures cut short', additionalProperties: {type: string}}
         location: {type: string, description: 'where a redirect points, without its query'}
         succeeded: {type: boolean}

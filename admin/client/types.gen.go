@@ -1900,6 +1900,9 @@ type WebhookAttempt struct {
 	Answer  string `json:"answer,omitempty,omitzero"`
 	Attempt int    `json:"attempt"`
 
+	// BatchId the Webhook-Id of the request, if that was a batch; the parameter eventId and trace take it
+	BatchId string `json:"batchId,omitempty,omitzero"`
+
 	// ConnectedMs until there was a connection
 	ConnectedMs float32 `json:"connectedMs,omitempty,omitzero"`
 	DurationMs  float32 `json:"durationMs"`
@@ -1911,6 +1914,9 @@ type WebhookAttempt struct {
 
 	// FirstByteMs until the answer began
 	FirstByteMs float32 `json:"firstByteMs,omitempty,omitzero"`
+
+	// HalvedEventIds the events of a batch that was refused and sent again in halves; eventId is then the batch's
+	HalvedEventIds []string `json:"halvedEventIds,omitempty,omitzero"`
 
 	// Location where a redirect points, without its query
 	Location string `json:"location,omitempty,omitzero"`
@@ -2001,6 +2007,9 @@ type WebhookEndpoint struct {
 
 	// Waiting events in its queue
 	Waiting int `json:"waiting,omitempty,omitzero"`
+
+	// Warnings in the answer to a create, update or rotation: why the endpoint may not work as expected
+	Warnings []string `json:"warnings,omitempty,omitzero"`
 }
 
 // WebhookEndpointInput defines model for WebhookEndpointInput.
@@ -2169,6 +2178,9 @@ type WebhookReplay struct {
 
 // WebhookRotation defines model for WebhookRotation.
 type WebhookRotation struct {
+	// ExpireNow the old secrets stop signing now; not with overlapSeconds
+	ExpireNow bool `json:"expireNow,omitempty,omitzero"`
+
 	// OverlapSeconds for which the old one signs, too (default: 86400)
 	OverlapSeconds int    `json:"overlapSeconds,omitempty,omitzero"`
 	Reason         string `json:"reason,omitempty,omitzero"`
