@@ -36,6 +36,7 @@ type rates struct {
 	minutes map[int64]minute
 	lastSeq map[int64]map[string]int64 // by minute and outbox
 	written int64                      // the latest that this server wrote, or found written
+	handled handledMeter
 }
 
 // A minute holds counters as they stood at its end.
@@ -43,6 +44,8 @@ type minute struct {
 	Outbox  string              `json:"outbox"`  // whose events Written counts
 	Written int64               `json:"written"` // the number of the last event
 	Subs    map[string]counters `json:"subs"`
+	// Handled counts the events of this minute. It is nil from a server that has just started, or is of an older release.
+	Handled map[string]int64 `json:"handled"`
 }
 
 // counters of a subscription: messages answered since its durable was made, events that have failed, messages that wait.
@@ -67,6 +70,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 	if _, err := r.s.bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.mark()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
+	m.Handled = r.handled.read(r.s.Mesh, r.s.Failures, at, seen.subscriptions)
 	failing := r.s.Failures.Parked()
 	for i := range seen.subscriptions {
 		if sub := &seen.subscriptions[i]; sub.Durable != nil {
@@ -160,7 +164,9 @@ func (s *service) listRates(ctx context.Context, r in[client.ListRatesParams, no
 			}
 			rate.Failing += int(c[1])
 			rate.Lag += int(c[2])
-			if old, known := before.Subs[name]; known { // a durable that was made again counts anew
+			if now.Handled != nil {
+				rate.Handled += int(now.Handled[name])
+			} else if old, known := before.Subs[name]; known { // a durable that was made again counts anew
 				rate.Handled += int(max(c[0]-old[0], 0))
 			}
 		}

@@ -28,7 +28,7 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	for i, answered := range []uint64{100, 160, 10} { // the durable was made again in the third one
 		seen := sight{at: begin.Add(time.Duration(i) * time.Minute)}
 		seen.subscriptions = []mesh.SubscriptionState{
-			{Name: "mail", Durable: &mesh.Durable{Answered: answered, Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Answered: uint64(i)}}, {Name: "removed"},
+			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Deliveries: answered, Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search", Deliveries: uint64(i)}}, {Name: "removed"},
 		}
 		r.take(t.Context(), &seen)
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))

@@ -37,7 +37,8 @@ type Durable struct {
 	Waiting      int       `json:"waiting"`    // pulls that wait for messages; above 0 while somebody consumes
 	Delivered    uint64    `json:"delivered"`  // stream sequence of the last message delivered
 	AckFloor     uint64    `json:"ackFloor"`   // stream sequence up to which everything is answered for good
-	Answered     uint64    `json:"answered"`   // deliveries that were answered for good since it was made
+	Answered     uint64    `json:"answered"`   // deliveries up to AckFloor
+	Deliveries   uint64    `json:"deliveries"` // since it was made, redeliveries included
 	Created      time.Time `json:"created"`
 	Paused       bool      `json:"paused"` // by an operator, who said until when
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
@@ -88,7 +89,7 @@ func durableOf(info *jetstream.ConsumerInfo) (Durable, bool) {
 	d := Durable{
 		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[metaOrdered] == "true", Filters: filtersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
-		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Created: info.Created,
+		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
 	}
 	if d.Paused = info.Paused; d.Paused && cfg.PauseUntil != nil {
 		d.PausedUntil = *cfg.PauseUntil

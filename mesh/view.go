@@ -29,6 +29,8 @@ type View struct {
 
 	owners  map[string]string // subscriptions by the consumers that they own
 	retries map[string]int    // by kv.RetriesKey
+
+	failures map[string]failureCount // by subscription
 }
 
 // seen is what a view has read of the bucket.
@@ -57,7 +59,7 @@ func newSeen() *seen {
 
 // NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
 func NewView(m *Mesh) *View {
-	return &View{m: m, seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}}
+	return &View{m: m, seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{}}
 }
 
 // viewFresh is how long a view may go without a sign of life from the server and still count as
@@ -114,7 +116,9 @@ func (v *View) follow(ctx context.Context) {
 func (v *View) take(msg *read.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	cmp.Or(v.next, v.seen).take(msg)
+	if old, rec := cmp.Or(v.next, v.seen).take(msg); v.next == nil {
+		v.countFailure(old, rec)
+	}
 }
 
 // readTaps lists the subscriptions that are taps, and those that own consumers.
@@ -139,14 +143,15 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 	return taps, owners, nil
 }
 
-// take applies one message of the bucket.
-func (s *seen) take(msg *read.Message) {
+// take applies one message of the bucket. It returns the record before and after; either may be nil.
+func (s *seen) take(msg *read.Message) (old, rec *viewed) {
 	key := strings.Join(strings.Split(msg.Subject, ".")[2:], ".")
+	old = s.records[key]
 	s.drop(key)
-	rec := &viewed{revision: msg.Seq}
+	rec = &viewed{revision: msg.Seq}
 	if strings.Count(key, ".") != 1 || msg.Deleted() || json.Unmarshal(msg.Data, &rec.Record) != nil {
 		s.others[key] = true
-		return
+		return old, nil
 	}
 	delete(s.others, key)
 	s.tally.Add(rec.counted())
@@ -154,6 +159,7 @@ func (s *seen) take(msg *read.Message) {
 	s.records[key] = rec
 	s.countAgain(&rec.Record, 1)
 	s.names[rec.Subscription] = true
+	return old, rec
 }
 
 // drop forgets the record under a key, if there is one.

@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"time"
+
+	"jetmesh/internal/sibling"
+	"jetmesh/mesh"
+)
+
+// A handledMeter turns the durables' counters into events handled per minute. A durable's ack floor cannot tell that: it stands still
+// behind one event that is being retried. Only the lookout's goroutine uses the meter.
+type handledMeter struct {
+	minute int64
+	peaks  map[string]handledPeak // by subscription
+}
+
+// A handledPeak is a counter's highest value, so that a dip and its recovery count as nothing.
+type handledPeak struct {
+	created time.Time // of the durable
+	value   int64
+}
+
+// read returns what each subscription has handled since the previous minute, or nil if that minute was not read.
+func (h *handledMeter) read(m *mesh.Mesh, failures *mesh.View, minute int64, subscriptions []mesh.SubscriptionState) map[string]int64 {
+	var durables []*mesh.Durable
+	for i := range subscriptions {
+		if d := subscriptions[i].Durable; d != nil {
+			durables = append(durables, d)
+		}
+	}
+	counters := m.Engine(sibling.Only).Handled(failures, durables)
+	handled, peaks := map[string]int64{}, map[string]handledPeak{}
+	for _, d := range durables {
+		peak := handledPeak{d.Created, counters[d.Subscription]}
+		if old, known := h.peaks[d.Subscription]; known && old.created.Equal(d.Created) {
+			peak.value = max(peak.value, old.value)
+			handled[d.Subscription] = peak.value - old.value
+		}
+		peaks[d.Subscription] = peak
+	}
+	if h.minute != minute-1 {
+		handled = nil
+	}
+	h.minute, h.peaks = minute, peaks
+	return handled
+}

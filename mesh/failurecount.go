@@ -1,0 +1,48 @@
+package mesh
+
+import "maps"
+
+// failureCount counts a subscription's failed attempts since a [View] was first current.
+type failureCount struct {
+	attempts  int64
+	exhausted int64 // of attempts, the last ones of their events
+}
+
+// countFailure compares a record with its previous version. Either may be nil. The caller holds v.mu.
+func (v *View) countFailure(old, rec *viewed) {
+	if rec == nil || rec.Marked {
+		return
+	}
+	n := min(rec.RetryCount, 1) // a first record may carry the count of the event's row
+	if old != nil {
+		n = rec.RetryCount - old.RetryCount
+	}
+	if n <= 0 {
+		return
+	}
+	c := v.failures[rec.Subscription]
+	if c.attempts += int64(n); rec.Exhausted {
+		c.exhausted++
+	}
+	v.failures[rec.Subscription] = c
+}
+
+// Handled returns a counter for each durable, by subscription, that rises when an event is handled. Only the difference between two
+// calls with one view is meaningful. The counter can dip while a retry is due but not delivered.
+func (engine) Handled(v *View, durables []*Durable) map[string]int64 {
+	parked := v.Parked()
+	v.mu.Lock()
+	failures := maps.Clone(v.failures)
+	v.mu.Unlock()
+	handled := make(map[string]int64, len(durables))
+	for _, d := range durables {
+		failed := failures[d.Subscription]
+		// Each delivery is running, has failed or was handled. An event that waits for its retry is unacked, but not running.
+		unhandled := failed.attempts - int64(parked[d.Subscription])
+		if d.Ordered { // it retries without another delivery
+			unhandled = failed.exhausted
+		}
+		handled[d.Subscription] = int64(d.Deliveries) - int64(d.AckPending) - unhandled
+	}
+	return handled
+}
