@@ -56,7 +56,7 @@ func Version(row Row, rec *mesh.Record) string {
 
 // A StateError refuses an operation that the event's state does not allow.
 type StateError struct {
-	Op      string // replay, skip, fail or dispatch
+	Op      string // replay, replace, skip, fail or dispatch
 	EventID string
 	Status  string // of the event when it was refused
 	Reason  string // where it is not the status
@@ -92,6 +92,7 @@ var allowedFrom = map[string][]string{
 	OpSkip:     {StatusPending, StatusDispatching, StatusFailed},
 	OpFail:     {StatusPending, StatusDispatching, StatusFailed},
 	OpDispatch: {StatusPending, StatusDispatching, StatusFailed},
+	OpReplace:  {StatusFailed, StatusSkipped},
 	opPark:     {StatusPending},
 }
 
@@ -165,7 +166,10 @@ func (o Operator) ownerToTell(ctx context.Context, op, consumer string) (string,
 // check refuses transitions that the state table does not allow. The record decides where it is ahead of
 // the row; dispatched is absorbing wherever it stands.
 func check(op string, row Row, rec *mesh.Record) error {
-	if op == OpReplay && row.ContentType == mesh.ErasedContentType {
+	if err := checkReplaced(op, row, rec); err != nil {
+		return err
+	}
+	if (op == OpReplay || op == OpReplace) && row.ContentType == mesh.ErasedContentType {
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its payload was erased"}
 	}
 	status := row.Status

@@ -373,13 +373,13 @@ func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[str
 	scan := func(row pgx.CollectableRow) (r Row, err error) {
 		var maxRetries *int
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
-			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt)
+			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf)
 		setMaxRetries(&r.Event, maxRetries)
 		return r, err
 	}
 	rows, err := queryAll(ctx, db, scan, s.sql(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
-			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at
+			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at, coalesce(o.duplicate_of, '')
 		from {{schema}}.outbox o where o.id = any($1::uuid[])`), onlyUUIDs(ids))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))

@@ -37,7 +37,7 @@ type Row struct {
 	StartedAt    *time.Time // of the last attempt
 	Duration     time.Duration
 	StreamSeq    int64  // of its message in the events stream; 0: none known
-	DuplicateOf  string // the event of another outbox that carries the same action
+	DuplicateOf  string // the event of another outbox that carries the same action, or see [Row.ReplacedBy]
 	Unowned      bool   // dispatched to taps alone: no owner has handled it. One that starts while the row exists gets it
 	CreatedAt    time.Time
 	UpdatedAt    time.Time

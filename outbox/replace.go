@@ -1,0 +1,172 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/sibling"
+	"jetmesh/mesh"
+)
+
+// OpReplace is the name of [Operator.Replace] in errors, and the DecisionID of the original's failure record.
+const OpReplace = "replace"
+
+// HeaderReplaces is the header of a replacement that holds the id of its original.
+const HeaderReplaces = "jetmesh-replaces"
+
+// An Edit says how a replacement differs from its original.
+type Edit struct {
+	Payload     []byte
+	ContentType string // default: the original's
+	// IdempotencyKey must be new, because the original keeps its key. Default: the original's key, if it has one, with a suffix.
+	IdempotencyKey string
+}
+
+// Replace skips a failed or skipped event and writes an edited copy, which it returns. The copy keeps the original's consumer,
+// type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps get it too.
+// An event is replaced at most once, and cannot be replayed afterwards.
+//
+// Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the original is
+// skipped without a replacement; repeating the call completes it. As with [Operator.Skip], a handler that is running may finish.
+func (o Operator) Replace(ctx context.Context, id string, edit Edit, a Action) (replacement Row, err error) {
+	if err := checkUUID("id", id); err != nil {
+		return Row{}, err
+	}
+	a.ID = OpReplace
+	for range 10 {
+		if replacement, err = o.tryReplace(ctx, id, edit, a); !errors.Is(err, mesh.ErrConflict) {
+			return replacement, err
+		}
+	}
+	return Row{}, fmt.Errorf("outbox: replace event %s: %w", id, err)
+}
+
+func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action) (Row, error) {
+	r := &deciding{Replayed: &Replayed{ID: id}, op: OpReplace, at: AnyGeneration, single: true}
+	if err := o.lookUp(ctx, []*deciding{r}); err != nil {
+		return Row{}, err
+	}
+	if replacing(r.record) && r.row.ReplacedBy() == "" {
+		a.Match = nil // the interrupted call changed the version
+	}
+	if err := o.admit(ctx, r, a, nil); err != nil {
+		return Row{}, err
+	}
+	original, _, err := o.schema().Get(ctx, o.db(), id)
+	if err != nil {
+		return Row{}, err
+	}
+	state, err := o.schema().State(ctx, o.DB)
+	if err != nil {
+		return Row{}, err
+	}
+	if !state.Copied { // a copy has no source id of its own yet
+		r.row.Source = state.Source
+	}
+	now := o.Mesh.Now()
+	record := cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
+	r.next = nextRecord(OpSkip, *record, r.row.Generation, a, now)
+	return o.commitReplacement(ctx, r, edit.of(&original))
+}
+
+// The column duplicate_of links the original to its replacement, so older programs show the link too.
+const skipReplaced = `
+update {{schema}}.outbox set status = 'skipped', tracked_status = 'skipped', generation = $2, attempt = 0, duplicate_of = $3,
+	retry_count = greatest(retry_count, $4), next_retry_at = null, updated_at = now(), settled_at = now()
+where id = $1 and generation < $2 and status <> 'dispatched' and content_type <> '` + mesh.ErasedContentType + `'`
+
+// replaceTimeout bounds the transaction of a replacement.
+const replaceTimeout = time.Minute
+
+func (o Operator) commitReplacement(ctx context.Context, r *deciding, e mesh.Event) (Row, error) {
+	// Once the skip is stored in NATS, the commit must not depend on the caller's patience.
+	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
+	defer cancel()
+	var written Written
+	err := o.schema().InTx(detached, o.DB, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
+			return err
+		}
+		skipped, err := tx.Exec(ctx, o.schema().sql(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount)
+		if err != nil {
+			return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
+		}
+		if skipped.RowsAffected() == 0 {
+			return mesh.ErrConflict
+		}
+		written, err = o.schema().Write(ctx, tx, e)
+		switch {
+		case written.Existed && written.Row.ID == e.ID:
+			return &StateError{Op: OpReplace, EventID: r.ID, Status: StatusSkipped, Reason: "it was replaced by event " + e.ID}
+		case written.Existed:
+			return &mesh.FieldError{Field: "idempotencyKey", Reason: "belongs to event " + written.Row.ID + ": give a new key, or none"}
+		case err != nil || r.owner == "":
+			return err
+		}
+		return o.Mesh.Engine(sibling.Only).Decide(ctx, r.next, r.revision)
+	})
+	if err != nil {
+		return Row{}, err
+	}
+	return written.Row, nil
+}
+
+// of applies the edit to an event.
+func (edit Edit) of(original *Row) mesh.Event {
+	e := mesh.Event{
+		ID: replacementID(original.ID), Consumer: original.Consumer, Type: original.Type, AggregateType: original.AggregateType, AggregateID: original.AggregateID,
+		IdempotencyKey: edit.IdempotencyKey, Payload: edit.Payload, ContentType: cmp.Or(edit.ContentType, original.ContentType), Headers: map[string]string{},
+		TraceID: original.TraceID, TraceParent: original.TraceParent, TraceState: original.TraceState, MaxRetries: original.MaxRetries, Time: original.Time,
+	}
+	maps.Copy(e.Headers, original.Headers)
+	e.Headers[HeaderReplaces] = original.ID
+	if key := original.IdempotencyKey; key != "" && e.IdempotencyKey == "" {
+		const maxKey = 128
+		suffix := "/edit-" + e.ID[len(e.ID)-12:]
+		e.IdempotencyKey = key[:min(len(key), maxKey-len(suffix))] + suffix
+	}
+	return e
+}
+
+// replacementID derives from the original's id, so the primary key allows one replacement. It is stored: changing it breaks the links.
+func replacementID(original string) string {
+	return uuid.NewSHA1(uuid.NameSpaceURL, []byte("jetmesh:replacement:"+original)).String()
+}
+
+// ReplacedBy returns the id of the event that [Operator.Replace] wrote in place of this one, or "".
+func (r Row) ReplacedBy() string {
+	if r.DuplicateOf != "" && r.DuplicateOf == replacementID(r.ID) {
+		return r.DuplicateOf
+	}
+	return ""
+}
+
+// Replaces returns the id of the event that this one replaces, or "". A header that was merely copied does not count.
+func (r Row) Replaces() string {
+	if original := r.Headers[HeaderReplaces]; original != "" && replacementID(original) == r.ID {
+		return original
+	}
+	return ""
+}
+
+// replacing reports whether the last decision in a record was a replacement, complete or not.
+func replacing(rec *mesh.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
+
+// checkReplaced keeps an original from being delivered beside its replacement.
+func checkReplaced(op string, row Row, rec *mesh.Record) error {
+	switch by := row.ReplacedBy(); {
+	case by != "" && (op == OpReplay || op == OpReplace):
+		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it was replaced by event " + by}
+	case op == OpReplay && replacing(rec):
+		return &StateError{Op: op, EventID: row.ID, Status: StatusSkipped, Reason: "its replacement was begun but not written: edit and replay it again"}
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+var corrected = outbox.Edit{Payload: []byte(`"good"`)}
+
+// exhaustedPayout runs an ordered owner that takes only good payloads, and returns an event that it has rejected.
+func exhaustedPayout(t *testing.T) (*meshtest.Env, outbox.Operator, outbox.Row) {
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	sub := mesh.OnRaw("payouts", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if string(d.Event.Payload) != `"good"` {
+			return mesh.Permanent(errors.New("bad"))
+		}
+		return nil
+	})
+	sub.Ordered = true
+	env.Handle(sub)
+	row := env.Write(mesh.Event{Consumer: "payouts", Type: "send", AggregateType: "payout", AggregateID: "1", IdempotencyKey: "p-1", TraceID: "trace-1",
+		Headers: map[string]string{"tenant": "a"}, Payload: []byte(`"bad"`)})[0].Row
+	env.AwaitStatus(row.ID, outbox.StatusFailed)
+	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return env, outbox.Operator{DB: env.Pool, Mesh: m}, row
+}
+
+func TestAnEventIsReplacedOnce(t *testing.T) {
+	t.Parallel()
+	env, op, original := exhaustedPayout(t)
+	for _, refused := range []outbox.Edit{{Payload: []byte(`{`)}, {Payload: corrected.Payload, IdempotencyKey: "p-1"}} {
+		if _, err := op.Replace(t.Context(), original.ID, refused, outbox.Action{}); !outbox.Refused(err) {
+			t.Fatalf("%+v: %v", refused, err)
+		}
+		if row, _, rec, err := op.Get(t.Context(), original.ID); err != nil || row.Status != outbox.StatusFailed || rec.Status != mesh.RecordFailed {
+			t.Fatalf("a refused edit left the original %s: %v", row.Status, err)
+		}
+	}
+
+	var wg sync.WaitGroup
+	var replaced atomic.Int32
+	for range 4 {
+		wg.Go(func() {
+			if _, err := op.Replace(t.Context(), original.ID, corrected, outbox.Action{By: "ann", Reason: "typo"}); err == nil {
+				replaced.Add(1)
+			} else if !outbox.Refused(err) {
+				t.Error(err)
+			}
+		})
+	}
+	wg.Wait()
+	row, _, rec, err := op.Get(t.Context(), original.ID)
+	if err != nil || replaced.Load() != 1 || row.Status != outbox.StatusSkipped || rec.DecidedBy != "ann" || rec.Reason != "typo" {
+		t.Fatalf("%d replacements, the original is %s with %+v: %v", replaced.Load(), row.Status, rec, err)
+	}
+	env.AwaitStatus(row.ReplacedBy(), outbox.StatusDispatched)
+	copied, _, _, err := op.Get(t.Context(), row.ReplacedBy())
+	if err != nil || copied.Replaces() != original.ID || copied.TraceID != "trace-1" || copied.Headers["tenant"] != "a" || !strings.HasPrefix(copied.IdempotencyKey, "p-1/edit-") {
+		t.Errorf("the replacement is %+v: %v", copied, err)
+	}
+	if r := op.ReplayMany(t.Context(), []outbox.Target{{ID: original.ID, Generation: outbox.AnyGeneration}}, outbox.Action{})[0]; !outbox.Refused(r.Err) {
+		t.Errorf("the original was replayed beside its replacement: %v", r.Err)
+	}
+}
+
+func TestReplaceIsCompletedAfterALostCommit(t *testing.T) {
+	t.Parallel()
+	env, op, original := exhaustedPayout(t)
+	exec := func(sql string) {
+		t.Helper()
+		if _, err := env.Pool.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+	}
+	exec(`create table lose_commit (); insert into lose_commit default values;
+		create function lose() returns trigger language plpgsql as $$ begin if exists (select from public.lose_commit) then raise 'lost'; end if; return null; end $$;
+		create constraint trigger lose after insert on mesh.outbox initially deferred for each row execute function lose()`)
+	if _, err := op.Replace(t.Context(), original.ID, corrected, outbox.Action{}); err == nil {
+		t.Fatal("the commit was not lost")
+	}
+	if _, err := op.Replay(t.Context(), original.ID, outbox.Action{}); !outbox.Refused(err) {
+		t.Fatalf("replay: %v", err)
+	}
+	exec(`delete from lose_commit`)
+	replacement, err := op.Replace(t.Context(), original.ID, corrected, outbox.Action{Match: func(string) error { return errors.New("the version has changed") }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(replacement.ID, outbox.StatusDispatched)
+}
