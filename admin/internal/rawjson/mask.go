@@ -1,0 +1,189 @@
+package rawjson
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const mask = "…"
+
+// Mask replaces the values of the named fields, at any depth and in any case, with "…". All other bytes stay as they are.
+// A payload that is not JSON is returned unchanged.
+func Mask(payload []byte, fields []string) []byte {
+	root := parse(payload)
+	if root == nil {
+		return payload
+	}
+	return root.masked(fields)
+}
+
+func (n *node) masked(fields []string) []byte {
+	var edits []edit
+	var visit func(*node)
+	visit = func(parent *node) {
+		for _, child := range parent.children {
+			if parent.hides(child, fields) {
+				edits = append(edits, edit{child, []byte(`"` + mask + `"`)})
+			} else {
+				visit(child)
+			}
+		}
+	}
+	visit(n)
+	return n.with(edits)
+}
+
+// Unmask puts the original's values back where an edited payload still has masks. It refuses a mask whose value is not certain:
+// one that was moved, or one in an array that changed in length or in more than one item.
+func Unmask(edited, original []byte, fields []string) ([]byte, error) {
+	root := parse(edited)
+	if root == nil || len(fields) == 0 {
+		return edited, nil
+	}
+	u := unmasker{fields: fields}
+	if err := u.visit(root, parse(original), nil); err != nil {
+		return nil, err
+	}
+	return root.with(u.edits), nil
+}
+
+type unmasker struct {
+	fields []string
+	edits  []edit
+}
+
+// visit looks for masks in a value. before is the same value in the original, or nil.
+func (u *unmasker) visit(n, before *node, path []string) error {
+	if !n.hasMask {
+		return nil
+	}
+	if before != nil && (before.kind != n.kind || n.kind == '[' && !u.aligned(n, before)) {
+		before = nil
+	}
+	for i, child := range n.children {
+		if !child.hasMask {
+			continue
+		}
+		var was *node
+		at := append(path, child.key)
+		switch {
+		case n.kind == '[':
+			if at[len(at)-1] = strconv.Itoa(i); before != nil {
+				was = before.children[i]
+			}
+		case before != nil:
+			was = before.counterpart(n, i)
+		}
+		switch {
+		case child.kind != 0 || !n.hides(child, u.fields):
+			if err := u.visit(child, was, at); err != nil {
+				return err
+			}
+		case was == nil:
+			return fmt.Errorf("has a hidden value at %.200s that cannot be matched to the original: enter the value, or remove the field", strings.Join(at, "."))
+		default:
+			u.edits = append(u.edits, edit{child, was.text()})
+		}
+	}
+	return nil
+}
+
+// aligned reports whether the items of an array are certainly in their original places.
+func (u *unmasker) aligned(n, before *node) bool {
+	if len(n.children) != len(before.children) {
+		return false
+	}
+	changed := 0
+	for i := 0; i < len(n.children) && len(n.children) > 1; i++ {
+		if !bytes.Equal(compact(n.children[i].masked(u.fields)), compact(before.children[i].masked(u.fields))) {
+			changed++
+		}
+	}
+	return changed <= 1
+}
+
+func compact(text []byte) []byte {
+	var b bytes.Buffer
+	_ = json.Compact(&b, text) // the text was parsed before
+	return b.Bytes()
+}
+
+// A node is a JSON value and its place in a payload.
+type node struct {
+	payload    []byte
+	start, end int
+	kind       json.Delim // '{' or '['; 0 for other values
+	key        string     // in its parent, if that is an object
+	hasMask    bool       // it is a mask, or contains one
+	children   []*node
+}
+
+// parse returns nil for invalid JSON. The root includes the surrounding white space.
+func parse(payload []byte) *node {
+	if !json.Valid(payload) { // which also bounds the depth
+		return nil
+	}
+	decoder := json.NewDecoder(bytes.NewReader(payload))
+	decoder.UseNumber()
+	root := parseValue(decoder, payload)
+	root.start, root.end = 0, len(payload)
+	return root
+}
+
+func parseValue(d *json.Decoder, payload []byte) *node {
+	n := &node{payload: payload, start: len(payload) - len(bytes.TrimLeft(payload[d.InputOffset():], " \t\r\n:,"))}
+	token, _ := d.Token()
+	n.hasMask = token == mask
+	if n.kind, _ = token.(json.Delim); n.kind != 0 {
+		for d.More() {
+			var key json.Token
+			if n.kind == '{' {
+				key, _ = d.Token()
+			}
+			child := parseValue(d, payload)
+			child.key, _ = key.(string)
+			n.children, n.hasMask = append(n.children, child), n.hasMask || child.hasMask
+		}
+		_, _ = d.Token()
+	}
+	n.end = int(d.InputOffset())
+	return n
+}
+
+func (n *node) text() []byte { return n.payload[n.start:n.end] }
+
+func (n *node) hides(child *node, fields []string) bool {
+	return n.kind == '{' && slices.ContainsFunc(fields, func(f string) bool { return strings.EqualFold(f, child.key) })
+}
+
+// counterpart finds the field of n that corresponds to field i of an edited object. A repeated key must be repeated equally often.
+func (n *node) counterpart(edited *node, i int) *node {
+	named := func(object *node) []*node {
+		return slices.DeleteFunc(slices.Clone(object.children), func(c *node) bool { return c.key != edited.children[i].key })
+	}
+	before, now := named(n), named(edited)
+	if len(before) != len(now) {
+		return nil
+	}
+	return before[slices.Index(now, edited.children[i])]
+}
+
+// An edit replaces the text of a node.
+type edit struct {
+	of   *node
+	text []byte
+}
+
+// with returns the node's text after edits, which are in the order of the text.
+func (n *node) with(edits []edit) []byte {
+	text, at := make([]byte, 0, n.end-n.start), n.start
+	for _, e := range edits {
+		text = append(append(text, n.payload[at:e.of.start]...), e.text...)
+		at = e.of.end
+	}
+	return append(text, n.payload[at:n.end]...)
+}
