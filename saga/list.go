@@ -33,6 +33,7 @@ type Saga struct {
 	SettledAt time.Time // zero: not yet
 	DueAt     time.Time // from when on a relay may take it, zero where none is to: the end of its owner's lease, or its next pass
 	Steps     int
+	UndoError string // of a dead saga: the last error of the step that could not be undone
 }
 
 // Version changes whenever another process takes the saga, or an operator decides about it.
@@ -82,11 +83,13 @@ type Page struct {
 type Summary struct{ Running, Aborting, Dead int64 }
 
 const columns = `h.id::text, h.name, h.outcome, h.trace_id, coalesce(h.cause, ''), h.attempts, h.epoch, h.owner, h.created_at, h.updated_at, h.settled_at,
-	case when h.outcome in ('running', 'aborting') then h.due_at end, (select count(*) from {{schema}}.saga_step s where s.saga_id = h.id)`
+	case when h.outcome in ('running', 'aborting') then h.due_at end, (select count(*) from {{schema}}.saga_step s where s.saga_id = h.id),
+	coalesce(case when h.outcome = 'dead' then
+		(select s.error from {{schema}}.saga_step s where s.saga_id = h.id and s.state = 'DEAD' order by s.seq desc limit 1) end, '')`
 
 func scan(row pgx.CollectableRow) (s Saga, err error) {
 	var settled, due *time.Time
-	err = row.Scan(&s.ID, &s.Name, &s.Outcome, &s.TraceID, &s.Cause, &s.Attempts, &s.Epoch, &s.Owner, &s.CreatedAt, &s.UpdatedAt, &settled, &due, &s.Steps)
+	err = row.Scan(&s.ID, &s.Name, &s.Outcome, &s.TraceID, &s.Cause, &s.Attempts, &s.Epoch, &s.Owner, &s.CreatedAt, &s.UpdatedAt, &settled, &due, &s.Steps, &s.UndoError)
 	if settled != nil {
 		s.SettledAt = *settled
 	}
