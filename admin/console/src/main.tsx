@@ -5,12 +5,16 @@ import './style/more.css';
 
 import { render } from 'preact';
 
+import { keepPayloads } from './api/payload';
 import { App } from './app';
 import { listenToKeys } from './keys';
+import { revealOverrides } from './parts/unseen';
 import { followLinks } from './router';
 import { startTheme } from './theme';
 
 startTheme();
+keepPayloads();
+revealOverrides();
 followLinks();
 listenToKeys();
 render(<App />, document.body);

@@ -1,5 +1,7 @@
 import { signal } from '@preact/signals';
 
+import { followHistory, navigate } from './history';
+
 /** Where the console begins: a proxy may serve it below a path of its own. */
 export const root = new URL('.', import.meta.url).pathname;
 
@@ -45,8 +47,7 @@ function put(query: URLSearchParams, name: string, value: Query[string]): void {
 }
 
 export function go(to: string, how: 'push' | 'replace' = 'push'): void {
-  if (how === 'push') history.pushState(null, '', to);
-  else history.replaceState(null, '', to);
+  navigate(to, how);
   place.value = read();
 }
 
@@ -61,7 +62,7 @@ export function refine(changes: Query, how: 'push' | 'replace' = 'push'): void {
 
 /** Follows links inside the console without loading it again. */
 export function followLinks(): void {
-  addEventListener('popstate', () => {
+  followHistory(() => {
     place.value = read();
   });
   document.addEventListener('click', (e) => {

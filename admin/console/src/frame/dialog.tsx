@@ -3,16 +3,19 @@ import type { ComponentChildren, JSX, VNode } from 'preact';
 import { useEffect, useId, useRef } from 'preact/hooks';
 
 import { hold } from '../api/live';
+import { noteDialog } from '../history';
 
 const open = signal<VNode | undefined>(undefined);
 
 /** One dialog at a time; the page behind it stands still. */
 export function show(dialog: VNode): void {
   open.value = dialog;
+  noteDialog(close);
 }
 
 export function close(): void {
   open.value = undefined;
+  noteDialog(undefined);
 }
 
 /** Closes the dialog that is open now, whenever it is called: by then another one may have taken its place. */

@@ -12,6 +12,7 @@ import { logOut, me } from '../session';
 import { changeTheme } from '../theme';
 import { clock, now, span, zone } from '../time';
 import { list, number } from '../words';
+import { allowed } from './allowed';
 import { Dialogs, show } from './dialog';
 import { Keys } from './keys';
 import { Palette } from './palette';
@@ -53,7 +54,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
   const [more, setMore] = useState(false);
   useKeys({
     '/': find, '?': keys, t: changeTheme, Y: share,
-    ...Object.fromEntries(pages.map((p) => [`g ${p.key}`, () => go(link(p.path))])),
+    ...Object.fromEntries(allowed(pages).map((p) => [`g ${p.key}`, () => go(link(p.path))])),
   });
   return (
     <>
@@ -63,7 +64,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
           <a class="brand" href={link()}><Icon name="mesh" />jetmesh<span>{me.value?.mesh}</span></a>
           <button class="find" type="button" onClick={find}><Icon name="search" /><span class="clip">Find an id or a page</span><kbd>/</kbd></button>
           <nav class={`nav ${more ? 'open' : ''}`} aria-label="Console">
-            {pages.map((p) => (
+            {allowed(pages).map((p) => (
               <a key={p.path} href={link(p.path)} class={p.more ? 'more' : ''} aria-current={(within[here] ?? here) === p.path ? 'page' : undefined} onClick={() => setMore(false)}>
                 <Icon name={p.icon} />{p.word}<Count kinds={p.kinds} />
               </a>

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
 import { keysAreOn, turnKeys } from '../keys';
+import { allowed } from './allowed';
 import { close, Dialog } from './dialog';
 import { pages } from './frame';
 
@@ -16,7 +17,7 @@ export function Keys(): JSX.Element {
   const row = (word: string, keys: string) => <li key={word}>{word}<span>{keys.split(' ').map((k) => <kbd key={k}>{k}</kbd>)}</span></li>;
   return (
     <Dialog title="Keyboard" foot={<><span class="hint">Replay and skip ask before they act.</span><button class="btn" type="button" data-first onClick={close}>Close</button></>}>
-      <ul class="keys">{others.map(([word, key]) => row(word, key))}{pages.map((p) => row(p.word, `g ${p.key}`))}</ul>
+      <ul class="keys">{others.map(([word, key]) => row(word, key))}{allowed(pages).map((p) => row(p.word, `g ${p.key}`))}</ul>
       <label class="opt"><input class="check" type="checkbox" checked={on} onChange={() => { turnKeys(!on); setOn(!on); }} /><span>Single keys act</span></label>
     </Dialog>
   );

@@ -10,6 +10,7 @@ import { go, link, type Query } from '../router';
 import { may } from '../session';
 import { changeTheme } from '../theme';
 import { changeZone } from '../time';
+import { allowed } from './allowed';
 import { close, Modal } from './dialog';
 import { pages, share } from './frame';
 import { overview } from './status';
@@ -140,7 +141,7 @@ function named(text: string, subscriptions: readonly Subscription[]): Hit[] {
     ? { icon: 'replay', word: `Resume ${called(s)}`, to: () => resume(s.name, undefined, called(s)) }
     : { icon: 'pause', word: `Pause ${called(s)}`, to: () => pause(s.name, undefined, called(s)) }));
   return [
-    ...pages.filter((p) => like(p.word)).map((p): Hit => ({ icon: p.icon, word: p.word, more: `g ${p.key}`, to: link(p.path) })),
+    ...allowed(pages).filter((p) => like(p.word)).map((p): Hit => ({ icon: p.icon, word: p.word, more: `g ${p.key}`, to: link(p.path) })),
     ...(text ? [...lists, ...actions.filter((a) => like(a.word)), ...settings.filter((s) => like(s.word))] : []),
   ].slice(0, 14);
 }

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import { useEffect } from 'preact/hooks';
 
 import { type Job, JobView } from '../actions/jobs';
 import { api, ask } from '../api/client';
@@ -7,7 +8,7 @@ import { Pager } from '../parts/filters';
 import { Head } from '../parts/head';
 import { Part, State } from '../parts/states';
 import { At } from '../parts/when';
-import { link, place } from '../router';
+import { go, link, place } from '../router';
 import { may } from '../session';
 import { second } from '../time';
 import { count } from '../words';
@@ -16,7 +17,13 @@ import { AuditLog, useAuditLog } from './audit';
 /** What is at work, and who did what. */
 export function Jobs({ id }: { id: string | undefined }): JSX.Element {
   if (id) return <OneJob id={id} />;
-  return <AllJobs />;
+  return may('outbox:job:view') || !may('outbox:audit:view') ? <AllJobs /> : <ToAudit />;
+}
+
+/** Jobs and the audit log share a menu entry. */
+function ToAudit(): null {
+  useEffect(() => go(link('audit'), 'replace'), []);
+  return null;
 }
 
 function AllJobs(): JSX.Element {

@@ -1,70 +1,95 @@
-import type { ComponentChildren, JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import '../style/payload.css';
 
+import type { JSX } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+
+import { type Message, textOf } from '../api/payload';
+import { parse, type Value } from '../jsontext';
+import { me } from '../session';
 import { count } from '../words';
 import { copy } from './copy';
+import { Marked } from './unseen';
 
 const openDepth = 3;
 const openItems = 20;
-const hidden = '…'; // as the server puts it
+const moreItems = 200;
+const openLength = 2000;
 
-/** A payload as text: markup in it stays text. What is deep or long is folded. */
-export function Json({ value }: { value: unknown }): JSX.Element {
-  return <pre class="json" tabIndex={0}>{draw(value, 0, '')}</pre>;
+/** Whether the server has put its mask in place of this field's value. */
+export function isMasked({ key, text }: Value): boolean {
+  if (key === undefined || (text !== '"…"' && text !== '"\\u2026"')) return false;
+  const name = (JSON.parse(key) as string).toLowerCase();
+  return me.value?.hiddenFields?.some((field) => field.toLowerCase() === name) ?? false;
 }
 
-function draw(value: unknown, depth: number, indent: string): ComponentChildren {
-  if (value === hidden) return <span class="x">hidden</span>;
-  if (typeof value === 'string') return <span class="s">{JSON.stringify(value)}</span>;
-  if (typeof value !== 'object' || value === null) return <span class="n">{JSON.stringify(value)}</span>;
-  const many = Array.isArray(value);
-  const entries = Object.entries(value);
-  const [open, shut] = many ? '[]' : '{}';
-  if (entries.length === 0) return `${open ?? ''}${shut ?? ''}`;
-  const inner = indent + '  ';
-  const lines = (
-    <>{entries.map(([k, v], i) => (
-      <span key={k}>{inner}{!many && <><span class="k">{JSON.stringify(k)}</span>: </>}{draw(v, depth + 1, inner)}{i < entries.length - 1 && ','}{'\n'}</span>
-    ))}</>
+/** Lays out JSON without changing a value; other text stays as it is. Deep and long parts are folded. */
+export function Code({ text, raw = false }: { text: string; raw?: boolean }): JSX.Element {
+  const value = useMemo(() => (raw ? undefined : parse(text)), [text, raw]);
+  return value ? <pre class="json" tabIndex={0}><Tree value={value} depth={0} /></pre> : <pre class="json json-wrap" tabIndex={0}><Long text={text} /></pre>;
+}
+
+/** For values of the console's own. A payload goes to Code, as text. */
+export function Json({ value }: { value: Record<string, string> }): JSX.Element {
+  return <Code text={JSON.stringify(value)} />;
+}
+
+function Tree({ value, depth }: { value: Value; depth: number }): JSX.Element {
+  const [shown, setShown] = useState(depth < openDepth ? openItems : 0);
+  const { text, children } = value;
+  if (isMasked(value)) return <span class="x">hidden</span>;
+  if (text !== '{' && text !== '[') return <span class={text.startsWith('"') ? 's' : 'n'}><Long text={text} /></span>;
+  const [end, noun] = text === '{' ? ['}', 'field'] : [']', 'item'];
+  const more = (word: string) => <button class="copy x" type="button" onClick={() => setShown(shown + moreItems)}>{word}</button>;
+  if (children.length === 0) return <>{text + end}</>;
+  if (shown === 0) return more(`${text} ${count(children.length, noun)} ${end}`);
+  const indent = '  '.repeat(depth);
+  return (
+    <>
+      {text}{'\n'}
+      {children.slice(0, shown).map((child, i) => (
+        <span key={i}>
+          {indent}{'  '}{child.key && <><span class="k"><Long text={child.key} /></span>: </>}<Tree value={child} depth={depth + 1} />{i < children.length - 1 && ','}{'\n'}
+        </span>
+      ))}
+      {children.length > shown && <>{indent}{'  '}{more(count(children.length - shown, `more ${noun}`))}{'\n'}</>}
+      {indent}{end}
+    </>
   );
-  if (depth >= openDepth || entries.length > openItems) {
-    return <Folded head={`${open ?? ''} ${count(entries.length, many ? 'item' : 'field')} ${shut ?? ''}`}>{open}{'\n'}{lines}{indent}{shut}</Folded>;
-  }
-  return <>{open}{'\n'}{lines}{indent}{shut}</>;
 }
 
-function Folded({ head, children }: { head: string; children: ComponentChildren }): JSX.Element {
+function Long({ text }: { text: string }): JSX.Element {
   const [open, setOpen] = useState(false);
-  return open ? <>{children}</> : <button class="copy x" type="button" onClick={() => setOpen(true)}>{head}</button>;
+  if (open || text.length <= openLength) return <Marked text={text} />;
+  const head = text.slice(0, openLength).replace(/\p{Cs}$/u, ''); // not half a character
+  return <><Marked text={head} />{' '}<button class="copy x" type="button" onClick={() => setOpen(true)}>{count(text.length - head.length, 'more character')}</button></>;
 }
 
-interface Message { payload?: unknown; payloadBase64?: string; contentType?: string; headers?: Record<string, string>; withheld?: string; trimmed?: boolean }
-
-/** What was written: payload and headers, as far as the token may see them. */
+/** The payload and headers of a record, as far as the token may see them. */
 export function Payload({ of }: { of: Message }): JSX.Element {
   const [raw, setRaw] = useState(false);
+  const plain = useMemo(() => textOf(of), [of]);
   if (of.withheld) return <section class="sec"><h2>Payload</h2><p class="dim">Your token lacks <code>{of.withheld}</code>.</p></section>;
-  const text = of.payload === undefined ? (of.payloadBase64 ?? '') : JSON.stringify(of.payload, null, 2);
+  const text = plain ?? of.payloadBase64 ?? '';
+  const json = of.payloadText !== undefined;
   const headers = Object.entries(of.headers ?? {});
   return (
     <>
       <section class="sec">
         <div class="sec-head">
-          <h2>Payload</h2><span class="faint">{of.contentType ?? 'application/json'}{of.payload === undefined && text && ', shown in base64'}</span>
+          <h2>Payload</h2><span class="faint">{of.contentType ?? 'application/json'}{plain === undefined && ', shown in base64'}</span>
           {text && (
             <span class="end btns">
-              <button class="link" type="button" onClick={() => void copy(text, 'the payload')}>Copy</button>
-              {of.payload !== undefined && <button class="link" type="button" aria-pressed={raw} onClick={() => setRaw(!raw)}>Raw</button>}
+              <button class="link" type="button" aria-label="Copy payload" onClick={() => void copy(text, plain === undefined ? 'the payload in base64' : 'the payload')}>Copy</button>
+              {json && <button class="link" type="button" aria-pressed={raw} onClick={() => setRaw(!raw)}>Raw</button>}
             </span>
           )}
         </div>
-        {!text && <p class="dim">{of.trimmed ? 'It was dropped with key, headers and attempts, to make room for newer commands.' : 'It has none.'}</p>}
-        {text && (of.payload === undefined || raw ? <pre class="json" tabIndex={0}>{text}</pre> : <Json value={of.payload} />)}
+        {text ? <Code text={text} raw={raw || !json} /> : <p class="dim">{of.trimmed ? 'The payload, key, headers and attempts were dropped to make room for newer commands.' : 'No payload.'}</p>}
       </section>
       {headers.length > 0 && (
         <section class="sec">
           <div class="sec-head"><h2>Headers</h2></div>
-          <dl class="kv">{headers.map(([k, v]) => <><dt class="mono" key={k}>{k}</dt><dd class="mono">{v}</dd></>)}</dl>
+          <dl class="kv">{headers.map(([k, v]) => <><dt class="mono" key={k}>{k}</dt><dd class="mono"><Marked text={v} /></dd></>)}</dl>
         </section>
       )}
     </>

@@ -1,4 +1,5 @@
 import { api, ask, askRecord, type Schemas } from '../../api/client';
+import type { Message } from '../../api/payload';
 import type { Filter } from '../../parts/filters';
 
 /** An event or a command: both are written, tried, and settled or given up. */
@@ -25,12 +26,7 @@ export interface Row {
   unowned?: boolean;
 }
 
-export interface Detail extends Row {
-  withheld?: string;
-  payload?: unknown;
-  payloadBase64?: string;
-  contentType?: string;
-  headers?: Record<string, string>;
+export interface Detail extends Row, Message {
   attempts?: readonly Schemas['Attempt'][];
   records?: readonly Schemas['FailureRecord'][];
   deadLetters?: readonly number[];
@@ -38,7 +34,8 @@ export interface Detail extends Row {
   leaseUntil?: string;
   decidedBy?: string;
   reason?: string;
-  trimmed?: boolean;
+  replacedBy?: string;
+  replaces?: string;
 }
 
 export interface Page { items: Row[]; nextCursor?: string }

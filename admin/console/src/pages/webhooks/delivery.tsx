@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { ActButton } from '../../actions/act';
 import { Pane } from '../../parts/beside';
 import { Copy } from '../../parts/copy';
-import { Json } from '../../parts/json';
+import { Code, Json } from '../../parts/json';
 import { Mark } from '../../parts/status';
 import { At, Ago } from '../../parts/when';
 import { link, place } from '../../router';
@@ -47,11 +47,5 @@ function timings(a: Attempt): string {
 
 /** JSON is laid out; what was cut, or is something else, stays as it came. */
 export function Answer({ text }: { text: string }): JSX.Element {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return <pre class="json" tabIndex={0}>{text}</pre>;
-  }
-  return <Json value={value} />;
+  return <Code text={text} />;
 }
