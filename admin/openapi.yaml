@@ -678,6 +678,7 @@ paths:
         - {$ref: '#/components/parameters/EventType'}
         - {$ref: '#/components/parameters/AggregateId'}
         - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {name: id, in: query, description: of one event, schema: {type: string, minLength: 1, maxLength: 128}}
       responses:
         '200':
           description: "The page"
@@ -2093,6 +2094,7 @@ components:
       properties:
         fingerprint: {type: string, description: 'of consumer, types and error; with the status it is the filter that lists the events of a group without a subscription'}
         subscription: {type: string, description: 'a tap, or the owner of another outbox''s events; without it, these are events of this outbox'}
+        handler: {type: string, description: 'the subscription that handles the events, also of this outbox; absent if their consumer has no owner'}
         consumer: {type: string, description: 'of held events, all that the endpoint takes, with commas'}
         eventType: {type: string}
         aggregateType: {type: string}
@@ -2469,7 +2471,11 @@ components:
         floor: {type: integer, format: int64}
         paused: {type: boolean}
         pausedUntil: {type: string, format: date-time}
-        blockedKeys: {type: array, description: 'ordered subscriptions: aggregates that wait behind a failing head', items: {type: string}}
+        blockedKeys: {type: array, description: 'ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100', items: {type: string}}
+        blockedAggregates: {type: array, description: 'the details of blockedKeys; not in a list', items: {$ref: '#/components/schemas/BlockedAggregate'}}
+        counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
+        hung: {type: array, description: not in a list, items: {$ref: '#/components/schemas/HungHandlers'}}
+        passedOver: {type: array, description: not in a list, items: {$ref: '#/components/schemas/PassedOverType'}}
         title: {type: string, description: 'what its handlers do, as its processes say'}
         processes: {type: integer, description: 'that run it'}
         eventTypes: {type: array, description: 'that its processes handle; * is all', items: {type: string}}
@@ -2490,7 +2496,74 @@ components:
         relay: {$ref: '#/components/schemas/Relay'}
         subscriptions: {type: object, required: [total, paused, unattended], properties: {total: {type: integer}, paused: {type: integer}, unattended: {type: integer, description: 'no process runs them, and messages wait'}}}
         outboxes: {type: array, description: 'all that have an admin server in this mesh', items: {$ref: '#/components/schemas/Outbox'}}
+        counts: {$ref: '#/components/schemas/MeshCounts', x-go-type-skip-optional-pointer: false}
+        causeTotals: {type: array, description: 'of all causes, including those beyond the first 100', items: {$ref: '#/components/schemas/CauseTotal'}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
+    Counts:
+      type: object
+      description: 'Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.'
+      required: [waiting, pending, inFlight, blocked, blockedAggregates, retrying, exhausted, skipped]
+      properties:
+        waiting: {type: integer, description: 'the sum of pending, inFlight and blocked'}
+        pending: {type: integer, description: 'not delivered yet; of a webhook queue, also those in flight or blocked'}
+        inFlight: {type: integer, description: delivered and not answered}
+        blocked: {type: integer, description: delivered and held behind a retrying event of their aggregate}
+        blockedAggregates: {type: integer, description: aggregates of an ordered subscription that have a retrying event}
+        retrying: {type: integer}
+        exhausted: {type: integer}
+        skipped: {type: integer}
+    MeshCounts:
+      type: object
+      description: >-
+        all: every subscription and webhook endpoint. outbox: of those, the failed and skipped rows that GET events lists. queues: of all, the webhook endpoints
+        that GET subscriptions does not list. Requires outbox:event:view or outbox:subscription:view.
+      required: [all, outbox, queues]
+      properties:
+        all: {$ref: '#/components/schemas/Counts'}
+        outbox: {$ref: '#/components/schemas/Counts'}
+        queues: {$ref: '#/components/schemas/Counts'}
+    CauseTotal:
+      type: object
+      required: [kind, needsPerson, ongoing, exhausted]
+      properties:
+        kind: {type: string, description: as of a cause}
+        needsPerson: {type: integer, description: causes that need an operator}
+        ongoing: {type: integer, description: the other causes}
+        exhausted: {type: integer, description: 'events, commands or sagas'}
+    TypeFailures:
+      type: object
+      description: 'All failure groups of one event type at one subscription, from one outbox. Absent if there is only one group.'
+      required: [groups, count, exhausted]
+      properties:
+        groups: {type: integer, description: 'a lower bound if the outbox has more than 1,000'}
+        count: {type: integer}
+        exhausted: {type: integer}
+    BlockedAggregate:
+      type: object
+      required: [aggregateType, aggregateId, eventId, since]
+      properties:
+        aggregateType: {type: string}
+        aggregateId: {type: string}
+        eventId: {type: string, description: the retrying event}
+        since: {type: string, format: date-time}
+        blocked: {type: integer, description: 'events behind it; absent if none is known'}
+    HungHandlers:
+      type: object
+      description: Handlers of one process that have ignored their timeout and still run
+      required: [instance, handlers, eventId, since]
+      properties:
+        instance: {type: string}
+        handlers: {type: integer}
+        eventId: {type: string, description: of the oldest}
+        since: {type: string, format: date-time}
+    PassedOverType:
+      type: object
+      description: Events that a tap acked because it had no handler for their type
+      required: [consumer, eventType, needsRefill]
+      properties:
+        consumer: {type: string}
+        eventType: {type: string, description: '* stands for further types'}
+        needsRefill: {type: boolean, description: 'the tap has a handler now; jetmesh doctor prints the refill command'}
     Cause:
       type: object
       required: [kind, code, text, needsPerson]
@@ -2512,6 +2585,7 @@ components:
           description: >-
             What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET
             failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
+            events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
         text: {type: string, description: in a sentence}
         needsPerson: {type: boolean, description: 'false: it is retried, or ends by itself'}
         count: {type: integer, description: 'of events, commands, sagas or messages'}
@@ -2531,6 +2605,7 @@ components:
         source: {type: string, description: id of the outbox that failing events belong to}
         consoleUrl: {type: string, description: 'of another outbox: its console, which opens the events'}
         command: {type: string, description: 'of jetmesh, which shows it'}
+        ofType: {$ref: '#/components/schemas/TypeFailures'}
     ServerState:
       type: object
       required: [name, answers]
@@ -2557,7 +2632,7 @@ components:
       properties:
         at: {type: string, format: date-time, description: the minute's end}
         written: {type: integer, description: 'events of this server''s outbox; 0 with a subscription'}
-        handled: {type: integer, description: messages that were answered for good}
+        handled: {type: integer, description: 'events, once for each subscription; without webhook queues'}
         failing: {type: integer, description: 'events that had failed and were not settled, at its end'}
         lag: {type: integer, description: 'messages that waited, at its end'}
     Me:
@@ -2731,6 +2806,7 @@ components:
         updatedBy: {type: string}
         pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
+        counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
         waiting: {type: integer, description: 'events in its queue'}
         warnings: {type: array, items: {type: string}, description: 'in the answer to a create, update or rotation: why the endpoint may not work as expected'}
         tenant: {type: string}

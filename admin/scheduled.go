@@ -9,7 +9,7 @@ import (
 
 func (s *service) listScheduledEvents(ctx context.Context, r in[client.ListScheduledEventsParams, none]) (out, error) {
 	p := r.Params
-	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
+	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey}, p.Limit, p.Cursor)
 	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {

@@ -30,29 +30,82 @@ func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, 
 	if err != nil {
 		return nil, err
 	}
-	heads := map[laneKey]BlockedKey{}
+	heads := blockedHeads{}
 	err = m.ledger.each(ctx, m.ledger.subject(subscription, "*"), func(msg *read.Message) {
 		var rec Record
-		if json.Unmarshal(msg.Data, &rec) != nil || rec.Status != RecordFailed || rec.Exhausted || rec.NextRetryAt.IsZero() {
-			return
-		}
-		key := laneKey{rec.AggregateType, rec.AggregateID}
-		b := BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt, Followers: -1}
-		if lease != nil && !lease.Released {
-			if n, known := lease.Waiting[rec.EventID]; known {
-				b.Followers = n
-			}
-		}
-		if other, taken := heads[key]; !taken || b.Since.Before(other.Since) {
-			heads[key] = b
+		if json.Unmarshal(msg.Data, &rec) == nil && rec.blocks() {
+			heads.add(&rec)
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
-	list := slices.AppendSeq(make([]BlockedKey, 0, len(heads)), maps.Values(heads))
+	return heads.list(lease), nil
+}
+
+// maxLeaseReads bounds the round trips of [engine.BlockedIn].
+const maxLeaseReads = 100
+
+// BlockedIn is [Mesh.Blocked] for many ordered subscriptions, from the records of a view. The numbers of followers are known for the
+// first 100 subscriptions that have a blocked aggregate.
+func (m engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]BlockedKey, error) {
+	if len(ordered) == 0 {
+		return nil, nil
+	}
+	heads := map[string]blockedHeads{}
+	v.mu.Lock()
+	for _, r := range v.records {
+		if ordered[r.Subscription] && r.blocks() {
+			if heads[r.Subscription] == nil {
+				heads[r.Subscription] = blockedHeads{}
+			}
+			heads[r.Subscription].add(&r.Record)
+		}
+	}
+	v.mu.Unlock()
+	blocked := map[string][]BlockedKey{}
+	for i, name := range slices.Sorted(maps.Keys(heads)) {
+		var lease *leaseDocument
+		if i < maxLeaseReads {
+			var err error
+			if lease, _, err = m.ledger.readLease(ctx, name); err != nil {
+				return nil, err
+			}
+		}
+		blocked[name] = heads[name].list(lease)
+	}
+	return blocked, nil
+}
+
+// blocks reports whether later events of the aggregate wait for this one, if the subscription is ordered.
+func (r *Record) blocks() bool {
+	return r.Status == RecordFailed && !r.Exhausted && !r.NextRetryAt.IsZero()
+}
+
+// blockedHeads has the oldest retrying record of each aggregate.
+type blockedHeads map[laneKey]*Record
+
+func (h blockedHeads) add(rec *Record) {
+	key := laneKey{rec.AggregateType, rec.AggregateID}
+	if other := h[key]; other == nil || rec.CreatedAt.Before(other.CreatedAt) {
+		h[key] = rec
+	}
+}
+
+// list takes the numbers of followers from the lease, which may be nil.
+func (h blockedHeads) list(lease *leaseDocument) []BlockedKey {
+	list := make([]BlockedKey, 0, len(h))
+	for _, rec := range h {
+		b := BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: *rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt, Followers: -1}
+		if lease != nil && !lease.Released {
+			if n, known := lease.Waiting[rec.EventID]; known {
+				b.Followers = n
+			}
+		}
+		list = append(list, b)
+	}
 	slices.SortFunc(list, func(a, b BlockedKey) int {
 		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.AggregateType, b.AggregateType), cmp.Compare(a.AggregateID, b.AggregateID))
 	})
-	return list, nil
+	return list
 }

@@ -28,8 +28,8 @@ const scheduledRows = `(select *, 0::bigint as seq, 'scheduled' as status, 0 as 
 	null::float8 as duration_ms, null::bigint as stream_seq, null as duplicate_of, created_at as updated_at,
 	null::timestamptz as published_at, null::timestamptz as settled_at from {{schema}}.scheduled)`
 
-// A ScheduledFilter selects scheduled events; fields that are set must all match.
-type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey string }
+// A ScheduledFilter selects scheduled events; fields that are set must all match. TraceID has no index.
+type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string }
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit and
 // cursor are as for [List]. db may be a transaction.
@@ -63,7 +63,7 @@ func (s Schema) ListScheduled(ctx context.Context, db querier, f ScheduledFilter
 	}
 	where, args := "(not_before, id) > ($2::timestamptz, $3::uuid)", []any{limit + 1, time.UnixMicro(after), id}
 	for _, c := range [][2]string{{"id", f.ID}, {"consumer", f.Consumer}, {"event_type", f.Type}, {"aggregate_type", f.AggregateType},
-		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}} {
+		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}, {"trace_id", f.TraceID}} {
 		if c[1] != "" {
 			args = append(args, cleanText(c[1]))
 			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))

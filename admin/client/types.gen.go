@@ -740,9 +740,22 @@ type BatchPreview struct {
 	Total int `json:"total"`
 }
 
+// BlockedAggregate defines model for BlockedAggregate.
+type BlockedAggregate struct {
+	AggregateId   string `json:"aggregateId"`
+	AggregateType string `json:"aggregateType"`
+
+	// Blocked events behind it; absent if none is known
+	Blocked int `json:"blocked,omitempty,omitzero"`
+
+	// EventId the retrying event
+	EventId string    `json:"eventId"`
+	Since   time.Time `json:"since"`
+}
+
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -773,6 +786,9 @@ type Cause struct {
 	// NeedsPerson false: it is retried, or ends by itself
 	NeedsPerson bool `json:"needsPerson"`
 
+	// OfType All failure groups of one event type at one subscription, from one outbox. Absent if there is only one group.
+	OfType TypeFailures `json:"ofType,omitempty,omitzero"`
+
 	// SagaId the saga that waits longest
 	SagaId string `json:"sagaId,omitempty,omitzero"`
 
@@ -796,11 +812,26 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.
 type CauseKind string
+
+// CauseTotal defines model for CauseTotal.
+type CauseTotal struct {
+	// Exhausted events, commands or sagas
+	Exhausted int `json:"exhausted"`
+
+	// Kind as of a cause
+	Kind string `json:"kind"`
+
+	// NeedsPerson causes that need an operator
+	NeedsPerson int `json:"needsPerson"`
+
+	// Ongoing the other causes
+	Ongoing int `json:"ongoing"`
+}
 
 // Command defines model for Command.
 type Command struct {
@@ -991,6 +1022,27 @@ type CommandSummary struct {
 		Status        string    `json:"status"`
 		Total         int       `json:"total"`
 	} `json:"groups"`
+}
+
+// Counts Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
+type Counts struct {
+	// Blocked delivered and held behind a retrying event of their aggregate
+	Blocked int `json:"blocked"`
+
+	// BlockedAggregates aggregates of an ordered subscription that have a retrying event
+	BlockedAggregates int `json:"blockedAggregates"`
+	Exhausted         int `json:"exhausted"`
+
+	// InFlight delivered and not answered
+	InFlight int `json:"inFlight"`
+
+	// Pending not delivered yet; of a webhook queue, also those in flight or blocked
+	Pending  int `json:"pending"`
+	Retrying int `json:"retrying"`
+	Skipped  int `json:"skipped"`
+
+	// Waiting the sum of pending, inFlight and blocked
+	Waiting int `json:"waiting"`
 }
 
 // DeadLetter defines model for DeadLetter.
@@ -1334,7 +1386,10 @@ type FailureGroup struct {
 
 	// FirstSeenAt first failure of an event that is in the group now
 	FirstSeenAt time.Time `json:"firstSeenAt"`
-	LastSeenAt  time.Time `json:"lastSeenAt"`
+
+	// Handler the subscription that handles the events, also of this outbox; absent if their consumer has no owner
+	Handler    string    `json:"handler,omitempty,omitzero"`
+	LastSeenAt time.Time `json:"lastSeenAt"`
 
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
@@ -1420,6 +1475,15 @@ type Freshness struct {
 	Complete bool `json:"complete"`
 }
 
+// HungHandlers Handlers of one process that have ignored their timeout and still run
+type HungHandlers struct {
+	// EventId of the oldest
+	EventId  string    `json:"eventId"`
+	Handlers int       `json:"handlers"`
+	Instance string    `json:"instance"`
+	Since    time.Time `json:"since"`
+}
+
 // Job defines model for Job.
 type Job struct {
 	By        string    `json:"by,omitempty,omitzero"`
@@ -1498,6 +1562,18 @@ type Me struct {
 	// TraceUrl of a trace, with {traceId} in its place
 	TraceUrl string `json:"traceUrl,omitempty,omitzero"`
 	Version  string `json:"version"`
+}
+
+// MeshCounts all: every subscription and webhook endpoint. outbox: of those, the failed and skipped rows that GET events lists. queues: of all, the webhook endpoints that GET subscriptions does not list. Requires outbox:event:view or outbox:subscription:view.
+type MeshCounts struct {
+	// All Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
+	All Counts `json:"all"`
+
+	// Outbox Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
+	Outbox Counts `json:"outbox"`
+
+	// Queues Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
+	Queues Counts `json:"queues"`
 }
 
 // MoveAction defines model for MoveAction.
@@ -1596,8 +1672,14 @@ type Outbox struct {
 type Overview struct {
 	AsOf time.Time `json:"asOf"`
 
+	// CauseTotals of all causes, including those beyond the first 100
+	CauseTotals []CauseTotal `json:"causeTotals,omitempty,omitzero"`
+
 	// Causes the worst first, at most 100
 	Causes []Cause `json:"causes"`
+
+	// Counts all: every subscription and webhook endpoint. outbox: of those, the failed and skipped rows that GET events lists. queues: of all, the webhook endpoints that GET subscriptions does not list. Requires outbox:event:view or outbox:subscription:view.
+	Counts *MeshCounts `json:"counts,omitempty"`
 
 	// Outboxes all that have an admin server in this mesh
 	Outboxes []Outbox      `json:"outboxes"`
@@ -1623,6 +1705,17 @@ type Overview struct {
 
 // OverviewState attention: a person is needed; retrying: it may end by itself; away: a server does not answer
 type OverviewState string
+
+// PassedOverType Events that a tap acked because it had no handler for their type
+type PassedOverType struct {
+	Consumer string `json:"consumer"`
+
+	// EventType * stands for further types
+	EventType string `json:"eventType"`
+
+	// NeedsRefill the tap has a handler now; jetmesh doctor prints the refill command
+	NeedsRefill bool `json:"needsRefill"`
+}
 
 // PauseAction defines model for PauseAction.
 type PauseAction struct {
@@ -1656,7 +1749,7 @@ type Rate struct {
 	// Failing events that had failed and were not settled, at its end
 	Failing int `json:"failing"`
 
-	// Handled messages that were answered for good
+	// Handled events, once for each subscription; without webhook queues
 	Handled int `json:"handled"`
 
 	// Lag messages that waited, at its end
@@ -1833,26 +1926,38 @@ type Subscription struct {
 	// AckPending delivered, not yet settled
 	AckPending int `json:"ackPending"`
 
-	// BlockedKeys ordered subscriptions: aggregates that wait behind a failing head
+	// BlockedAggregates the details of blockedKeys; not in a list
+	BlockedAggregates []BlockedAggregate `json:"blockedAggregates,omitempty,omitzero"`
+
+	// BlockedKeys ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100
 	BlockedKeys []string `json:"blockedKeys,omitempty,omitzero"`
 	Consumers   []string `json:"consumers"`
+
+	// Counts Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
+	Counts *Counts `json:"counts,omitempty"`
 
 	// EventTypes that its processes handle; * is all
 	EventTypes []string `json:"eventTypes,omitempty,omitzero"`
 
 	// Exists its durable is there
-	Exists bool             `json:"exists"`
-	Floor  int64            `json:"floor,omitempty,omitzero"`
-	Kind   SubscriptionKind `json:"kind"`
+	Exists bool  `json:"exists"`
+	Floor  int64 `json:"floor,omitempty,omitzero"`
+
+	// Hung not in a list
+	Hung []HungHandlers   `json:"hung,omitempty,omitzero"`
+	Kind SubscriptionKind `json:"kind"`
 
 	// Lag messages not yet delivered to it
 	Lag  int    `json:"lag"`
 	Name string `json:"name"`
 
 	// Parked of those, waiting for a retry
-	Parked      int       `json:"parked"`
-	Paused      bool      `json:"paused"`
-	PausedUntil time.Time `json:"pausedUntil,omitempty,omitzero"`
+	Parked int `json:"parked"`
+
+	// PassedOver not in a list
+	PassedOver  []PassedOverType `json:"passedOver,omitempty,omitzero"`
+	Paused      bool             `json:"paused"`
+	PausedUntil time.Time        `json:"pausedUntil,omitempty,omitzero"`
 
 	// Processes that run it
 	Processes int `json:"processes,omitempty,omitzero"`
@@ -1893,6 +1998,15 @@ type Trace struct {
 
 // TraceItemsKind defines model for Trace.Items.Kind.
 type TraceItemsKind string
+
+// TypeFailures All failure groups of one event type at one subscription, from one outbox. Absent if there is only one group.
+type TypeFailures struct {
+	Count     int `json:"count"`
+	Exhausted int `json:"exhausted"`
+
+	// Groups a lower bound if the outbox has more than 1,000
+	Groups int `json:"groups"`
+}
 
 // WebhookAttempt defines model for WebhookAttempt.
 type WebhookAttempt struct {
@@ -1942,9 +2056,12 @@ type WebhookEndpoint struct {
 	Concurrency int `json:"concurrency,omitempty,omitzero"`
 
 	// Configured it stands in the settings of a process, and can be enabled and disabled here alone
-	Configured          bool      `json:"configured"`
-	Consumers           []string  `json:"consumers"`
-	ContentType         string    `json:"contentType,omitempty,omitzero"`
+	Configured  bool     `json:"configured"`
+	Consumers   []string `json:"consumers"`
+	ContentType string   `json:"contentType,omitempty,omitzero"`
+
+	// Counts Events by their state at a subscription. Each event is in one of pending, inFlight, blocked, retrying, exhausted and skipped. In a sum over subscriptions it counts once for each.
+	Counts              *Counts   `json:"counts,omitempty"`
 	CreatedAt           time.Time `json:"createdAt,omitempty,omitzero"`
 	DisableAfterSeconds int       `json:"disableAfterSeconds,omitempty,omitzero"`
 	Enabled             bool      `json:"enabled"`
@@ -2772,6 +2889,9 @@ type ListScheduledEventsParams struct {
 	EventType      EventType      `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
 	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
+
+	// Id of one event
+	Id string `form:"id,omitempty" json:"id,omitempty,omitzero"`
 }
 
 // CancelScheduledEventParams defines parameters for CancelScheduledEvent.
