@@ -86,17 +86,19 @@ function Rotate({ endpoint: { id, name }, etag, again }: Target): JSX.Element {
   const [secret, setSecret] = useState(newSecret);
   const [overlap, setOverlap] = useState('86400');
   const [reason, setReason] = useState('');
+  const now = overlap === '0';
   const send = async (key: string) => {
-    await ask(api.POST(`${base}/rotate`, {
-      params: { path: { id }, header: headers(key, etag) }, body: { secret, overlapSeconds: Number(overlap), ...(reason.trim() ? { reason: reason.trim() } : {}) },
+    const { warnings = [] } = await ask(api.POST(`${base}/rotate`, {
+      params: { path: { id }, header: headers(key, etag) }, body: { secret, ...(now ? { expireNow: true } : { overlapSeconds: Number(overlap) }), ...(reason.trim() ? { reason: reason.trim() } : {}) },
     }));
-    say({ text: `${name} has a new secret. The old one signs, too, for ${span(Number(overlap) * second)}` });
+    const old = now ? 'The old one has ended' : `The old one signs, too, for ${span(Number(overlap) * second)}`;
+    say({ text: [`${name} has a new secret. ${old}`, ...warnings].join('. Warning: '), bad: warnings.length > 0 });
     again();
   };
   return (
     <FormDialog title={`A new secret for ${name}`} text="Requests are signed with both until the old one ends: give the partner the new one meanwhile." button="Use the new secret" send={send}>
       <SecretField value={secret} change={setSecret} />
-      <Pick name="overlapSeconds" label="The old one ends after" value={overlap} change={setOverlap} choices={[3600, 86_400, 604_800, 2_592_000].map((s) => [String(s), span(s * second)])} />
+      <Pick name="overlapSeconds" label="The old one ends after" value={overlap} change={setOverlap} choices={[0, 3600, 86_400, 604_800, 2_592_000].map((s) => [String(s), s ? span(s * second) : 'No time: it ends now'])} />
       <Text name="reason" label="Why" value={reason} change={setReason} placeholder="Stands in the audit log" />
     </FormDialog>
   );

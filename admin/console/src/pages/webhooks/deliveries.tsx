@@ -41,7 +41,7 @@ export function Deliveries({ live, endpoint, open, again }: Props): JSX.Element 
     { head: 'Sent', class: 'num dim c2', width: 'w-ago', cell: (a) => <Ago at={a.startedAt} /> },
   ];
   const keys = {
-    r: (a: Attempt) => a.eventType !== 'webhook.ping' && may('outbox:webhook-endpoint:update') && sendAgain(endpoint, a.eventId, a.eventType, again),
+    r: (a: Attempt) => a.eventType !== 'webhook.ping' && !a.halvedEventIds && may('outbox:webhook-endpoint:update') && sendAgain(endpoint, a.eventId, a.eventType, again),
     y: (a: Attempt) => void copy(a.eventId, "the event's id"),
   };
   return (

@@ -21,11 +21,11 @@ export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; 
       name={a.status ? `It answered ${a.status}` : 'It did not answer'} back={back}
       text={<>
         <p><Mark shape={shapeOf(a)}>{a.succeeded ? 'taken' : 'not taken'}</Mark></p>
-        <p class="dim">{a.eventType === 'webhook.ping' ? 'A ping' : <a class="link" href={link('events', a.eventId)}>{a.eventType}</a>}, attempt {a.attempt}, sent <Ago at={a.startedAt} /> ago at <At at={a.startedAt} />.</p>
+        <p class="dim">{a.eventType === 'webhook.ping' ? 'A ping' : a.halvedEventIds ? `A batch of ${String(a.halvedEventIds.length)} events` : <a class="link" href={link('events', a.eventId)}>{a.eventType}</a>}, attempt {a.attempt}, sent <Ago at={a.startedAt} /> ago at <At at={a.startedAt} />.</p>
       </>}
     >
       <div class="btns">
-        <ActButton icon="replay" main={!a.succeeded && endpoint.enabled} permission="outbox:webhook-endpoint:update" not={a.eventType === 'webhook.ping' && 'It was a ping: ping it again.'} onClick={() => sendAgain(endpoint, a.eventId, a.eventType, again)}>Send again…</ActButton>
+        <ActButton icon="replay" main={!a.succeeded && endpoint.enabled} permission="outbox:webhook-endpoint:update" not={a.halvedEventIds ? 'This batch was already sent again in halves.' : a.eventType === 'webhook.ping' && 'It was a ping: ping it again.'} onClick={() => sendAgain(endpoint, a.eventId, a.eventType, again)}>Send again…</ActButton>
         <a class="btn btn-quiet" href={back.href}>Close</a>
       </div>
       <section class="sec" aria-label="Its answer">
@@ -34,7 +34,10 @@ export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; 
       </section>
       {a.error && <section class="sec" aria-label="Why it failed"><div class="sec-head"><h3>Why it counts as failed</h3><span class="faint">{a.errorCode}</span></div><p class="error-text">{a.error}</p></section>}
       {a.requestHeaders && <section class="sec" aria-label="Request headers"><div class="sec-head"><h3>Request headers</h3></div><Json value={a.requestHeaders} /></section>}
-      <dl class="kv"><dt>Event</dt><dd class="mono">{a.eventId} <Copy text={a.eventId} what="the event's id" /></dd></dl>
+      <dl class="kv">
+        {!a.halvedEventIds && <><dt>Event</dt><dd class="mono">{a.eventId} <Copy text={a.eventId} what="the event's id" /></dd></>}
+        {a.batchId && <><dt>Batch</dt><dd class="mono">{a.batchId} <Copy text={a.batchId} what="the batch's id" /></dd></>}
+      </dl>
     </Pane>
   );
 }
