@@ -32,7 +32,8 @@
 // minute after 20 failures in a row. An event that the lane cannot take is postponed ([mesh.Postpone]): it takes no
 // handler from others, spends no attempt, and holds no place in the stream. An endpoint that has had nothing but failures
 // for [Endpoint].DisableAfter, or answers 410 Gone, is disabled, and its events wait until an operator enables it
-// ([States]); then they come within some minutes, or at once when they are replayed.
+// ([States]); then they come within some minutes, or at once when they are replayed. Neither an answer about one event, such as 422, nor
+// time without requests counts against an endpoint.
 //
 // # One event, several endpoints
 //

@@ -1,6 +1,7 @@
 package webhook_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -172,6 +173,28 @@ func TestBatchIsHalvedBeforeEventsAreGivenUp(t *testing.T) {
 	}
 }
 
+// The circuit breaker opens while the batch is halved.
+func TestLastAttemptOfABatchEndsWhenEveryRequestFails(t *testing.T) {
+	t.Parallel()
+	const size = 16 // 31 requests, of which the breaker allows 20
+	r := newReceiver(t, func(w http.ResponseWriter, _ *http.Request, _ int) { w.WriteHeader(http.StatusInternalServerError) })
+	s := newSender(t, webhook.TapConfig{Endpoint: endpoint(r.URL), Batch: size, MaxRetries: 1})
+	codes := make([]string, size)
+	var handlers sync.WaitGroup
+	for i := range size {
+		handlers.Go(func() {
+			codes[i] = codeOf(s.Handle(t.Context(), mesh.Delivery[[]byte]{Event: meshtest.Event("webhook"), Attempt: 1}))
+		})
+	}
+	handlers.Wait()
+	if bytes.Count(r.all()[0].body, []byte(`"id"`)) < size {
+		t.Skip("the events did not meet in one batch")
+	}
+	if slices.ContainsFunc(codes, func(code string) bool { return code != webhook.CodeStatus }) {
+		t.Errorf("codes %v", codes)
+	}
+}
+
 func TestTokenServersAnswerIsReported(t *testing.T) {
 	t.Parallel()
 	const badClient, badScope = `401 {"error":"invalid_client"}`, `400 {"error":"invalid_scope","error_description":"no scope read for s3cr3t"}`
@@ -220,11 +243,12 @@ func TestOnlyOwnersGetTheEventsHeaders(t *testing.T) {
 		webhook.Owner(webhook.TapConfig{Name: "billing", Consumers: []string{"billing"}, Endpoint: endpoint(owner.URL), Observe: func(a *webhook.Attempt) { attempts <- a }}),
 		webhook.Tap(webhook.TapConfig{Name: "partner", Consumers: []string{"billing"}, Endpoint: endpoint(tap.URL)})...)...)
 	e := meshtest.Event("billing")
-	e.Headers = map[string]string{"version": "2", "user": "Jürgen s3cr3t", "Webhook.Secret": "never to be sent"}
+	e.Headers = map[string]string{"version": "2", "user": "Jürgen s3cr3t", "Webhook.Secret": "never to be sent", "long": strings.Repeat("x", 9000)}
 	env.AwaitStatus(env.Write(e)[0].Row.ID, outbox.StatusDispatched)
 	meshtest.Await(t, "the tap's request", func() bool { return len(tap.all()) > 0 })
 	got := owner.all()[0].Header
-	if got.Get("Webhook-Header-Version") != "2" || got.Get("Webhook-Header-User") != "J%C3%BCrgen%20s3cr3t" || strings.Contains(fmt.Sprint(got), "never") {
+	if got.Get("Webhook-Header-Version") != "2" || got.Get("Webhook-Header-User") != "J%C3%BCrgen%20s3cr3t" || strings.Contains(fmt.Sprint(got), "never") ||
+		got.Get("Webhook-Header-Long") != "" || got.Get("Webhook-Headers-Omitted") != "1" {
 		t.Errorf("the owner got %v", got)
 	}
 	if got := fmt.Sprint(tap.all()[0].Header); strings.Contains(got, "Webhook-Header-") {
