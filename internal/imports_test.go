@@ -20,7 +20,7 @@ var allowed = map[string][]string{
 }
 
 // shared lists packages that every package of the product may import.
-var shared = []string{"internal/hookstream", "internal/input", "internal/kv", "internal/logging", "internal/natsconn", "internal/retry", "internal/roster", "internal/sibling", "internal/spans", "internal/taptypes"}
+var shared = []string{"internal/expiry", "internal/hookstream", "internal/input", "internal/kv", "internal/logging", "internal/natsconn", "internal/retry", "internal/roster", "internal/sibling", "internal/spans", "internal/taptypes"}
 
 // foreign lists modules that a package must not know.
 var foreign = map[string][]string{

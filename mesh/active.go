@@ -16,7 +16,7 @@ func (o *order) liveLocked() bool {
 	if o.term == nil || o.term.Err() != nil {
 		return false
 	}
-	if o.ends.passed() {
+	if o.ends.Passed() {
 		o.end()
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/expiry"
 	"jetmesh/internal/retry"
 )
 
@@ -26,20 +27,6 @@ const (
 	leaseRetry  = 100 * time.Millisecond
 	leaseLook   = time.Second
 )
-
-// A leaseEnd is the end of a lease by both clocks of its holder. The monotonic clock stands still while the machine is suspended,
-// and the wall clock can be set back, so the lease is over when either says so.
-type leaseEnd struct{ monotonic, wall time.Time }
-
-func leaseFrom(began time.Time) leaseEnd {
-	end := began.Add(leaseTTL)
-	return leaseEnd{end, end.Round(0)}
-}
-
-func (e leaseEnd) passed() bool {
-	now := time.Now()
-	return !now.Before(e.monotonic) || !now.Before(e.wall)
-}
 
 // leaseDocument is stored; all processes of a subscription read it.
 type leaseDocument struct {
@@ -107,7 +94,7 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 
 // acquire waits for the lease. It returns when the lease ends unless it is renewed, and whether
 // its last holder handed it over in good order; ok is false if ctx ended. Faults are waited out; denied is called with permission errors.
-func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd, orderly, ok bool) {
+func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.Deadline, orderly, ok bool) {
 	var seen uint64
 	var seenAt time.Time
 	for ctx.Err() == nil {
@@ -126,7 +113,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 			}
 			if err = l.store(looking, revision); err == nil {
 				cancel()
-				return leaseFrom(began), doc != nil && doc.Released, true
+				return expiry.After(began, leaseTTL), doc != nil && doc.Released, true
 			}
 		}
 		cancel()
@@ -139,19 +126,19 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends leaseEnd,
 		}
 		retry.Sleep(ctx, look)
 	}
-	return leaseEnd{}, false, false
+	return expiry.Deadline{}, false, false
 }
 
 // renew tries once, for no longer than the lease lasts, and returns when it ends now.
-func (l *lease) renew(ctx context.Context, ends leaseEnd, waiting map[string]int) (leaseEnd, error) {
+func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[string]int) (expiry.Deadline, error) {
 	began := time.Now()
-	ctx, cancel := context.WithDeadline(ctx, minTime(ends.monotonic, began.Add(publishTimeout)))
+	ctx, cancel := context.WithDeadline(ctx, minTime(ends.Monotonic, began.Add(publishTimeout)))
 	defer cancel()
 	l.doc.Waiting = waiting
 	if err := l.store(ctx, l.revision); err != nil {
 		return ends, err
 	}
-	return leaseFrom(began), nil
+	return expiry.After(began, leaseTTL), nil
 }
 
 // release lets the next process go on at once.

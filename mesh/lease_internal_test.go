@@ -5,16 +5,17 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/expiry"
 	"jetmesh/internal/natstest"
 )
 
 func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
-	o := &order{ends: leaseFrom(time.Now().Add(time.Hour))}
+	o := &order{ends: expiry.After(time.Now(), time.Hour)}
 	o.term, o.end = context.WithCancel(t.Context())
 	if !o.liveLocked() {
 		t.Fatal("a fresh lease is over")
 	}
-	o.ends.wall = o.ends.wall.Add(-2 * time.Hour) // only the wall clock went on
+	o.ends.Wall = o.ends.Wall.Add(-2 * time.Hour) // only the wall clock went on
 	if o.liveLocked() || o.term.Err() == nil {
 		t.Error("the term goes on")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/expiry"
 	"jetmesh/internal/retry"
 )
 
@@ -44,7 +45,7 @@ type order struct {
 	durable  time.Time       // when the durable was made
 	term     context.Context // nil: this process is not the active one
 	end      context.CancelFunc
-	ends     leaseEnd
+	ends     expiry.Deadline
 	lanes    lanes
 	takeover *takeover
 	last     uint64    // number of the last delivery
@@ -104,7 +105,7 @@ func (o *order) keep(ctx, handlers context.Context) {
 }
 
 // serve is one term.
-func (o *order) serve(ctx, handlers context.Context, ends leaseEnd, orderly bool) {
+func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, orderly bool) {
 	term, cutOff := context.WithCancel(handlers) // of the handlers, which a shutdown may cut off before the lease is given up
 	working, stop := context.WithCancel(ctx)
 	end := func() { cutOff(); stop() }
@@ -144,7 +145,7 @@ func (o *order) renew(ctx context.Context) {
 		o.r.mu.Lock()
 		ends, waiting := o.ends, o.followersLocked()
 		o.r.mu.Unlock()
-		if ends.passed() {
+		if ends.Passed() {
 			return
 		}
 		ends, err := o.lease.renew(ctx, ends, waiting)

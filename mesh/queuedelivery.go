@@ -33,9 +33,13 @@ func (m engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, ha
 		e = Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
 		return m.buryQueued(ctx, d, &Record{Subscription: d.Queue, ErrorCode: CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: m.Now()})
 	}
-	rec, revision, err := m.ledger.get(ctx, d.Queue, d.event.ID)
-	if err != nil {
-		return sibling.QueueResult{}, err
+	var rec *Record
+	var revision uint64
+	if !d.Unrecorded {
+		var err error
+		if rec, revision, err = m.ledger.get(ctx, d.Queue, d.event.ID); err != nil {
+			return sibling.QueueResult{}, err
+		}
 	}
 	switch {
 	case rec == nil, rec.Generation < d.event.Generation:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/expiry"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/internal/retry"
 )
@@ -20,9 +21,7 @@ import (
 type lease struct {
 	relay    *Relay
 	epoch    int64
-	began    time.Time
-	until    atomic.Int64 // nanoseconds after began
-	wallEnd  atomic.Int64 // the same moment in Unix nanoseconds: the monotonic clock stands still while the machine is suspended
+	ends     atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[position]
 
 	home      string     // of the database
@@ -50,12 +49,12 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		where m.lease_until is null or m.lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '2 ms'
 		returning m.lease_epoch, earlier.lease_holder is not null, earlier.lease_until, {{schema}}.home(), m.lease_until, ` + herePosition
 	for waiting := false; ; waiting = true {
-		l, here := &lease{relay: r, began: time.Now()}, new(position)
+		l, here, asked := &lease{relay: r}, new(position), time.Now()
 		l.position.Store(here)
-		l.extend(l.began)
+		l.extend(asked)
 		err := r.db.QueryRow(ctx, r.cfg.Schema.sql(take), r.m.Instance(), leaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.before, &l.home, &here.Lease, &here.Timeline, &here.WAL)
 		if err == nil {
-			r.clock.tell(l.epoch, here.Lease.Add(-leaseTime), l.began, time.Now())
+			r.clock.tell(l.epoch, here.Lease.Add(-leaseTime), asked, time.Now())
 			return l, nil
 		}
 		if !errors.Is(err, pgx.ErrNoRows) {
@@ -75,14 +74,13 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 
 // valid reports whether no other relay can have taken over yet.
 func (l *lease) valid() bool {
-	now := time.Now()
-	return int64(now.Sub(l.began)) < l.until.Load() && now.UnixNano() < l.wallEnd.Load()
+	ends := l.ends.Load()
+	return ends != nil && !ends.Passed()
 }
 
 // extend counts the lease from the moment it was asked for, which is before the database began to count.
 func (l *lease) extend(asked time.Time) {
-	l.until.Store(int64(asked.Sub(l.began) + leaseTime))
-	l.wallEnd.Store(asked.Add(leaseTime).UnixNano())
+	l.ends.Store(new(expiry.After(asked, leaseTime)))
 }
 
 // renewLoop renews the lease until ctx ends.

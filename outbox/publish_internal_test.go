@@ -103,7 +103,7 @@ func TestPublishingWaitsForMarks(t *testing.T) {
 		sent := make(chan error)
 		go func() {
 			p.mu.Lock()
-			s.lease = &lease{relay: s.Relay, began: time.Now()} // over at once: what is sent is refused
+			s.lease = &lease{relay: s.Relay} // over at once: what is sent is refused
 			p.mu.Unlock()
 			sent <- p.send(t.Context(), &item{})
 		}()

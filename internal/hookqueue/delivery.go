@@ -4,8 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"jetmesh/internal/retry"
 	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
@@ -25,48 +23,24 @@ type Handler struct {
 	Ordered     bool // the events of an aggregate run one at a time, and a failed one blocks its followers
 }
 
-// A delivery is one look at one event of a queue.
-type delivery struct {
-	sibling.Queued
-	Event      mesh.Event
-	handler    *Handler
-	r          *Runner
-	msg        *jetstream.RawStreamMsg
-	readAt     time.Time
-	reconnects uint64 // of the connection, at readAt
-}
-
-// run deletes the copy after its record and dead letter are stored: a crash in between repeats a step and loses nothing.
-func (d *delivery) run(taking, ctx context.Context) sibling.QueueResult {
-	d.Seq, d.Stopping, d.Persist, d.Log = d.msg.Sequence, taking.Done(), d.r.persist, d.r.log
-	d.MayStart = func() bool {
-		_, wait := d.r.standing(d.Queue)
-		return wait <= 0 && taking.Err() == nil
+// deliver takes one look at an event. Its record and dead letter are stored before the copy is removed: a crash in between
+// repeats a step and loses nothing.
+func (r *Runner) deliver(taking, ctx context.Context, queue string, h *Handler, c *eventCopy) sibling.QueueResult {
+	q := &sibling.Queued{
+		Queue: queue, MaxRetries: h.MaxRetries, Malformed: c.malformed, Seq: c.msg.Sequence, Unrecorded: c.unrecorded,
+		Stopping: taking.Done(), Persist: r.persist, Log: r.log,
+		MayStart: func() bool {
+			_, wait := r.standing(queue)
+			return wait <= 0 && taking.Err() == nil
+		},
 	}
-	ctx = sibling.WithPaused(ctx, func(context.Context) bool { return d.r.isPaused(d.Queue) })
-	result, err := d.r.m.Engine(sibling.Only).HandleQueued(ctx, &d.Queued, d.Event, d.handler.Handle, d.handler.Backoff)
+	ctx = sibling.WithPaused(ctx, func(context.Context) bool { return r.isPaused(queue) })
+	result, err := r.m.Engine(sibling.Only).HandleQueued(ctx, q, c.event, h.Handle, h.Backoff)
 	if err != nil {
-		d.r.failed(err)
+		r.failed(err)
 		result.Delay = max(result.Delay, faultDelay)
 	}
-	result.Done = result.Done && d.remove(ctx)
 	return result
-}
-
-// remove deletes the copy. Unless it was read a moment ago, it is read again first: in a
-// stream that was lost and recreated, the sequence belongs to another event.
-func (d *delivery) remove(ctx context.Context) bool {
-	sure := time.Since(d.readAt) < time.Second && d.reconnects == d.r.m.Conn().Stats().Reconnects
-	return d.r.persist(ctx, func() error {
-		if !sure {
-			msg, err := d.r.first(ctx, d.Queue, d.msg.Sequence)
-			if msg == nil || msg.Sequence != d.msg.Sequence || !msg.Time.Equal(d.msg.Time) {
-				return err
-			}
-		}
-		sure = false
-		return d.r.stream.Use(ctx, func(s jetstream.Stream) error { return s.DeleteMsg(ctx, d.msg.Sequence) })
-	})
 }
 
 // persist repeats a step that follows a request, since giving up would repeat the request.

@@ -13,10 +13,12 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/internal/expiry"
 	"jetmesh/internal/hookstream"
 	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/read"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -30,6 +32,9 @@ type Runner struct {
 	memory  *semaphore.Weighted // bytes of deliveries under way
 	log     zerolog.Logger      // sampled: thousands of queues may meet the same fault
 	wg      sync.WaitGroup
+	leader  leaderState
+
+	aheadMemory, aheadRequests, skimming *semaphore.Weighted
 
 	mu       sync.Mutex
 	handlers context.Context   // ends when deliveries are cut off
@@ -37,7 +42,7 @@ type Runner struct {
 	workers  map[string]*worker
 	paused   map[string]time.Time
 	share    shardSet
-	leaseEnd time.Time
+	leaseEnd expiry.Deadline
 }
 
 // The deliveries under way may take queueMemory, each counted as its payload and its part of a request. That is 2,048 small requests.
@@ -50,7 +55,9 @@ func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *Han
 		store: Of(m), m: m, drain: cmp.Or(drain, 30*time.Second),
 		handler: handler, stream: read.Handle{JS: m.JetStream(), Stream: hookstream.Of(m.Names).Queues()},
 		memory: semaphore.NewWeighted(queueMemory), log: m.Logger().Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
-		last: map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
+		aheadMemory: semaphore.NewWeighted(aheadMemory), aheadRequests: semaphore.NewWeighted(aheadRequests), skimming: semaphore.NewWeighted(skimmers),
+		leader: leaderState{turn: make(chan struct{}, 1)},
+		last:   map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
 	}
 }
 
@@ -73,22 +80,19 @@ func (r *Runner) Run(ctx context.Context) {
 	}
 
 	lease := shardLease{Store: r.store, id: uuid.NewString()}
-	tick := time.NewTicker(shardRenew)
-	defer tick.Stop()
 	for ctx.Err() == nil {
-		began := time.Now()
-		if share, err := lease.renew(ctx, r.busy(), false); err == nil {
-			r.hold(share, began.Add(shardTTL))
-		} else if ctx.Err() == nil {
+		share, ends, err := lease.renew(ctx, r.busy(), false)
+		switch {
+		case err == nil:
+			r.hold(share, ends)
+			retry.Sleep(ctx, lease.rest())
+		case ctx.Err() == nil:
 			r.failed(err)
-		}
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
+			retry.Sleep(ctx, shardRenew/4)
 		}
 	}
 
-	r.hold(0, time.Time{})
+	r.hold(0, expiry.Deadline{})
 	defer time.AfterFunc(r.drain, cutOff).Stop()
 	drained := make(chan struct{})
 	following.Go(func() { r.wg.Wait(); close(drained) })
@@ -96,10 +100,10 @@ func (r *Runner) Run(ctx context.Context) {
 		select {
 		case <-drained:
 			done = true
-		case <-tick.C:
+		case <-time.After(lease.rest()):
 		}
 		if r.m.Conn().IsConnected() {
-			_, _ = lease.renew(context.WithoutCancel(ctx), r.busy(), true) // else the leases run out
+			_, _, _ = lease.renew(context.WithoutCancel(ctx), r.busy(), true) // else the leases run out
 		}
 	}
 }
@@ -125,7 +129,7 @@ func (r *Runner) followEvents(ctx context.Context) {
 				w.stop()
 			}
 		},
-		Take: func(msg *read.Message) { r.stored(r.store.queueOf(msg.Subject), msg.Seq) },
+		Take: func(msg *read.Message) { r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()}) },
 		Current: func(read.Moment) { // the follower's replica may have lacked a message
 			depths, _ := r.store.Depths(ctx, "*") // after a fault, at the next look
 			for name := range depths.Waiting {
@@ -168,6 +172,25 @@ func (r *Runner) stored(name string, seq uint64) {
 	r.workLocked(name)
 }
 
+// announce is stored for an event whose position is known.
+func (r *Runner) announce(name string, p position) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.last[name] = max(r.last[name], p.seq)
+	r.workLocked(name)
+	if w := r.workers[name]; w != nil && len(w.announced) < maxHints {
+		w.announced = append(w.announced, p)
+	}
+}
+
+func (r *Runner) takeAnnounced(w *worker) []position {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	announced := w.announced
+	w.announced = nil
+	return announced
+}
+
 // Wake says that a queue's handler has changed. A queue that was postponed is tried at once.
 func (r *Runner) Wake(name string) {
 	r.mu.Lock()
@@ -192,7 +215,7 @@ func (r *Runner) workLocked(name string) {
 	}
 	handlers := r.handlers
 	taking, stop := context.WithCancel(handlers)
-	w := &worker{r: r, name: name, stop: stop, wake: make(chan struct{}, 1), ended: make(chan queueResult), next: 1, window: firstWindow}
+	w := newWorker(r, name, stop)
 	r.workers[name] = w
 	r.wg.Go(func() {
 		defer stop()
@@ -200,7 +223,7 @@ func (r *Runner) workLocked(name string) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		delete(r.workers, name)
-		if empty && taking.Err() == nil && r.last[name] < w.next {
+		if empty && taking.Err() == nil && !w.unread(r.last[name]) {
 			delete(r.last, name)
 		}
 		if empty || taking.Err() != nil || len(w.wake) > 0 {
@@ -210,7 +233,7 @@ func (r *Runner) workLocked(name string) {
 }
 
 // hold starts and stops workers as the lease says.
-func (r *Runner) hold(share shardSet, end time.Time) {
+func (r *Runner) hold(share shardSet, end expiry.Deadline) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	same := share == r.share
@@ -245,7 +268,7 @@ func (r *Runner) standing(name string) (last uint64, wait time.Duration) {
 	if until, paused := r.paused[name]; paused {
 		wait = until.Sub(r.m.Now())
 	}
-	if !time.Now().Before(r.leaseEnd) {
+	if r.leaseEnd.Passed() {
 		wait = max(wait, shardRenew)
 	}
 	return r.last[name], wait

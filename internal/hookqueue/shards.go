@@ -2,23 +2,26 @@ package hookqueue
 
 import (
 	"context"
+	"errors"
 	"hash/crc32"
 	"maps"
 	"math/bits"
 	"slices"
 	"time"
 
+	"jetmesh/internal/expiry"
 	"jetmesh/internal/kv"
 )
 
 // Queues are split into shards by their names, and each shard is leased to one process. All leases are in one document, which every process
-// rewrites by compare-and-set each shardRenew. A holder starts deliveries for shardTTL after it began a write that succeeded; the others
+// rewrites by compare-and-set, see [shardLease.rest]. A holder starts deliveries for shardTTL after it began a write that succeeded; the others
 // drop an entry that has not changed for a second longer. No two clocks are compared.
 const (
 	shardsKey  = "queues.shards"
 	shardCount = 32 // stored: the bits of a shardSet
 	shardRenew = time.Second
 	shardTTL   = 7 * time.Second
+	maxRest    = 3 * time.Second
 )
 
 type shardSet uint32
@@ -61,6 +64,10 @@ type shardLease struct {
 	id   string
 	beat uint64
 	seen map[string]shardBeat // of the other holders
+
+	readAt time.Time     // when the document was last read
+	failed bool          // NATS has failed since
+	trip   time.Duration // of the last write
 }
 
 type shardBeat struct {
@@ -68,39 +75,69 @@ type shardBeat struct {
 	at   time.Time // when this process first saw it
 }
 
-// renew returns this process's fair share of the shards, as far as they are free. Shards that are busy stay leased beyond that share,
-// until their deliveries have ended. A process that is leaving has no share.
-func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (share shardSet, err error) {
-	ctx, cancel := context.WithTimeout(ctx, shardTTL/2)
-	defer cancel()
-	l.beat++
-	_, err = kv.Change(ctx, l.floors, shardsKey, func(doc *map[string]shardHolder, _ bool) bool {
-		held, holders := (*doc)[l.id].Shards, l.living(*doc)
-		free := ^held
-		for _, h := range holders {
-			free &^= h.Shards
-		}
-		holders[l.id] = shardHolder{}
-		fair := shardCount / len(holders)
-		if slices.Index(slices.Sorted(maps.Keys(holders)), l.id) < shardCount%len(holders) {
-			fair++
-		}
-		if leaving {
-			fair = 0
-		}
-		share = held.lowest(fair) | free.lowest(fair-bits.OnesCount32(uint32(held)))
-		holders[l.id] = shardHolder{l.m.Instance(), share | held&busy, l.beat, l.m.Now().UTC()}
-		if leaving && held&busy == 0 {
-			delete(holders, l.id)
-		}
-		*doc = holders
-		return true
-	})
-	return share, err
+// rest is the pause after a renewal. Two processes conflict when one writes between the other's read and write, so on a slow NATS
+// a process that has had its turn leaves time for all others to have theirs.
+func (l *shardLease) rest() time.Duration {
+	return min(max(2*time.Duration(len(l.seen))*l.trip, shardRenew), maxRest)
 }
 
-// living are the other holders whose leases have not run out.
+// renew returns this process's fair share of the shards, as far as they are free, and when the lease ends. Shards that are busy stay
+// leased beyond that share, until their deliveries have ended. A process that is leaving has no share.
+func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
+	for began := time.Now(); ; {
+		share, ends, err = l.try(ctx, busy, leaving)
+		if !errors.Is(err, kv.ErrConflict) {
+			l.failed = err != nil
+			return share, ends, err
+		}
+		if time.Since(began) > shardTTL {
+			return 0, ends, err
+		}
+	}
+}
+
+func (l *shardLease) try(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
+	ctx, cancel := context.WithTimeout(ctx, shardTTL/2)
+	defer cancel()
+	var doc map[string]shardHolder
+	revision, _, err := l.floors.Load(ctx, shardsKey, &doc)
+	if err != nil {
+		return 0, ends, err
+	}
+	held, holders := doc[l.id].Shards, l.living(doc)
+	free := ^held
+	for _, h := range holders {
+		free &^= h.Shards
+	}
+	holders[l.id] = shardHolder{}
+	fair := shardCount / len(holders)
+	if slices.Index(slices.Sorted(maps.Keys(holders)), l.id) < shardCount%len(holders) {
+		fair++
+	}
+	if leaving {
+		fair = 0
+	}
+	share = held.lowest(fair) | free.lowest(fair-bits.OnesCount32(uint32(held)))
+	l.beat++
+	holders[l.id] = shardHolder{l.m.Instance(), share | held&busy, l.beat, l.m.Now().UTC()}
+	if leaving && held&busy == 0 {
+		delete(holders, l.id)
+	}
+	asked := time.Now()
+	err = l.floors.Save(ctx, shardsKey, holders, revision)
+	l.trip = time.Since(asked)
+	return share, expiry.After(asked, shardTTL), err
+}
+
+// living are the other holders whose leases have not run out. The time of an outage does not count: the others could not renew
+// either, and their requests to endpoints may still be running.
 func (l *shardLease) living(doc map[string]shardHolder) map[string]shardHolder {
+	if l.failed {
+		for id, b := range l.seen {
+			l.seen[id] = shardBeat{b.beat, b.at.Add(time.Since(l.readAt))}
+		}
+	}
+	l.readAt, l.failed = time.Now(), false
 	holders, seen := map[string]shardHolder{}, map[string]shardBeat{}
 	for id, h := range doc {
 		if seen[id] = l.seen[id]; seen[id].beat != h.Beat {

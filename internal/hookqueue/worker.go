@@ -2,22 +2,19 @@ package hookqueue
 
 import (
 	"context"
+	"errors"
 	"hash/maphash"
 	"slices"
 	"sort"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/read"
 	"jetmesh/internal/sibling"
-	"jetmesh/mesh"
 )
 
 // A worker decides which event of one queue runs next. It lives while the queue holds events. Of those that wait it keeps
-// only the sequence; a new worker finds them in the stream, and their times in the failure records.
+// only the position; a new worker finds them in the stream, and their times in the failure records.
 type worker struct {
 	r       *Runner
 	name    string
@@ -25,15 +22,34 @@ type worker struct {
 	wake    chan struct{}
 	changed atomic.Bool // the handler has changed
 	ended   chan queueResult
+	removed chan int // the size of each copy that was deleted
 
-	next      uint64              // the stream was read below this sequence
-	waiting   []queueEntry        // by due time
-	followers map[uint64][]uint64 // of an ordered queue: the sequences behind each aggregate's unsettled event
+	announced []position // by the runner's follower; the runner's mutex guards it
+
+	next      uint64                // every event below this sequence was read
+	checked   uint64                // the leader had no further event up to this sequence
+	hints     []position            // of events from next on
+	unhinted  int                   // events that were found without a hint
+	waiting   []queueEntry          // by due time
+	followers map[uint64][]position // of an ordered queue: the events behind each aggregate's unsettled one
+	active    map[uint64]bool       // the aggregates that have a running delivery
+	ahead     readAhead
 	running   int
-	bytes     int       // of the running payloads
+	removing  int       // settled events whose copies are being deleted
+	bytes     int       // of the payloads that are running or being deleted
 	window    int       // requests at once: grows with each success and halves with each failure, so a hanging endpoint holds few
 	quiet     time.Time // nothing starts before
 }
+
+func newWorker(r *Runner, name string, stop context.CancelFunc) *worker {
+	return &worker{
+		r: r, name: name, stop: stop, wake: make(chan struct{}, 1), ended: make(chan queueResult), removed: make(chan int),
+		next: 1, window: firstWindow, followers: map[uint64][]position{}, active: map[uint64]bool{}, ahead: readAhead{r: r, queue: name},
+	}
+}
+
+// maxRemoving bounds the events that a crash would send again because their copies are not deleted yet.
+const maxRemoving = 256
 
 const firstWindow = 4
 
@@ -41,7 +57,7 @@ const firstWindow = 4
 const queueShare = queueMemory / 32
 
 type queueEntry struct {
-	seq       uint64
+	position
 	aggregate uint64 // a hash; 0 where the order does not matter
 	due       time.Time
 }
@@ -49,20 +65,31 @@ type queueEntry struct {
 type queueResult struct {
 	queueEntry
 	sibling.QueueResult
-	by    *Handler
-	bytes int
+	by *Handler
 }
 
 var aggregateSeed = maphash.MakeSeed()
 
-// run returns when the queue is empty or rests, or taking has ended; never while a delivery runs.
+// unread reports whether the stream may hold new events of the queue up to a sequence.
+func (w *worker) unread(last uint64) bool { return last >= w.next && last > w.checked }
+
+// run returns when the queue is empty or rests, or taking has ended; never before its deliveries and deletions have ended.
 func (w *worker) run(taking, handlers context.Context) (empty bool) {
+	reading, stopReading := context.WithCancel(taking)
 	defer func() {
-		for w.running > 0 {
-			w.settle(<-w.ended)
+		stopReading()
+		w.ahead.close()
+		for w.running+w.removing > 0 {
+			select {
+			case result := <-w.ended:
+				w.settle(result)
+			case size := <-w.removed:
+				w.settleRemoval(size)
+			}
 		}
 	}()
 	for taking.Err() == nil {
+		w.settleEnded()
 		if w.changed.Swap(false) {
 			w.quiet = time.Time{}
 		}
@@ -72,65 +99,93 @@ func (w *worker) run(taking, handlers context.Context) (empty bool) {
 		}
 		w.window = min(w.window, h.Concurrency)
 		last, wait := w.r.standing(w.name)
+		w.addHints(w.r.takeAnnounced(w))
 		wait = max(wait, time.Until(w.quiet))
 		due := len(w.waiting) > 0 && !w.waiting[0].due.After(time.Now())
+		var read <-chan struct{}
 		switch {
-		case w.running == 0 && len(w.waiting) == 0 && w.next > last:
+		case w.running+w.removing+len(w.waiting) == 0 && !w.unread(last):
 			return true
-		case wait > 0 || w.running >= w.window*h.Batch || w.bytes >= queueShare:
-		case due || w.next <= last:
-			if err := w.start(taking, handlers, h, due, last); err != nil && taking.Err() == nil {
-				w.r.failed(err)
-				w.quiet = time.Now().Add(time.Second)
+		case wait > 0 || w.running >= w.window*h.Batch || w.bytes >= queueShare || w.removing >= maxRemoving:
+		case due || w.unread(last):
+			from := w.next
+			if due {
+				from = w.waiting[0].seq
+			} else {
+				w.skim(reading, last)
 			}
-			continue
+			if read = w.ahead.prepare(reading, from, w.upcoming); read == nil {
+				w.backOff(taking, w.start(taking, handlers, h, due, last))
+				continue
+			}
 		case len(w.waiting) > 0:
 			wait = max(time.Until(w.waiting[0].due), time.Millisecond)
 		}
-		var later <-chan time.Time
-		if wait > 0 {
-			later = time.After(wait)
-		}
-		select {
-		case result := <-w.ended:
-			w.settle(result)
-		case <-w.wake:
-		case <-later:
-		case <-taking.Done():
-		}
+		w.sleep(taking, wait, read)
 	}
 	return false
 }
 
-// start reads the retry that is due, or else the next new event, and starts its delivery.
-func (w *worker) start(taking, handlers context.Context, h *Handler, retry bool, last uint64) error {
-	entry := queueEntry{seq: w.next}
-	if retry {
-		entry = w.waiting[0]
+// sleep returns when something has changed, or after wait if that is positive.
+func (w *worker) sleep(taking context.Context, wait time.Duration, read <-chan struct{}) {
+	if len(w.ahead.entries) > 0 && (wait <= 0 || wait > freshFor) {
+		wait = freshFor
 	}
-	d := &delivery{r: w.r, Queued: sibling.Queued{Queue: w.name, MaxRetries: h.MaxRetries}, handler: h, readAt: time.Now(), reconnects: w.r.m.Conn().Stats().Reconnects}
-	msg, memory, err := w.read(taking, entry.seq, requestMemory/int64(h.Batch))
+	var later <-chan time.Time
+	if wait > 0 {
+		later = time.After(wait)
+	}
+	select {
+	case result := <-w.ended:
+		w.settle(result)
+	case size := <-w.removed:
+		w.settleRemoval(size)
+	case <-later:
+		w.ahead.expire()
+	case <-read:
+	case <-w.wake:
+	case <-taking.Done():
+	}
+}
+
+func (w *worker) backOff(taking context.Context, err error) {
+	switch {
+	case errors.Is(err, errLeaderBehind):
+		w.quiet = time.Now().Add(100 * time.Millisecond)
+	case err != nil && taking.Err() == nil:
+		w.r.failed(err)
+		w.quiet = time.Now().Add(time.Second)
+	}
+}
+
+// start takes the known event that is due, or else the next new one, and starts its delivery.
+func (w *worker) start(taking, handlers context.Context, h *Handler, due bool, last uint64) error {
+	entry, known := queueEntry{position: position{seq: w.next}}, last
+	if due {
+		entry = w.waiting[0]
+		known = entry.seq
+	}
+	c, memory, err := w.read(taking, entry.seq, known, requestMemory/int64(h.Batch))
 	if err != nil {
 		return err
 	}
-	if msg != nil {
-		d.msg = msg
-		d.Event, d.Malformed = mesh.ParseMessage(msg.Header, msg.Data)
-	}
-	run := msg != nil
+	run := c != nil
 	switch {
-	case retry:
+	case due:
 		w.waiting = w.waiting[1:]
-		if run = run && msg.Sequence == entry.seq; !run { // another process has delivered it, or it was purged
+		if run = run && c.msg.Sequence == entry.seq; !run { // another process has delivered it, or it was purged
 			w.release(entry.aggregate)
 		}
-	case msg == nil:
-		w.next = last + 1
+	case c == nil:
+		w.checked = last // next stays, so that no event can be passed over
 	default:
-		entry.seq, w.next = msg.Sequence, msg.Sequence+1
+		entry.position = position{c.msg.Sequence, len(c.msg.Data)}
+		w.advance(entry.seq)
 		if h.Ordered {
-			entry.aggregate = maphash.Comparable(aggregateSeed, [2]string{d.Event.AggregateType, d.Event.AggregateID}) | 1
-			run = w.lead(entry)
+			entry.aggregate = maphash.Comparable(aggregateSeed, [2]string{c.event.AggregateType, c.event.AggregateID}) | 1
+			if run = w.lead(entry); !run {
+				w.ahead.keep(c)
+			}
 		}
 	}
 	if !run {
@@ -138,57 +193,64 @@ func (w *worker) start(taking, handlers context.Context, h *Handler, retry bool,
 		return nil
 	}
 	w.running++
-	size := len(msg.Data)
-	w.bytes += size
+	w.bytes += entry.size
+	w.active[entry.aggregate] = true
 	go func() { // run waits for it
-		outcome := d.run(taking, handlers)
-		w.r.memory.Release(memory)
-		w.ended <- queueResult{entry, outcome, h, size}
+		result := queueResult{entry, w.r.deliver(taking, handlers, w.name, h, c), h}
+		if !result.Done {
+			w.r.memory.Release(memory)
+			w.ended <- result
+			return
+		}
+		payload := min(memory, int64(entry.size))
+		w.r.memory.Release(memory - payload)
+		var deleting sync.WaitGroup // the worker may be waiting for this memory, and take no result meanwhile
+		deleting.Go(func() { w.r.remove(handlers, w.name, c); w.r.memory.Release(payload) })
+		w.ended <- result // the aggregate's next event does not wait for the deletion
+		deleting.Wait()
+		w.removed <- entry.size
 	}()
 	return nil
 }
 
 // read returns the queue's first message from a sequence on, or nil, and the memory that was reserved for it. No payload is held while
 // the worker waits for memory.
-func (w *worker) read(ctx context.Context, from uint64, base int64) (*jetstream.RawStreamMsg, int64, error) {
-	for reserved := base; ; {
-		if err := w.r.memory.Acquire(ctx, reserved); err != nil {
-			return nil, 0, err
+func (w *worker) read(ctx context.Context, from, known uint64, base int64) (*eventCopy, int64, error) {
+	memoryOf := func(c *eventCopy) int64 {
+		if size := int64(len(c.msg.Data)); size > base/4 { // a small payload counts as part of the request
+			return base + size
 		}
-		msg, err := w.r.first(ctx, w.name, from)
-		if msg == nil {
+		return base
+	}
+	if c := w.ahead.take(from); c != nil && w.r.memory.TryAcquire(memoryOf(c)) {
+		return c, memoryOf(c), nil
+	}
+	for reserved := base; ; {
+		if !w.r.memory.TryAcquire(reserved) {
+			w.ahead.close()
+			if err := w.r.memory.Acquire(ctx, reserved); err != nil {
+				return nil, 0, err
+			}
+		}
+		c, err := w.r.firstUpTo(ctx, w.name, from, known)
+		if c == nil {
 			w.r.memory.Release(reserved)
 			return nil, 0, err
 		}
-		needed := max(reserved, base+int64(len(msg.Data)))
-		if int64(len(msg.Data)) <= base/4 { // small enough to count as part of the request
-			return msg, reserved, nil
-		}
+		needed := max(reserved, memoryOf(c))
 		if needed == reserved || w.r.memory.TryAcquire(needed-reserved) {
-			return msg, needed, nil
+			return c, needed, nil
 		}
 		w.r.memory.Release(reserved)
 		reserved = needed
 	}
 }
 
-// first asks the leader for a queue's first message from a sequence on; nil if there is none.
-func (r *Runner) first(ctx context.Context, name string, from uint64) (msg *jetstream.RawStreamMsg, err error) {
-	err = r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
-		msg, err = read.First(ctx, s, hookstream.Of(r.m.Names).QueueSubject(name), from)
-		return err
-	})
-	return msg, err
-}
-
 // lead reports whether an event is the first unsettled one of its aggregate. If not, it is lined up.
 func (w *worker) lead(e queueEntry) bool {
-	if w.followers == nil {
-		w.followers = map[uint64][]uint64{}
-	}
 	line, blocked := w.followers[e.aggregate]
 	if blocked {
-		line = append(line, e.seq)
+		line = append(line, e.position)
 	}
 	w.followers[e.aggregate] = line
 	return !blocked
@@ -202,7 +264,7 @@ func (w *worker) release(aggregate uint64) {
 		return
 	}
 	w.followers[aggregate] = line[1:]
-	w.schedule(queueEntry{seq: line[0], aggregate: aggregate}, 0)
+	w.schedule(queueEntry{position: line[0], aggregate: aggregate}, 0)
 }
 
 func (w *worker) schedule(e queueEntry, delay time.Duration) {
@@ -210,9 +272,33 @@ func (w *worker) schedule(e queueEntry, delay time.Duration) {
 	w.waiting = slices.Insert(w.waiting, sort.Search(len(w.waiting), func(i int) bool { return w.waiting[i].due.After(e.due) }), e)
 }
 
+// settleEnded takes the results that are ready, so that a long run of reads holds up no aggregate.
+func (w *worker) settleEnded() {
+	for {
+		select {
+		case result := <-w.ended:
+			w.settle(result)
+		case size := <-w.removed:
+			w.settleRemoval(size)
+		default:
+			return
+		}
+	}
+}
+
+func (w *worker) settleRemoval(size int) {
+	w.removing--
+	w.bytes -= size
+}
+
 func (w *worker) settle(r queueResult) {
 	w.running--
-	w.bytes -= r.bytes
+	delete(w.active, r.aggregate)
+	if r.Done {
+		w.removing++
+	} else {
+		w.bytes -= r.size
+	}
 	if r.Failed {
 		w.window = max(w.window/2, 2) // two, so that one event that always hangs does not block the others
 	} else if r.Done {

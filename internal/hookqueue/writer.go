@@ -76,6 +76,8 @@ func (w *Writer) measure(ctx context.Context) {
 	if !due {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, measureEvery) // an event waits for it
+	defer cancel()
 	depths, err := w.store.Depths(ctx, "*")
 	if err != nil {
 		return // the server still enforces its limits

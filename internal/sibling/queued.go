@@ -13,6 +13,7 @@ type Queued struct {
 	MaxRetries int
 	Malformed  error  // why the message is no event
 	Seq        uint64 // in the stream of queues
+	Unrecorded bool   // a read a moment ago found no failure record, so none is needed now
 
 	MayStart func() bool                              // asked last before the handler runs
 	Stopping <-chan struct{}                          // closed when the runner takes no more events
