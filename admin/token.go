@@ -59,8 +59,7 @@ func (t *Token) valid(now time.Time) bool {
 }
 
 // Tokens stores the API's tokens in the bucket mesh-admin. [Tokens.Run] caches them and watches for changes. While NATS is
-// unreachable, cached tokens stay valid, so that operators are not locked out. A token revoked meanwhile is refused as soon as NATS
-// is back. Methods are safe for concurrent use.
+// unreachable, a token is valid if the cache or the copy in Postgres has it, and neither says that it is revoked. Methods are safe for concurrent use.
 type Tokens struct {
 	Backup *backup.Backup // has a copy of each token; nil: none is made. Set it before use
 
@@ -74,6 +73,9 @@ type Tokens struct {
 	used   map[string]time.Time // last uses that were noted, by id
 	uses   chan use
 
+	watchedAt time.Time            // when known was last confirmed
+	copies    map[string]tokenCopy // read from Postgres during outages
+
 	lookups failedLoginLimit // of ids that are not known
 }
 
@@ -84,7 +86,7 @@ type use struct {
 
 // NewTokens creates the store. Without Run it knows only the tokens that it looks up.
 func NewTokens(m *mesh.Mesh, log zerolog.Logger) *Tokens {
-	return &Tokens{bucket: newBucket(m), log: log, now: time.Now, known: map[string]*Token{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
+	return &Tokens{bucket: newBucket(m), log: log, now: time.Now, known: map[string]*Token{}, copies: map[string]tokenCopy{}, used: map[string]time.Time{}, uses: make(chan use, 64), lookups: newFailedLoginLimit(20, 50, 4)}
 }
 
 const (
@@ -177,7 +179,7 @@ func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 }
 
 // Revoke invalidates a token permanently. The token stays in the list. Its backup is revoked first, so that a restore cannot revive
-// it. An unreachable backup does not prevent the revocation.
+// it. An unreachable backup does not prevent the revocation. While NATS is unreachable, revoking the backup suffices.
 func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 	if !tokenID.MatchString(id) {
 		return Token{}, &mesh.FieldError{Field: "id", Reason: "must be 10 letters and digits, as `jetmesh token ls` shows: not the token itself"}
@@ -185,7 +187,7 @@ func (t *Tokens) Revoke(ctx context.Context, id string) (Token, error) {
 	for range 5 {
 		data, revision, found, err := t.bucket.Get(ctx, tokenKey+id)
 		if err != nil {
-			return Token{}, err
+			return t.revokeCopy(ctx, id, err)
 		}
 		var token Token
 		if !found || json.Unmarshal(data, &token) != nil {
@@ -237,14 +239,14 @@ func (t *Tokens) Run(ctx context.Context) error {
 		defer t.mu.Unlock()
 		takeToken(t.known, key, data)
 	}, read.Follower{
+		Every: tokensEvery,
 		Begin: func() { reading = map[string]*Token{} },
 		Current: func(read.Moment) {
-			if reading == nil {
-				return
-			}
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			t.known, t.loaded, reading = reading, true, nil
+			if t.watchedAt = time.Now(); reading != nil {
+				t.known, t.loaded, reading = reading, true, nil
+			}
 		},
 		Failed: func(err error) {
 			logging.Retry(t.log, err).Msg("cannot watch tokens; retrying, and known tokens stay valid")
@@ -287,21 +289,20 @@ func (t *Tokens) authenticate(ctx context.Context, text string) (*Token, error) 
 	return token, nil
 }
 
-var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet", errUnavailable)
+var errTokensUnread = fmt.Errorf("%w: tokens were not read from NATS yet, and the copy in Postgres cannot confirm this one", errUnavailable)
 
 // revoked reports whether a token is known to be revoked.
 func (t *Tokens) revoked(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	token := t.known[id]
-	return token != nil && !token.RevokedAt.IsZero()
+	return token != nil && !token.RevokedAt.IsZero() || t.copies[id].revoked()
 }
 
-// find looks in memory, then in the bucket: the token may have been created a moment ago.
+// find looks in memory, then in the bucket: the token may have been created a moment ago. Without NATS it asks Postgres.
 func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
-	t.mu.Lock()
-	token, loaded := t.known[id], t.loaded
-	t.mu.Unlock()
+	loaded := t.ready()
+	token := t.cached(ctx, id)
 	if token != nil {
 		return token, nil
 	}
@@ -313,9 +314,14 @@ func (t *Tokens) find(ctx context.Context, id string) (*Token, error) {
 		return nil, errTokensUnread
 	}
 	defer leave()
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	asking, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	data, _, found, err := t.bucket.Get(ctx, tokenKey+id)
+	data, _, found, err := t.bucket.Get(asking, tokenKey+id)
+	if err != nil {
+		if copied := t.readCopy(ctx, id); copied.token != nil {
+			return copied.token, nil
+		}
+	}
 	switch {
 	case err != nil && loaded:
 		return nil, nil // treat the token as unknown
@@ -353,6 +359,7 @@ func (t *Tokens) noteUses(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case u := <-t.uses:
+			t.readCopy(ctx, u.id) // whoever revoked it there may have been unable to reach NATS
 			ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 			// The later of two processes' notes stays: it need not be exact.
 			_, err := t.bucket.Mesh.JetStream().Publish(ctx, t.bucket.Subject(usedKey+u.id), []byte(u.at.UTC().Format(time.RFC3339)), jetstream.WithRetryAttempts(0))

@@ -47,7 +47,11 @@ func (s *settings) withMesh(cmd *cobra.Command, do func(ctx context.Context, m *
 	if err != nil {
 		return err
 	}
-	err = do(cmd.Context(), m)
+	return asAdminUser(do(cmd.Context(), m))
+}
+
+// asAdminUser adds the remedy to a permission error.
+func asAdminUser(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return fmt.Errorf("%w; this command works as the admin user of nats.conf: give its URL by --nats-url or JETMESH_NATS_URL", err)
 	}

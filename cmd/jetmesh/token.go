@@ -48,22 +48,47 @@ func (s *settings) changeTokens(cmd *cobra.Command, fn func(context.Context, *ad
 	if s.databaseURL == "" {
 		return s.withTokens(cmd, fn)
 	}
-	return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error {
-		log := s.logger(cmd.ErrOrStderr())
-		tokens := admin.NewTokens(m, log)
-		connecting, cancel := context.WithTimeout(ctx, copyWithin)
-		defer cancel()
-		pool, err := s.pool(connecting, 1)
-		if err != nil {
-			log.Warn().Err(err).Msg("token changes are only in NATS until an admin server copies them to Postgres")
-			return fn(ctx, tokens)
-		}
-		defer pool.Close()
-		if tokens.Backup, err = backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Logger: log}); err != nil {
-			return err
-		}
+	return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error { return s.withCopiedTokens(cmd, m, fn) })
+}
+
+func (s *settings) withCopiedTokens(cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
+	ctx, log := cmd.Context(), s.logger(cmd.ErrOrStderr())
+	tokens := admin.NewTokens(m, log)
+	connecting, cancel := context.WithTimeout(ctx, copyWithin)
+	defer cancel()
+	pool, err := s.pool(connecting, 1)
+	if err != nil {
+		log.Warn().Err(err).Msg("token changes are only in NATS until an admin server copies them to Postgres")
 		return fn(ctx, tokens)
-	})
+	}
+	defer pool.Close()
+	if tokens.Backup, err = backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Logger: log}); err != nil {
+		return err
+	}
+	return fn(ctx, tokens)
+}
+
+// revokeTokens is changeTokens that goes on while NATS is down, since tokens can log in then.
+func (s *settings) revokeTokens(cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+	if s.databaseURL == "" {
+		return s.withTokens(cmd, fn)
+	}
+	log := s.logger(cmd.ErrOrStderr())
+	nc, await, err := s.openNATS(log)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	connecting, cancel := context.WithTimeout(cmd.Context(), connectWithin)
+	defer cancel()
+	if err := await(connecting); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Logger: log})
+	if err != nil {
+		return err
+	}
+	return asAdminUser(s.withCopiedTokens(cmd, m, fn))
 }
 
 func newTokenCreate(s *settings) *cobra.Command {
@@ -89,6 +114,7 @@ Some permissions allow more than their names suggest:
   outbox:dead-letter:replay        replays such an event also for its owner
   outbox:event:create              makes handlers do whatever an event makes them do
   outbox:audit:view                reads who did what to all kinds of records
+  outbox:doctor:view               reads hosts, user names and the names of all subscriptions
 
 Event permissions do not cover compensation commands. The token that starts a job may see, pause and cancel it.
 
@@ -168,7 +194,7 @@ func newTokenRevoke(s *settings) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: usage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.changeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
+			return s.revokeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])
 				if err != nil {
 					return asUsage(err)

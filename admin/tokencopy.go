@@ -1,0 +1,88 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"jetmesh/admin/backup"
+	"jetmesh/mesh"
+)
+
+const (
+	tokensEvery = 2 * time.Second // between checks that the watch has missed nothing
+	tokensFresh = 5 * time.Second // without such a check the cache may lack a revocation
+	copyFresh   = time.Second     // for which a token's copy is not read again
+)
+
+// A tokenCopy is a token as the copy in Postgres had it.
+type tokenCopy struct {
+	token  *Token
+	readAt time.Time
+}
+
+func (c tokenCopy) revoked() bool { return c.token != nil && !c.token.RevokedAt.IsZero() }
+
+// cached returns a token that this server has seen, or nil. A revocation in either place counts, so while the watch is behind it also
+// asks Postgres.
+func (t *Tokens) cached(ctx context.Context, id string) *Token {
+	t.mu.Lock()
+	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < tokensFresh
+	t.mu.Unlock()
+	switch {
+	case copied.revoked():
+		return copied.token
+	case current && t.bucket.Mesh.Conn().IsConnected(), token == nil && copied.token == nil:
+		return token
+	case time.Since(copied.readAt) > copyFresh:
+		copied = t.readCopy(ctx, id)
+	}
+	if token == nil || copied.revoked() {
+		return copied.token
+	}
+	return token
+}
+
+// readCopy reads a token from Postgres. If that fails, the previous result stands.
+func (t *Tokens) readCopy(ctx context.Context, id string) tokenCopy {
+	data, err := t.Backup.Document(ctx, backup.Token, id)
+	if err != nil {
+		t.log.Debug().Err(err).Msg("cannot read the copy of a token")
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	copied := t.copies[id]
+	if token := new(Token); !copied.revoked() && json.Unmarshal(data, token) == nil && token.ID == id {
+		copied.token = token
+	}
+	if copied.token != nil || t.known[id] != nil { // guessed ids must not fill the map
+		copied.readAt = time.Now()
+		t.copies[id] = copied
+	}
+	return copied
+}
+
+// revokeCopy revokes a token in Postgres alone, after NATS failed with natsErr. Admin servers carry the revocation over to NATS.
+func (t *Tokens) revokeCopy(ctx context.Context, id string, natsErr error) (Token, error) {
+	if errors.As(natsErr, new(*mesh.PermissionError)) {
+		return Token{}, natsErr
+	}
+	copied := t.readCopy(ctx, id)
+	if copied.token == nil {
+		return Token{}, natsErr
+	}
+	token := *copied.token
+	token.RevokedAt = cmp.Or(token.RevokedAt, t.now().UTC().Truncate(time.Second))
+	data, err := json.Marshal(token)
+	if err == nil {
+		err = t.Backup.Revoke(ctx, id, data)
+	}
+	if err != nil {
+		return Token{}, errors.Join(natsErr, err)
+	}
+	t.log.Warn().Err(natsErr).Str("token", id).Msg("token is revoked only in this database until NATS is back")
+	token.SecretHash = ""
+	return token, nil
+}
