@@ -1,0 +1,49 @@
+package charts
+
+import (
+	"math"
+	"time"
+)
+
+// perDoubling buckets keep a percentile within 9 % of the true one. The table's rows depend on it.
+const perDoubling = 4
+
+// A Histogram counts events by their latency. Element i ends at 2^(i/perDoubling) ms. Histograms can be added; percentiles cannot.
+type Histogram []int64
+
+func (h *Histogram) add(latency time.Duration, n int64) {
+	ms := max(float64(latency)/float64(time.Millisecond), 1)
+	h.addTo(int(math.Ceil(math.Log2(ms)*perDoubling)), n)
+}
+
+func (h *Histogram) addTo(bucket int, n int64) {
+	for len(*h) <= bucket {
+		*h = append(*h, 0)
+	}
+	(*h)[bucket] += n
+}
+
+func (h *Histogram) merge(other Histogram) {
+	for bucket, n := range other {
+		h.addTo(bucket, n)
+	}
+}
+
+// Count is the number of events.
+func (h Histogram) Count() (total int64) {
+	for _, n := range h {
+		total += n
+	}
+	return total
+}
+
+// Percentile returns the latency that a share of the events, from 0 to 1, did not exceed. It is 0 without events.
+func (h Histogram) Percentile(share float64) time.Duration {
+	left := share * float64(h.Count())
+	for bucket, n := range h {
+		if left -= float64(n); n > 0 && left <= 0 {
+			return time.Duration(math.Exp2((float64(bucket)-0.5)/perDoubling) * float64(time.Millisecond))
+		}
+	}
+	return 0
+}

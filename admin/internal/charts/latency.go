@@ -1,0 +1,87 @@
+package charts
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+const (
+	maxNew      = 200  // events that one sample picks
+	maxFollowed = 2000 // unsettled events that are read again in each sample
+)
+
+// A cohort is a random sample of the outbox's unsettled events. No index covers settled_at, so the events that were handled lately
+// cannot be queried. Following a sample until it settles also counts the slow events, which matter most.
+type cohort struct {
+	started bool
+	lastSeq int64
+	weights map[int64]int64 // by seq: how many events each one stands for
+}
+
+// sample picks among the events written since the last call, and returns the latencies of the followed events that were handled.
+func (c *cohort) sample(ctx context.Context, s Store) (handled Histogram, err error) {
+	var last int64
+	if err := s.DB.QueryRow(ctx, s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
+		return nil, fmt.Errorf("charts: read the last event: %w", err)
+	}
+	if !c.started {
+		*c = cohort{started: true, lastSeq: last, weights: map[int64]int64{}}
+	}
+	c.pick(last)
+	if len(c.weights) == 0 {
+		return nil, nil
+	}
+	// The lateral limit forces one index lookup for each event, whatever the statistics say.
+	rows, err := s.DB.Query(ctx, s.Schema.SQL(`
+		select o.* from unnest($1::bigint[]) followed, lateral (
+			select seq, status = 'dispatched', extract(epoch from coalesce(settled_at, created_at) - created_at)::float8
+			from {{schema}}.outbox
+			where seq = followed and status <> 'skipped' and (status <> 'failed' or next_retry_at is not null) limit 1) o`),
+		slices.Collect(maps.Keys(c.weights)))
+	if err != nil {
+		return nil, fmt.Errorf("charts: read the sampled events: %w", err)
+	}
+	var seq int64
+	var done bool
+	var seconds float64
+	unsettled := map[int64]int64{}
+	_, err = pgx.ForEachRow(rows, []any{&seq, &done, &seconds}, func() error {
+		if done {
+			handled.add(time.Duration(seconds*float64(time.Second)), c.weights[seq])
+		} else {
+			unsettled[seq] = c.weights[seq]
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("charts: read the sampled events: %w", err)
+	}
+	c.weights = unsettled
+	return handled, nil
+}
+
+// pick adds events up to last. It picks at random, because a fixed stride could always hit the same event of a transaction.
+func (c *cohort) pick(last int64) {
+	stride := (last-c.lastSeq)/maxNew + 1
+	for from := c.lastSeq + 1; from <= last; from += stride {
+		size := min(stride, last-from+1)
+		c.weights[from+rand.Int64N(size)] = size
+	}
+	c.lastSeq = last
+	// Survivors take over the weight of those that are dropped.
+	for floor := int64(2); len(c.weights) > maxFollowed; floor *= 2 {
+		for seq, weight := range c.weights {
+			if rand.Int64N(floor) < weight {
+				c.weights[seq] = max(weight, floor)
+			} else {
+				delete(c.weights, seq)
+			}
+		}
+	}
+}

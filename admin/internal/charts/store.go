@@ -1,0 +1,143 @@
+package charts
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/readcommitted"
+	"jetmesh/outbox"
+)
+
+// Retention bounds the tables: 10,080 rows of figures.
+const Retention = 7 * 24 * time.Hour
+
+// Failures counts the failing events at one time.
+type Failures struct{ Retrying, Exhausted int }
+
+// A Point holds the figures of the period that starts at At.
+type Point struct {
+	At       time.Time
+	Failures *Failures // the peaks; nil: unknown
+	Latency  Histogram
+}
+
+func (p *Point) merge(other Point) (changed bool) {
+	p.Latency.merge(other.Latency)
+	if peak := other.Failures; peak != nil {
+		if p.Failures != nil {
+			peak = &Failures{max(peak.Retrying, p.Failures.Retrying), max(peak.Exhausted, p.Failures.Exhausted)}
+		}
+		changed, p.Failures = p.Failures == nil || *peak != *p.Failures, peak
+	}
+	return changed || len(other.Latency) > 0
+}
+
+// A Mark is an operator's action.
+type Mark struct {
+	At           time.Time
+	Kind         string // replay, pause or resume
+	Subscription string // "" for a replay
+}
+
+// A Store is the tables chart_minute and chart_mark. Methods are safe for concurrent use.
+type Store struct {
+	DB     readcommitted.DB
+	Schema outbox.Schema
+}
+
+// save merges a minute's figures with those of other servers. All sample the same events, so the larger histogram wins.
+func (s Store) save(ctx context.Context, p Point) error {
+	var retrying, exhausted *int
+	if f := p.Failures; f != nil {
+		retrying, exhausted = &f.Retrying, &f.Exhausted
+	}
+	_, err := s.DB.Exec(ctx, s.Schema.SQL(`
+		insert into {{schema}}.chart_minute as m (minute, retrying, exhausted, handled, latency) values ($1, $2, $3, $4, coalesce($5::bigint[], '{}'))
+		on conflict (minute) do update
+		set retrying = greatest(m.retrying, excluded.retrying), exhausted = greatest(m.exhausted, excluded.exhausted),
+			handled = greatest(m.handled, excluded.handled), latency = case when excluded.handled > m.handled then excluded.latency else m.latency end`),
+		p.At, retrying, exhausted, p.Latency.Count(), []int64(p.Latency))
+	if err != nil {
+		return fmt.Errorf("charts: store a minute: %w", err)
+	}
+	return nil
+}
+
+func (s Store) purge(ctx context.Context, now time.Time) error {
+	_, err := s.DB.Exec(ctx, s.Schema.SQL(`
+		with marks as (delete from {{schema}}.chart_mark where minute < $1)
+		delete from {{schema}}.chart_minute where minute < $1`), now.Add(-Retention))
+	if err != nil {
+		return fmt.Errorf("charts: purge old minutes: %w", err)
+	}
+	return nil
+}
+
+// Points returns a point for each step since from that has samples, the oldest first.
+func (s Store) Points(ctx context.Context, from time.Time, step time.Duration) (points []Point, err error) {
+	rows, err := s.DB.Query(ctx, s.Schema.SQL(`select minute, retrying, exhausted, latency from {{schema}}.chart_minute where minute >= $1 order by minute`), from)
+	if err != nil {
+		return nil, fmt.Errorf("charts: read the minutes: %w", err)
+	}
+	var minute time.Time
+	var retrying, exhausted *int
+	var latency []int64
+	_, err = pgx.ForEachRow(rows, []any{&minute, &retrying, &exhausted, &latency}, func() error {
+		if at := minute.Truncate(step).UTC(); len(points) == 0 || !points[len(points)-1].At.Equal(at) {
+			points = append(points, Point{At: at})
+		}
+		p := Point{Latency: latency}
+		if retrying != nil && exhausted != nil {
+			p.Failures = &Failures{*retrying, *exhausted}
+		}
+		points[len(points)-1].merge(p)
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("charts: read the minutes: %w", err)
+	}
+	return points, nil
+}
+
+// AddMarks stores marks, one for each minute, kind and subscription. Storing a mark again changes nothing.
+func (s Store) AddMarks(ctx context.Context, marks []Mark) error {
+	if len(marks) == 0 {
+		return nil
+	}
+	var times []time.Time
+	var kinds, subscriptions []string
+	for _, m := range marks {
+		times, kinds, subscriptions = append(times, m.At), append(kinds, m.Kind), append(subscriptions, m.Subscription)
+	}
+	_, err := s.DB.Exec(ctx, s.Schema.SQL(`
+		insert into {{schema}}.chart_mark (minute, kind, subscription, at)
+		select date_trunc('minute', at), kind, subscription, min(at) from unnest($1::timestamptz[], $2::text[], $3::text[]) m (at, kind, subscription)
+		group by 1, 2, 3 order by 1, 2, 3 on conflict do nothing`), times, kinds, subscriptions)
+	if err != nil {
+		return fmt.Errorf("charts: store marks: %w", err)
+	}
+	return nil
+}
+
+// maxMarks is more than a chart can show.
+const maxMarks = 200
+
+// Marks returns the latest marks since from, one for each step, kind and subscription, the oldest first.
+func (s Store) Marks(ctx context.Context, from time.Time, step time.Duration) ([]Mark, error) {
+	rows, err := s.DB.Query(ctx, s.Schema.SQL(`
+		select * from (
+			select min(at) as at, kind, subscription from {{schema}}.chart_mark where minute >= $1
+			group by extract(epoch from minute)::bigint / $2::bigint, kind, subscription order by 1 desc limit $3) latest
+		order by at`), from, int64(step.Seconds()), maxMarks)
+	var marks []Mark
+	if err == nil {
+		marks, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Mark])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("charts: read the marks: %w", err)
+	}
+	return marks, nil
+}
