@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -24,6 +25,8 @@ type Proxy struct {
 	listener net.Listener
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
+
+	out, back atomic.Int64 // delays, as time.Duration
 }
 
 // Start starts a proxy that adds at least roundTrip to each exchange with a server. Network and address are those of [net.Dial].
@@ -34,6 +37,7 @@ func Start(network, address string, roundTrip time.Duration) (*Proxy, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Proxy{listener: listener, cancel: cancel}
+	p.SetRoundTrip(roundTrip)
 	p.running.Go(func() {
 		defer listener.Close() // after an error, refuse clients rather than let them hang
 		for {
@@ -47,11 +51,19 @@ func Start(network, address string, roundTrip time.Duration) (*Proxy, error) {
 					client.Close()
 					return
 				}
-				join(ctx, client, server, roundTrip)
+				p.join(ctx, client, server)
 			})
 		}
 	})
 	return p, nil
+}
+
+// SetRoundTrip changes the delay of bytes that arrive from now on.
+func (p *Proxy) SetRoundTrip(roundTrip time.Duration) {
+	// An idle Go process wakes in whole milliseconds: two waits of 2.5 ms would take 6.
+	out := (roundTrip / 2).Truncate(time.Millisecond)
+	p.out.Store(int64(out))
+	p.back.Store(int64(roundTrip - out))
 }
 
 // Addr is the host and port that clients connect to.
@@ -65,15 +77,13 @@ func (p *Proxy) Close() {
 }
 
 // join forwards in both directions. When a side closes, the other gets its remaining bytes and is closed too.
-func join(ctx context.Context, client, server net.Conn, roundTrip time.Duration) {
+func (p *Proxy) join(ctx context.Context, client, server net.Conn) {
 	defer context.AfterFunc(ctx, func() { client.Close(); server.Close() })()
-	// An idle Go process wakes in whole milliseconds: two waits of 2.5 ms would take 6.
-	out := (roundTrip / 2).Truncate(time.Millisecond)
 	requests, replies := make(chan chunk, chunks), make(chan chunk, chunks)
 	var wg sync.WaitGroup
-	wg.Go(func() { receive(client, requests, out) })
+	wg.Go(func() { receive(client, requests, &p.out) })
 	wg.Go(func() { deliver(ctx, server, requests) })
-	wg.Go(func() { receive(server, replies, roundTrip-out) })
+	wg.Go(func() { receive(server, replies, &p.back) })
 	wg.Go(func() { deliver(ctx, client, replies) })
 	wg.Wait()
 }
@@ -83,13 +93,13 @@ type chunk struct {
 	due  time.Time
 }
 
-func receive(from net.Conn, queue chan<- chunk, delay time.Duration) {
+func receive(from net.Conn, queue chan<- chunk, delay *atomic.Int64) {
 	defer close(queue)
 	buffer := make([]byte, chunkSize)
 	for {
 		n, err := from.Read(buffer)
 		if n > 0 {
-			queue <- chunk{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
+			queue <- chunk{bytes.Clone(buffer[:n]), time.Now().Add(time.Duration(delay.Load()))}
 		}
 		if err != nil {
 			return

@@ -28,8 +28,12 @@ type Config struct {
 	DatabaseURL string
 	// ConnectNATS opens a connection, which is closed at the end; nil: nothing of NATS is examined.
 	ConnectNATS func(ctx context.Context) (*nats.Conn, error)
-	Schema      outbox.Schema // default "mesh"
-	Prefix      string        // default "mesh"
+	// Pool and Conn replace DatabaseURL and ConnectNATS in a program that is connected. Doctor makes a small pool of its own, and leaves Conn open.
+	Pool *pgxpool.Config
+	Conn *nats.Conn
+
+	Schema outbox.Schema // default "mesh"
+	Prefix string        // default "mesh"
 	// Timeout of each check; default 5s.
 	Timeout time.Duration
 
@@ -89,7 +93,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	if e.db != nil {
 		defer e.db.Close()
 	}
-	if e.m != nil {
+	if e.m != nil && e.Conn == nil {
 		defer e.m.Conn().Close()
 	}
 	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
@@ -104,7 +108,7 @@ func Run(ctx context.Context, cfg Config) Report {
 }
 
 func (e *examination) postgres(ctx context.Context) []Finding {
-	if e.DatabaseURL == "" {
+	if e.DatabaseURL == "" && e.Pool == nil {
 		return []Finding{{Check: checkPostgres.name, Level: Warning, Found: "not examined: no database is named", Advice: "give --database-url or set JETMESH_DATABASE_URL"}}
 	}
 	findings := e.run(ctx, checkPostgres)
@@ -131,7 +135,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 }
 
 func (e *examination) nats(ctx context.Context) []Finding {
-	if e.ConnectNATS == nil {
+	if e.ConnectNATS == nil && e.Conn == nil {
 		return []Finding{{Check: checkNATS.name, Level: Warning, Found: "not examined: no NATS server is named", Advice: "give --nats-url or set JETMESH_NATS_URL"}}
 	}
 	findings := e.run(ctx, checkNATS)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,8 +13,23 @@ import (
 	"jetmesh/internal/natsrights"
 )
 
+// slowPing is a round trip at which requests begin to time out.
+const slowPing = 2 * time.Second
+
+// connect returns the connection to examine, and the function that gives it up.
+func (e *examination) connect(ctx context.Context) (nc *nats.Conn, release func(), err error) {
+	switch {
+	case e.Conn == nil:
+		nc, err = e.ConnectNATS(ctx)
+		return nc, nc.Close, err
+	case !e.Conn.IsConnected():
+		return nil, nil, errors.New("not connected to NATS")
+	}
+	return e.Conn, func() {}, nil
+}
+
 var checkNATS = check{"nats.connection", func(ctx context.Context, e *examination) ([]Finding, error) {
-	nc, err := e.ConnectNATS(ctx)
+	nc, release, err := e.connect(ctx)
 	if err != nil {
 		f := failed("", err)
 		f.Advice = "is the server running, and reachable from here? Check host, port and credentials in JETMESH_NATS_URL"
@@ -21,12 +37,12 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 	}
 	m, err := newMesh(nc, e.Prefix)
 	if err != nil {
-		nc.Close()
+		release()
 		return nil, err
 	}
 	rtt, err := nc.RTT()
 	if err != nil {
-		nc.Close()
+		release()
 		return nil, fmt.Errorf("ping: %w", err)
 	}
 	e.m = m
@@ -35,6 +51,10 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 	if cluster := nc.ConnectedClusterName(); cluster != "" {
 		f.Found += " of cluster " + cluster
 		f = f.fact("cluster", cluster)
+	}
+	if rtt > slowPing {
+		f.Found += "; it is slow: a ping took " + age(rtt)
+		f = f.level(Warning, "check the server's load and the network to it")
 	}
 	return []Finding{f}, nil
 }}

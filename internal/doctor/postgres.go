@@ -23,12 +23,19 @@ func programVersion() Finding {
 	return f
 }
 
+func (e *examination) poolConfig() (*pgxpool.Config, error) {
+	if e.Pool != nil {
+		return e.Pool.Copy(), nil
+	}
+	return pgxpool.ParseConfig(e.DatabaseURL)
+}
+
 var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *examination) ([]Finding, error) {
-	cfg, err := pgxpool.ParseConfig(e.DatabaseURL)
+	cfg, err := e.poolConfig()
 	if err != nil { // which may cite the password
 		return []Finding{ok("the database URL cannot be parsed").level(Error, "it must look like postgres://user:password@host:5432/database")}, nil
 	}
-	cfg.MaxConns = 2
+	cfg.MaxConns, cfg.MinConns, cfg.MinIdleConns = 2, 0, 0
 	cfg.ConnConfig.ConnectTimeout = e.Timeout
 	// Works through every kind of proxy.
 	cfg.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
