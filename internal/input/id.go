@@ -65,7 +65,7 @@ func IDs(text, column string) (ids []string, err error) {
 		return nil, err
 	}
 	at, header := 0, rows[0].cells
-	if ruled || slices.ContainsFunc(header, idColumn.MatchString) {
+	if ruled && !slices.ContainsFunc(header, isID) || slices.ContainsFunc(header, idColumn.MatchString) {
 		if rows = rows[1:]; filled(header) == 1 {
 			at = slices.IndexFunc(header, func(name string) bool { return name != "" })
 		} else if at = slices.IndexFunc(header, func(name string) bool { return strings.EqualFold(name, column) }); at < 0 {
@@ -87,6 +87,10 @@ func IDs(text, column string) (ids []string, err error) {
 		}
 	}
 	return ids, nil
+}
+
+func isID(text string) bool {
+	return uuid.Validate(text) == nil || text != "" && strings.Trim(text, "0123456789") == ""
 }
 
 type row struct {

@@ -85,9 +85,9 @@ func brokenLine(lines []string, err error) int {
 }
 
 func syntaxAdvice(line string, err error) string {
-	switch pasted := pasteProblem(line); {
-	case pasted != "":
-		return pasted
+	switch {
+	case strings.HasPrefix(strings.TrimSpace(line), "//"):
+		return "a comment begins with #, not //"
 	case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
 		return "indent with spaces, not tabs"
 	case noSpace.MatchString(line):

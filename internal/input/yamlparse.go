@@ -43,6 +43,11 @@ func (f YAML) parse(text string, content Content) ([]*yaml.Node, error) {
 		return nil, fmt.Errorf("%s:%d:%d: is not valid JSON: %s", f.Path, notJSON.Line, notJSON.Column, notJSON.Reason)
 	}
 	n := brokenLine(lines, err)
+	for i := max(n-2, 0); i < n; i++ { // a damaged name is a valid value, so the parser may fail a line later
+		if problem := pasteProblem(lines[i]); problem != "" && !isFence(lines[i]) {
+			return nil, fmt.Errorf("%s:%d: %s", f.Path, i+1, problem)
+		}
+	}
 	return nil, fmt.Errorf("%s:%d: is not valid YAML: %s", f.Path, n, syntaxAdvice(lines[n-1], err))
 }
 
