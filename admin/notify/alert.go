@@ -91,9 +91,6 @@ func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	}
 }
 
-// brief makes foreign text, such as a handler's error, fit one line of a message.
-func brief(s string) string { return clip(oneLine(s), 300) }
-
 func moment(t time.Time) string { return t.UTC().Format("2 Jan 2006 15:04 UTC") }
 
 // counted is "1 event" or "5,000 events".

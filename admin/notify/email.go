@@ -3,6 +3,7 @@ package notify
 import (
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -89,7 +90,7 @@ func (s emailSink) send(ctx context.Context, to *Receiver, m message) error {
 		return mesh.Permanent(err)
 	}
 	if err := client.DialAndSendWithContext(ctx, msg); err != nil && !msg.IsDelivered() {
-		return refused(err)
+		return s.smtp.refused(err)
 	}
 	return nil
 }
@@ -114,11 +115,13 @@ func (s emailSink) client(ctx context.Context) (*mail.Client, error) {
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSMandatory))
 	}
 	if s.smtp.Username != "" {
-		auth := mail.SMTPAuthAutoDiscover
-		if s.smtp.TLS == TLSFirst {
-			auth = mail.SMTPAuthPlainNoEnc // the client does not know that the connection it is given is encrypted
+		// Servers offer challenge mechanisms that their password store cannot answer, so those come last. The NoEnc variants leave
+		// it to us to check that the connection is private: the client does not know that the one it is given is encrypted.
+		auth := mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlainNoEnc, mail.SMTPAuthLoginNoEnc)
+		if !s.smtp.private() {
+			auth = mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover) // only mechanisms that do not send the password
 		}
-		opts = append(opts, mail.WithSMTPAuth(auth), mail.WithUsername(s.smtp.Username), mail.WithPassword(s.smtp.Password))
+		opts = append(opts, auth, mail.WithUsername(s.smtp.Username), mail.WithPassword(s.smtp.Password))
 	}
 	client, err := mail.NewClient(host, opts...)
 	if err != nil {
@@ -154,10 +157,27 @@ func (c *endingConn) Close() error {
 	return c.Conn.Close()
 }
 
-// refused marks the mail server's permanent errors.
-func refused(err error) error {
-	if send := (*mail.SendError)(nil); errors.As(err, &send) && !send.IsTemp() && send.ErrorCode() >= 500 {
-		return mesh.Permanent(fmt.Errorf("the mail server answered %d", send.ErrorCode()))
+// refused gives the mail server's reason, and marks its permanent errors.
+func (s *SMTP) refused(err error) error {
+	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) && !s.private() {
+		return errors.New("mail: the password is not sent without TLS: set --smtp-tls to starttls or tls")
 	}
-	return fmt.Errorf("mail: %w", err)
+	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) {
+		return errors.New("mail: the server offers no login with a password: use a relay that does, or one that needs no --smtp-username")
+	}
+	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+	why := reason(err.Error(), s.Password, encode(s.Password), encode("\x00"+s.Username+"\x00"+s.Password))
+	if send := (*mail.SendError)(nil); errors.As(err, &send) && !send.IsTemp() && send.ErrorCode() >= 500 {
+		return mesh.Permanent(fmt.Errorf("the mail server answered %d: %s", send.ErrorCode(), why))
+	}
+	if why == err.Error() {
+		return fmt.Errorf("mail: %w", err)
+	}
+	return errors.New("mail: " + why)
+}
+
+// private reports whether a password may be sent as it is.
+func (s *SMTP) private() bool {
+	host, _, _ := net.SplitHostPort(s.Address)
+	return s.TLS != TLSNone || host == "localhost" || net.ParseIP(host).IsLoopback()
 }

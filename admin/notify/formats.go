@@ -10,11 +10,6 @@ type object = map[string]any
 // chatEscaper keeps a handler's error from mentioning a channel or forging a link.
 var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// chatMessage is for any chat with Slack-compatible webhooks. Not all of them decode entities, so it only breaks up mentions.
-func chatMessage(text string) object {
-	return object{"text": strings.NewReplacer("<!", "< !", "<@", "< @").Replace(text)}
-}
-
 // slackMessage is Block Kit for an incoming webhook. A header holds 150 characters, a section 3,000.
 func slackMessage(a *Alert) object {
 	plain := func(text string) object { return object{"type": "plain_text", "text": text, "emoji": false} }
@@ -30,7 +25,7 @@ func slackMessage(a *Alert) object {
 		blocks = append(blocks, section(text))
 	}
 	blocks = append(blocks, section(chatEscaper.Replace(a.closing())), object{"type": "context", "elements": []object{plain(a.signature())}})
-	return object{"text": chatEscaper.Replace(a.Title), "blocks": blocks}
+	return object{"text": chatEscaper.Replace(withoutMarkup(a.Title)), "blocks": blocks}
 }
 
 // teamsMessage is an Adaptive Card for a workflow's webhook, which takes 28 KB. Text runs are not read as Markdown.

@@ -80,15 +80,6 @@ func (n *Notification) Title() string {
 	return clip(oneLine(text), 300)
 }
 
-func oneLine(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
-			return ' '
-		}
-		return r
-	}, s)
-}
-
 // Text is all of it for people.
 func (n *Notification) Text() string {
 	var b strings.Builder

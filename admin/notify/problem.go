@@ -50,14 +50,14 @@ const mostCauses = 5 // listed in one alert
 
 // describe words an alert about problems. Causes that are not among the reported ones come first.
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
-	w := wordings[a.Source]
+	w, shown := wordings[a.Source], oneLine(name)
 	if a.State == AlertOver {
-		a.Title = "Resolved: " + fmt.Sprintf(w.over, name)
+		a.Title = "Resolved: " + fmt.Sprintf(w.over, shown)
 		a.Advice = "It began on " + moment(a.Since) + ". There is nothing more to do."
 		return
 	}
 	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Waiting for you: "}[a.State]
-	a.Title = prefix + fmt.Sprintf(w.broken, name, counted(a.Count, w.unit))
+	a.Title = prefix + fmt.Sprintf(w.broken, shown, counted(a.Count, w.unit))
 
 	slices.SortFunc(problems, func(p, q *problem) int { return cmp.Or(q.Count-p.Count, strings.Compare(p.Name, q.Name)) })
 	var fresh, known []*problem
@@ -72,7 +72,7 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 	for _, p := range listed {
 		c := p.Cause
 		if p.Name != name {
-			c.Text = p.Name + ": " + c.Text
+			c.Text = oneLine(p.Name) + ": " + c.Text
 		}
 		if p.sample != nil {
 			c.Sample = cmp.Or(p.sample(), c.Sample)

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"jetmesh/mesh"
@@ -30,10 +31,17 @@ const (
 )
 
 // A statusError is an answer other than 2xx.
-type statusError struct{ status int }
+type statusError struct {
+	status int
+	reason string
+}
 
 func (e *statusError) Error() string {
-	return fmt.Sprintf("the receiver answered %d %s", e.status, http.StatusText(e.status))
+	text := fmt.Sprintf("the receiver answered %d %s", e.status, http.StatusText(e.status))
+	if e.reason != "" {
+		text += ": " + e.reason
+	}
+	return text
 }
 
 func (s webhookSink) missing() error {
@@ -58,15 +66,16 @@ func (s webhookSink) send(ctx context.Context, to *Receiver, m message) error {
 	}
 	defer answer.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(answer.Body, mostOfAnswer))
+	why := func() string { return reason(string(body), to.secrets()...) }
 	switch status := answer.StatusCode; {
 	case to.Format == FormatTeams && bytes.Contains(body, []byte("endpoint returned HTTP error")):
-		return errors.New("the Teams connector could not post the message") // it reports throttling with status 200
+		return errors.New("the Teams connector could not post the message: " + why()) // it reports throttling with status 200
 	case status >= 200 && status <= 299:
 		return nil
 	case status == 408, status == 425, status == 429, status >= 500:
-		return mesh.RetryAfter(retryAfter(answer.Header.Get("Retry-After")), &statusError{status})
+		return mesh.RetryAfter(retryAfter(answer.Header.Get("Retry-After")), &statusError{status, why()})
 	default:
-		return mesh.Permanent(&statusError{status: status})
+		return mesh.Permanent(&statusError{status, why()})
 	}
 }
 
@@ -76,7 +85,7 @@ func request(ctx context.Context, to *Receiver, m message) (*http.Request, error
 	case FormatAlert:
 		body = m.Alert
 	case FormatText:
-		body = chatMessage(m.text())
+		body = object{"text": chatText(m)}
 	case FormatSlack:
 		body = slackMessage(m.Alert)
 	case FormatTeams:
@@ -98,12 +107,28 @@ func request(ctx context.Context, to *Receiver, m message) (*http.Request, error
 	if to.Secret == "" || to.Format == FormatPagerDuty {
 		return req, nil
 	}
-	now := time.Now().Unix()
-	signature, err := webhook.Sign(to.Secret, webhook.Message{Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.RawQuery, Timestamp: now, EventID: m.id(), Body: data})
-	req.Header.Set(webhook.HeaderEventID, m.id())
-	req.Header.Set(webhook.HeaderTimestamp, strconv.FormatInt(now, 10))
+	return req, sign(req, to.Secret, m.id(), data)
+}
+
+// sign signs as for a webhook endpoint: a whsec_ secret also gives the signature of Standard Webhooks.
+func sign(req *http.Request, secret, id string, body []byte) error {
+	m := webhook.Message{Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.RawQuery, Timestamp: time.Now().Unix(), EventID: id, Body: body}
+	signature, err := webhook.Sign(secret, m)
+	if err != nil {
+		return err
+	}
+	if strings.HasPrefix(secret, "whsec_") {
+		standard, err := webhook.SignStandard(secret, m)
+		if err != nil {
+			return err
+		}
+		signature = standard + " " + signature
+		req.Header.Set("Webhook-Id", id)
+	}
+	req.Header.Set(webhook.HeaderEventID, id)
+	req.Header.Set(webhook.HeaderTimestamp, strconv.FormatInt(m.Timestamp, 10))
 	req.Header.Set(webhook.HeaderSignature, signature)
-	return req, err
+	return nil
 }
 
 // retryAfter reads seconds or a date; anything else is 0.

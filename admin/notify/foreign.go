@@ -1,0 +1,92 @@
+package notify
+
+import (
+	"cmp"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// Errors, ids and names are written by handlers, partners and tenants. This file keeps such text from acting as anything but text.
+
+// oneLine replaces characters that begin a line, control a terminal or change the direction of text.
+func oneLine(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) {
+			return ' '
+		}
+		return r
+	}, s)
+}
+
+// brief makes foreign text, such as a handler's error, fit one line of a message.
+func brief(s string) string { return clip(oneLine(s), 300) }
+
+var (
+	linkMarkup = strings.NewReplacer("<", "< ", "](", "] (", "://", ": //", "www.", "www .")
+	atSign     = regexp.MustCompile(`[A-Za-z0-9]@[A-Za-z0-9-]+\.[A-Za-z]|@`) // within a mail address, or alone
+)
+
+// withoutMarkup breaks up mentions and links. Chats share no way to escape them: not all decode entities, or read backslashes.
+func withoutMarkup(text string) string {
+	return atSign.ReplaceAllStringFunc(linkMarkup.Replace(text), func(at string) string {
+		if at == "@" || strings.Contains(at, "@everyone") || strings.Contains(at, "@here") { // Discord finds these within words
+			return strings.Replace(at, "@", "@ ", 1)
+		}
+		return at
+	})
+}
+
+// chatText is a message for any chat with Slack-compatible webhooks. Only its links to the console stay links.
+func chatText(m message) string {
+	var own []string
+	if m.Notification != nil {
+		own = append(own, "see: "+m.Notification.Link+"\n")
+	} else {
+		for _, c := range m.Alert.Causes {
+			own = append(own, "Console: "+c.Link+"\n")
+		}
+	}
+	var b strings.Builder
+	for line := range strings.Lines(m.text()) {
+		if !slices.Contains(own, line) {
+			line = withoutMarkup(line)
+		}
+		b.WriteString(line)
+	}
+	return b.String()
+}
+
+// reason is a server's refusal as one short line, without the secrets that it may echo.
+func reason(text string, secrets ...string) string {
+	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // one may contain another
+	for _, secret := range secrets {
+		if secret == "" {
+			continue
+		}
+		for _, form := range []string{secret, url.QueryEscape(secret), url.PathEscape(secret), strings.ReplaceAll(secret, "/", `\/`)} {
+			text = strings.ReplaceAll(text, form, "[secret]")
+		}
+	}
+	return clip(strings.Join(strings.Fields(oneLine(text)), " "), 300)
+}
+
+// secrets are the parts of a webhook receiver that no error may hold. Chats put their secret into the path or the query.
+func (to *Receiver) secrets() []string {
+	list := []string{to.Secret}
+	u, err := url.Parse(to.Target)
+	if err != nil {
+		return list
+	}
+	add := func(minLength int, parts ...string) {
+		list = append(list, slices.DeleteFunc(parts, func(part string) bool { return len(part) < minLength })...)
+	}
+	add(4, u.Path, u.EscapedPath(), u.RawQuery)
+	add(9, strings.Split(u.Path, "/")...) // shorter ones are words, such as "services"
+	for _, values := range u.Query() {
+		add(4, values...)
+	}
+	return list
+}
