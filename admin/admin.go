@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/console"
@@ -92,6 +93,8 @@ type Admin struct {
 	working  chan struct{} // one slot per request in progress
 	refusals *refusals     // of unauthenticated callers
 	maxBody  int
+	bodies   *semaphore.Weighted // see bodyBudget
+	hider    textHider
 }
 
 // New makes an Admin. It starts nothing, and closes neither pool nor connection.
@@ -167,7 +170,7 @@ func New(cfg Config) (*Admin, error) {
 			Backup: copies, Endpoints: endpoints.NewRegistry(cfg.Mesh), EndpointStates: webhook.NewStates(cfg.Mesh), WebhookClient: cfg.Webhooks,
 		},
 		cfg: cfg, log: log, spec: spec, repeats: repeats{newBucket(cfg.Mesh)},
-		working: make(chan struct{}, cfg.MaxInFlight),
+		working: make(chan struct{}, cfg.MaxInFlight), bodies: semaphore.NewWeighted(bodyBudget), hider: newTextHider(cfg.HiddenFields),
 	}
 	a.refusals = newRefusals(a.Service.Audit)
 	a.proxies, a.Service.Tokens.Backup = proxies, copies

@@ -104,6 +104,7 @@ func (x *exchange) write(o out) error {
 	body := reflect.New(reflect.TypeOf(o.Body)) // of which fields can be changed
 	body.Elem().Set(reflect.ValueOf(o.Body))
 	hide(body, x.a.cfg.HiddenFields)
+	x.a.hider.response(body)
 	return c.JSON(body.Interface())
 }
 

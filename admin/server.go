@@ -31,6 +31,7 @@ type exchange struct {
 	actor     Actor
 	known     bool // the caller is authenticated
 	body      []byte
+	reserved  int64    // bytes of the budget for large bodies
 	outbox    outboxID // of an operation on rows that has an Idempotency-Key
 }
 
@@ -53,6 +54,7 @@ func (a *Admin) serve(c *fiber.Ctx) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.cfg.RequestTimeout)
 	defer cancel()
+	defer x.release()
 	return x.run(ctx)
 }
 
@@ -125,6 +127,9 @@ func (x *exchange) refuse(ctx context.Context) *problem {
 	}
 	if len(x.body) > maxActionBody && len(x.op.raw) == 0 {
 		return problemf(413, codeTooLarge, fmt.Sprintf("the body must have at most %d bytes", maxActionBody))
+	}
+	if p := x.reserve(ctx); p != nil {
+		return p
 	}
 	return x.op.check(request{
 		path: x.values, query: string(x.c.Request().URI().QueryString()), body: x.body,

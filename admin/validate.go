@@ -1,11 +1,9 @@
 package admin
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"mime"
 	"net/url"
 	"slices"
@@ -33,8 +31,15 @@ func (c *complaints) addUnknown(field string) {
 	c.fields = append(c.fields, [2]string{field, "is unknown"})
 }
 
-// maxComplaints bounds an answer.
+func (c *complaints) merge(more *complaints) {
+	c.unknown = more.unknown && (len(c.fields) == 0 || c.unknown)
+	c.fields = append(c.fields, more.fields...)
+}
+
+// maxComplaints bounds an answer, and the work for it.
 const maxComplaints = 50
+
+func (c *complaints) full() bool { return len(c.fields) >= maxComplaints }
 
 func (c *complaints) problem() *problem {
 	if len(c.fields) == 0 {
@@ -120,6 +125,9 @@ func (p parameter) check(c *complaints, values []string) {
 	case len(values) > 1 && !p.list:
 		c.add(p.name, "is given %d times", len(values))
 		return
+	case p.schema.MaxItems != nil && len(values) > *p.schema.MaxItems:
+		c.add(p.name, "must have at most %d items", *p.schema.MaxItems)
+		return
 	}
 	list := make([]any, len(values))
 	for i, text := range values {
@@ -176,12 +184,9 @@ func (o *operation) checkBody(c *complaints, r request) *problem {
 	if !utf8.Valid(r.body) {
 		return problemf(422, codeInvalid, "the body is not valid UTF-8").field("body", "is not valid UTF-8")
 	}
-	value, err := decodeStrictly(r.body, o.raw)
-	if bad := (*bodyError)(nil); errors.As(err, &bad) {
-		c.add(bad.field, "%s", bad.reason)
-		return nil
+	if value, ok := decodeStrictly(c, r.body, o.body, o.raw); ok {
+		c.validate(o.body, value, "")
 	}
-	c.validate(o.body, value, "")
 	return nil
 }
 
@@ -231,110 +236,4 @@ func (c *complaints) explain(e *jsonschema.ValidationError, at string) {
 	default:
 		c.add(field(), "%s", e.ErrorKind.LocalizedString(english))
 	}
-}
-
-// A bodyError says where a body is not the JSON it must be.
-type bodyError struct{ field, reason string }
-
-func (e *bodyError) Error() string { return e.field + " " + e.reason }
-
-// maxDepth bounds a body's nesting, except in raw fields.
-const maxDepth = 16
-
-// decodeStrictly reads one JSON object and nothing after it, in which no key stands twice, no text holds NUL, and numbers are
-// whole. Raw fields, of the object itself, are only known to be JSON.
-func decodeStrictly(body []byte, raw []string) (any, error) {
-	dec := json.NewDecoder(bytes.NewReader(body))
-	dec.UseNumber()
-	d := strictDecoder{dec, raw}
-	value, err := d.value(nil)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, &bodyError{"body", "holds more than one JSON value"}
-	}
-	return value, nil
-}
-
-type strictDecoder struct {
-	*json.Decoder
-	raw []string
-}
-
-func (d strictDecoder) value(path []string) (any, error) {
-	name := "body"
-	if len(path) > 0 {
-		name = strings.Join(path, ".")
-	}
-	if len(path) > maxDepth {
-		return nil, &bodyError{"body", "is nested too deeply"}
-	}
-	token, err := d.Token()
-	if err != nil {
-		return nil, &bodyError{"body", fmt.Sprintf("is not JSON, at byte %d", d.InputOffset())}
-	}
-	switch t := token.(type) {
-	case string:
-		if strings.ContainsRune(t, 0) {
-			return nil, &bodyError{name, "holds NUL"}
-		}
-		return t, nil
-	case json.Number:
-		if !wholeNumber.MatchString(t.String()) {
-			return nil, &bodyError{name, "must be a whole number of at most 18 digits"}
-		}
-		return t, nil
-	case json.Delim:
-		if t == '[' {
-			list := []any{}
-			for d.More() {
-				v, err := d.value(append(path, fmt.Sprint(len(list))))
-				if err != nil {
-					return nil, err
-				}
-				list = append(list, v)
-			}
-			return list, d.end()
-		}
-		return d.object(path)
-	}
-	return token, nil
-}
-
-func (d strictDecoder) object(path []string) (any, error) {
-	object := map[string]any{}
-	for d.More() {
-		token, err := d.Token()
-		key, ok := token.(string)
-		if err != nil || !ok {
-			return nil, &bodyError{"body", fmt.Sprintf("is not JSON, at byte %d", d.InputOffset())}
-		}
-		at := append(slices.Clone(path), key)
-		if strings.ContainsRune(key, 0) {
-			return nil, &bodyError{"body", "has a key that holds NUL"}
-		}
-		if _, twice := object[key]; twice {
-			return nil, &bodyError{strings.Join(at, "."), "is given twice"}
-		}
-		if len(path) == 0 && slices.Contains(d.raw, key) {
-			var any json.RawMessage
-			if d.Decode(&any) != nil {
-				return nil, &bodyError{key, "is not JSON"}
-			}
-			object[key] = true
-			continue
-		}
-		if object[key], err = d.value(at); err != nil {
-			return nil, err
-		}
-	}
-	return object, d.end()
-}
-
-func (d strictDecoder) end() error {
-	if _, err := d.Token(); err != nil {
-		return &bodyError{"body", fmt.Sprintf("is not JSON, at byte %d", d.InputOffset())}
-	}
-	return nil
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"golang.org/x/sync/semaphore"
+
 	"jetmesh/webhook/catalog"
 )
 
@@ -15,8 +17,15 @@ func (s *service) listWebhookEventTypes(ctx context.Context, _ in[none, none]) (
 	return out{Body: map[string]any{"items": append([]catalog.Type{}, list...)}}, err
 }
 
+// oneTypeAtATime bounds memory: a schema's validation collects every error, which may take a thousand times the size of the type.
+var oneTypeAtATime = semaphore.NewWeighted(1)
+
 // putWebhookEventType answers the operation.
 func (s *service) putWebhookEventType(ctx context.Context, r in[none, catalog.Type]) (out, error) {
+	if err := oneTypeAtATime.Acquire(ctx, 1); err != nil {
+		return out{}, err
+	}
+	defer oneTypeAtATime.Release(1)
 	r.Body.Name = r.Id
 	if err := catalog.New(s.Mesh).Put(ctx, *r.Body); err != nil {
 		return out{}, err

@@ -1,0 +1,33 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/gofiber/fiber/v2"
+)
+
+// Decoding and storing a body copies it several times, so large bodies share a budget. Small ones, such as an operator's
+// actions, never wait for it.
+const (
+	bodyBudget = 8 << 20
+	smallBody  = 16 << 10
+)
+
+// reserve waits until the budget has room for the request's body. [exchange.release] gives the room back.
+func (x *exchange) reserve(ctx context.Context) *problem {
+	if len(x.body) <= smallBody {
+		return nil
+	}
+	size := int64(min(len(x.body), bodyBudget))
+	if x.a.bodies.Acquire(ctx, size) != nil {
+		return problemf(429, codeTooMany, "too many large requests are in progress: wait, and try again").header(fiber.HeaderRetryAfter, "1")
+	}
+	x.reserved = size
+	return nil
+}
+
+func (x *exchange) release() {
+	if x.reserved > 0 {
+		x.a.bodies.Release(x.reserved)
+	}
+}

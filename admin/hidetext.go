@@ -1,0 +1,71 @@
+package admin
+
+import (
+	"encoding/json"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// quotingFields are the fields of responses that may quote a payload: a receiver's answer, a handler's error, and texts made of them.
+var quotingFields = []string{"Answer", "Cause", "EnabledReason", "Error", "ErrorMessage", "Location", "Sample", "Summary", "Text"}
+
+// A textHider hides the values of hidden fields in free text. Such text is often truncated, escaped twice or no JSON at all, so it
+// looks for a field's name in quotes or before a separator. If no plain JSON value follows, it drops the rest of the text.
+type textHider struct{ name *regexp.Regexp }
+
+func newTextHider(fields []string) textHider {
+	names := make([]string, len(fields))
+	for i, f := range fields {
+		names[i] = regexp.QuoteMeta(f)
+	}
+	const (
+		before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
+		quote  = `(?:\\*["'` + "`" + `]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])`
+	)
+	return textHider{regexp.MustCompile(`(?i)` + before + `(?:` + strings.Join(names, "|") + `)(` + quote + `(?: ?: ?)?| ?[:=>]|%3[ad])`)}
+}
+
+func (h textHider) text(text string) string {
+	var shown strings.Builder
+	for {
+		at := h.name.FindStringSubmatchIndex(text)
+		if at == nil || at[1] == len(text) {
+			return shown.String() + text
+		}
+		shown.WriteString(text[:at[1]])
+		separator, rest := text[at[2]:at[3]], text[at[1]:]
+		value := json.NewDecoder(strings.NewReader(rest))
+		if strings.ReplaceAll(separator, " ", "") != `":` || value.Decode(new(json.RawMessage)) != nil {
+			return shown.String() + hiddenValue
+		}
+		if text = rest[value.InputOffset():]; strings.IndexAny(strings.TrimSpace(text), ",}") != 0 {
+			return shown.String() + hiddenValue
+		}
+		shown.WriteString(`"` + hiddenValue + `"`)
+	}
+}
+
+// response applies text to the quoting fields of a response, at any depth.
+func (h textHider) response(v reflect.Value) {
+	switch {
+	case v.Kind() == reflect.Pointer && !v.IsNil():
+		h.response(v.Elem())
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+		for i := range v.Len() {
+			h.response(v.Index(i))
+		}
+	case v.Kind() == reflect.Struct && v.Type().PkgPath() != "time":
+		for i := range v.NumField() {
+			f := v.Field(i)
+			if f.Kind() != reflect.String {
+				h.response(f)
+			} else if f.CanSet() && slices.Contains(quotingFields, v.Type().Field(i).Name) {
+				if shown := h.text(f.String()); shown != f.String() {
+					f.SetString(shown)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package admin
+
+import "testing"
+
+func TestHiddenFieldsInFreeText(t *testing.T) {
+	t.Parallel()
+	h := newTextHider([]string{"card", "iban"})
+	for text, want := range map[string]string{
+		`got {"card":"4111","total":5,"IBAN": {"a":1} }`: `got {"card":"…","total":5,"IBAN": "…" }`,
+		`{"card":"4111 11…`:                              `{"card":…`,
+		`{"card":4111 1111}`:                             `{"card":…`,
+		`{"data":"{\"card\":\"4111\"}"}`:                 `{"data":"{\"card\":…`,
+		`{\u0022card\u0022:\u00224111\u0022}`:            `{\u0022card\u0022:…`,
+		`{&quot;card&quot;:&quot;4111&quot;}`:            `{&quot;card&quot;:…`,
+		`/x/%7B%22card%22%3A4111`:                        `/x/%7B%22card%22…`,
+		`{'card': '4111'}`:                               `{'card': …`,
+		`a=1&card=4111`:                                  `a=1&card=…`,
+		`<card>4111</card>`:                              `<card>…`,
+		`{Card:4111 Total:5}`:                            `{Card:…`,
+		`{"loc":["body","card"],"input":"4111"}`:         `{"loc":["body","card"…`,
+		`missing field "card"`:                           `missing field "card"`,
+		`the card was declined; discard: true`:           `the card was declined; discard: true`,
+	} {
+		if got := h.text(text); got != want {
+			t.Errorf("%s became %s, want %s", text, got, want)
+		}
+	}
+}
