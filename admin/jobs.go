@@ -153,6 +153,7 @@ type queued struct {
 	At time.Time `json:"at"`
 	// Outbox decides who claims a job. The job's document cannot: an older server that pauses the job drops the field there.
 	Outbox string `json:"outbox,omitempty"`
+	Tenant string `json:"tenant,omitempty"` // see [Jobs.admitTenant]
 
 	legacy bool // in the list of an earlier release
 }
@@ -164,7 +165,7 @@ var errTooMany = fmt.Errorf("admin: %d jobs are not finished: wait, or cancel so
 func (j *Jobs) create(ctx context.Context, doc job, selected selection) (job, error) {
 	now := j.bucket.Mesh.Now().UTC()
 	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
-	if err := j.enqueue(ctx, queued{ID: doc.ID, At: now, Outbox: doc.Outbox}); err != nil {
+	if err := j.enqueue(ctx, queued{ID: doc.ID, At: now, Outbox: doc.Outbox, Tenant: doc.Tenant}); err != nil {
 		return doc, err
 	}
 	ok := false
@@ -309,6 +310,9 @@ func (j *Jobs) enqueue(ctx context.Context, q queued) error {
 	return j.changeQueue(ctx, upkeep.JobList, func(list []queued) ([]queued, error) {
 		if len(ofOutbox(list, q.Outbox)) >= jobsMost {
 			return nil, errTooMany
+		}
+		if err := j.admitTenant(ctx, q, list); err != nil {
+			return nil, err
 		}
 		return append(slices.Clone(list), q), nil
 	})

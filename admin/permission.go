@@ -101,6 +101,14 @@ func (a Actor) shown(body any) any {
 			}
 		}
 		return b
+	case client.WebhookEndpoint:
+		a.showEndpoint(&b)
+		return b
+	case client.WebhookEndpointList:
+		for i := range b.Items {
+			a.showEndpoint(&b.Items[i])
+		}
+		return b
 	case client.DeadLetter:
 		a.showDeadLetter(&b)
 		return b

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -90,14 +92,14 @@ func (s *service) admitEndpoint(ctx context.Context, e, old *endpoints.Endpoint)
 	}
 	t := tenantOf(ctx)
 	if t != nil {
-		if err := s.limitToTenant(ctx, t, e, old); err != nil {
+		if err := t.limit(e, old); err != nil {
 			return err
 		}
 	}
 	return endpoints.CheckReach(ctx, e, s.WebhookClient, t != nil)
 }
 
-func (s *service) limitToTenant(ctx context.Context, t *Tenant, e, old *endpoints.Endpoint) error {
+func (t *Tenant) limit(e, old *endpoints.Endpoint) error {
 	wrong := func(field, format string, args ...any) error {
 		return &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
 	}
@@ -120,14 +122,37 @@ func (s *service) limitToTenant(ctx context.Context, t *Tenant, e, old *endpoint
 		return wrong("concurrency", "above %d can be set by an operator only", tenantConcurrency)
 	case e.Settings.RequestTimeout > max(tenantTimeout, old.Settings.RequestTimeout):
 		return wrong("requestTimeoutSeconds", "above %s can be set by an operator only", tenantTimeout)
-	case old.ID != "":
-		return nil
 	}
-	own, err := s.visibleEndpoints(ctx)
-	if len(own) >= tenantEndpoints {
-		return wrong("name", "exceeds the limit of %d endpoints: remove one", tenantEndpoints)
+	return nil
+}
+
+// hasRoom refuses a new endpoint to a tenant that has reached its limit. A nil tenant has none.
+func (t *Tenant) hasRoom(existing []*endpoints.Endpoint) error {
+	own := 0
+	for _, e := range existing {
+		if t != nil && t.sees(e) {
+			own++
+		}
 	}
-	return err
+	if own >= tenantEndpoints {
+		return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("exceeds the limit of %d endpoints: remove one", tenantEndpoints)}
+	}
+	return nil
+}
+
+// state is an endpoint's state as the tenant may see it: without an operator's name and reason.
+func (t *Tenant) state(st webhook.State) webhook.State {
+	if t != nil && !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
+		st.ChangedBy, st.Reason = "operator", ""
+	}
+	return st
+}
+
+// showEndpoint hides from a tenant who else changed an endpoint: it may have been an operator.
+func (a Actor) showEndpoint(e *client.WebhookEndpoint) {
+	if a.token != nil && a.token.Tenant != nil && e.UpdatedBy != a.Name {
+		e.UpdatedBy = ""
+	}
 }
 
 // visibleEndpoints returns the endpoints that the caller may see, the oldest first. They must not be modified.

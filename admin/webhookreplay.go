@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
@@ -120,18 +120,37 @@ func (s *service) replayForTenant(ctx context.Context, doc job, dryRun bool, sel
 	if n := len(targets); err != nil || dryRun {
 		return out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
 	}
-	jobs, err := s.Jobs.list(ctx)
-	if err != nil {
-		return out{}, err
-	}
-	own, err := s.Jobs.own.known(ctx)
-	if err != nil {
-		return out{}, err
-	}
-	if slices.ContainsFunc(jobs, func(j job) bool { return j.Tenant == doc.Tenant && !j.finished() && own.accepts(j.Outbox) }) {
-		return out{}, problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
-	}
 	return s.bulk(ctx, doc, asked{}, fixedSelection(targets))
+}
+
+// jobStoredWithin is longer than a request, which lists its job first and stores it afterwards.
+const jobStoredWithin = 30 * time.Second
+
+// admitTenant refuses a tenant's second job. It runs within the compare-and-set of the list of jobs, so the limit holds across servers.
+func (j *Jobs) admitTenant(ctx context.Context, q queued, list []queued) error {
+	if q.Tenant == "" {
+		return nil
+	}
+	own, err := j.own.known(ctx)
+	if err != nil {
+		return err
+	}
+	for _, other := range list {
+		if other.Tenant != "" && other.Tenant != q.Tenant || !own.accepts(other.Outbox) { // older servers drop Tenant from the list
+			continue
+		}
+		doc, _, err := j.load(ctx, other.ID)
+		running := doc.Tenant == q.Tenant && !doc.finished()
+		if errors.Is(err, errNotFound) {
+			running = other.Tenant == q.Tenant && q.At.Sub(other.At) < jobStoredWithin
+		} else if err != nil {
+			return err
+		}
+		if running {
+			return problemf(429, codeTooMany, "an earlier replay is still running: wait until it has ended")
+		}
+	}
+	return nil
 }
 
 // redeliver sends targets to their endpoint in their order. After a fault the rest is left for the next try.

@@ -45,7 +45,7 @@ func (s *service) endpoint(ctx context.Context, id string) (e endpoints.Endpoint
 	if configured && st == (webhook.State{}) {
 		return e, st, "", fmt.Errorf("%w: %.80q; an endpoint from a process's settings appears only after it was disabled or has failed", endpoints.ErrNotFound, id)
 	}
-	return e, st, versionOf(&e, &st), nil
+	return e, tenantOf(ctx).state(st), versionOf(&e, &st), nil
 }
 
 func versionOf(e *endpoints.Endpoint, st *webhook.State) string {
@@ -87,7 +87,7 @@ func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebh
 	var configured []client.WebhookEndpoint
 	for _, k := range known {
 		if id, made := endpoints.IDOf(k.Subscription); made {
-			states[id] = k.State
+			states[id] = tenantOf(ctx).state(k.State)
 		} else if tenantOf(ctx) == nil && r.Params.Tenant == "" {
 			configured = append(configured, configuredOf(k.Subscription, k.Endpoint, &k.State))
 		}
@@ -123,7 +123,7 @@ func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateW
 	if err := s.admitEndpoint(ctx, &e, new(endpoints.Endpoint)); err != nil {
 		return out{}, endpointFields(err)
 	}
-	e, err := s.Endpoints.Create(ctx, e, actorOf(ctx).Name)
+	e, err := s.Endpoints.CreateIf(ctx, e, actorOf(ctx).Name, tenantOf(ctx).hasRoom)
 	if err != nil {
 		return out{}, endpointFields(err)
 	}
@@ -225,6 +225,7 @@ func (s *service) switchEndpoint(ctx context.Context, id, ifMatch string, body *
 		st, err = s.EndpointStates.Enable(ctx, subscription, key, by, reason)
 	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
+	st = tenantOf(ctx).state(st)
 	return shownEndpoint(id, &e, &st), etag(versionOf(&e, &st)), err
 }
 

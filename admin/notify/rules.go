@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/kv"
 	"jetmesh/mesh"
 )
 
@@ -23,11 +24,14 @@ const ruleKey = "rule."
 
 // Rules are kept in the KV bucket mesh-rules, one document each. Methods are safe for concurrent use; changes are
 // compare-and-set, and of two at once one gets [mesh.ErrConflict].
-type Rules struct{ bucket mesh.Documents }
+type Rules struct {
+	bucket mesh.Documents
+	set    *kv.Set
+}
 
 // NewRules makes the store on a mesh, on a connection of the admin role.
 func NewRules(m *mesh.Mesh) Rules {
-	return Rules{mesh.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}}
+	return Rules{mesh.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}, kv.OpenSet(m.JetStream(), m.Names.RulesBucket(), ruleKey+"*")}
 }
 
 // List reads all rules, the oldest first.
@@ -71,17 +75,10 @@ func (s Rules) Get(ctx context.Context, id string) (Rule, error) {
 }
 
 // Create stores a new rule with an id of its own. It reports invalid fields as joined [mesh.FieldError]s. There are at most 100
-// rules, or some more if many are made at once.
+// rules.
 func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	if err := r.complete(); err != nil {
 		return Rule{}, err
-	}
-	all, err := s.List(ctx)
-	if err != nil {
-		return Rule{}, err
-	}
-	if len(all) >= mostRules {
-		return Rule{}, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("cannot be added as rule %d: the limit is %d, remove one", len(all)+1, mostRules)}
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
@@ -89,7 +86,20 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	}
 	r.ID, r.CreatedAt = id.String(), s.bucket.Mesh.Now().UTC()
 	r.UpdatedAt, r.UpdatedBy = r.CreatedAt, by
-	return s.put(ctx, r, 0)
+	r.Revision, err = s.set.Add(ctx, ruleKey+r.ID, func() ([]byte, error) {
+		all, err := s.List(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if len(all) >= mostRules {
+			return nil, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("cannot be added as rule %d: the limit is %d, remove one", len(all)+1, mostRules)}
+		}
+		return json.Marshal(r)
+	})
+	if err != nil {
+		return Rule{}, err
+	}
+	return r, nil
 }
 
 // Update replaces the rule with r's id if its revision matches; revision 0 matches any. A webhook target in the masked form of

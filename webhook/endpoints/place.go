@@ -51,12 +51,15 @@ const mostEndpoints, mostDurables = 20_000, 200
 
 // admit checks the limits, and reports whether a new endpoint gets a queue. While it can have a durable, it gets a queue only once some
 // process has shown that it can deliver one.
-func (r Registry) admit(ctx context.Context, e *Endpoint) (queued bool, err error) {
+func (r Registry) admit(ctx context.Context, e *Endpoint, allow func([]*Endpoint) error) (queued bool, err error) {
 	m := r.documents.Mesh
 	if err := r.directory.sync(ctx); err != nil {
 		return false, err
 	}
 	all, _ := r.directory.all()
+	if err := allow(all); err != nil {
+		return false, err
+	}
 	if len(all) >= mostEndpoints {
 		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, mostEndpoints)}
 	}
@@ -116,20 +119,14 @@ func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
 	return &mesh.FieldError{Field: "owner", Reason: fmt.Sprintf("%s is handled by subscription %s already: %s", e.Consumers[0], owner, remedy)}
 }
 
-// createOwner stores an owner and claims its consumer. Of two that are created at once, the loser is removed again.
-func (r Registry) createOwner(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
-	if err := r.checkUnowned(ctx, &e); err != nil {
-		return Endpoint{}, err
+// claim gives a new owner its consumer. Of two that are created at once, the loser is removed again.
+func (r Registry) claim(ctx context.Context, e *Endpoint) error {
+	err := r.Place(ctx, e)
+	if err == nil {
+		return nil
 	}
-	e, err := r.put(ctx, e, 0, by)
-	if err != nil {
-		return Endpoint{}, err
+	if _, err := r.Remove(context.WithoutCancel(ctx), e.ID, 0); err != nil {
+		return fmt.Errorf("webhook: endpoint %s is stored but could not claim its consumer, remove it: %w", e.ID, err)
 	}
-	if err := r.Place(ctx, &e); err != nil {
-		if _, err := r.Remove(context.WithoutCancel(ctx), e.ID, 0); err != nil {
-			return Endpoint{}, fmt.Errorf("webhook: endpoint %s is stored but could not claim its consumer, remove it: %w", e.ID, err)
-		}
-		return Endpoint{}, cmp.Or(r.checkUnowned(ctx, &e), err)
-	}
-	return e, nil
+	return cmp.Or(r.checkUnowned(ctx, e), err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/kv"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -24,12 +25,13 @@ const keyPrefix = "endpoint."
 type Registry struct {
 	documents mesh.Documents
 	directory *directory
+	set       *kv.Set
 }
 
 // NewRegistry makes it on a mesh, on a connection of the webhook or the admin role.
 func NewRegistry(m *mesh.Mesh) Registry {
 	documents := mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}
-	return Registry{documents, newDirectory(documents)}
+	return Registry{documents, newDirectory(documents), kv.OpenSet(m.JetStream(), documents.Bucket, keyPrefix+"*")}
 }
 
 // List reads all endpoints, the oldest first.
@@ -63,32 +65,6 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 		return Endpoint{}, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
 	return decode(keyPrefix+id, data, revision)
-}
-
-// Create stores a new endpoint with an id of its own. The endpoint receives events published from
-// now on. Invalid fields are reported as joined [mesh.FieldError]s. There may be 20,000 endpoints,
-// of which 200 have a durable; some more if many are made at once.
-func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
-	e.DefaultScheme = e.Settings.Scheme == "" && schemeFor(e.Settings.Secrets) != ""
-	if err := e.complete(); err != nil {
-		return Endpoint{}, err
-	}
-	queued, err := r.admit(ctx, &e)
-	if err != nil {
-		return Endpoint{}, err
-	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return Endpoint{}, fmt.Errorf("webhook: make an id: %w", err)
-	}
-	e.ID, e.CreatedAt = id.String(), r.documents.Mesh.Now().UTC()
-	if e.QueuedAt, e.Draining = (time.Time{}), false; queued {
-		e.QueuedAt = e.CreatedAt
-	}
-	if e.Owner {
-		return r.createOwner(ctx, e, by)
-	}
-	return r.put(ctx, e, 0, by)
 }
 
 // Update puts an endpoint in the place of the one of its id, at the revision that was read, 0 for whatever there is. Fields
@@ -179,13 +155,21 @@ func (r Registry) put(ctx context.Context, e Endpoint, revision uint64, by strin
 // mostDocument leaves room for further secrets below the bucket's limit of 64 KiB.
 const mostDocument = 60 << 10
 
-func (r Registry) store(ctx context.Context, e Endpoint, revision uint64) (Endpoint, error) {
+func encode(e Endpoint) ([]byte, error) {
 	data, err := json.Marshal(e)
 	if err != nil {
-		return Endpoint{}, fmt.Errorf("webhook: encode endpoint %s: %w", e.ID, err)
+		return nil, fmt.Errorf("webhook: encode endpoint %s: %w", e.ID, err)
 	}
 	if len(data) > mostDocument {
-		return Endpoint{}, &mesh.FieldError{Field: "headers", Reason: "with certificates, filters and the transformation take more than 60 KiB: shorten them"}
+		return nil, &mesh.FieldError{Field: "headers", Reason: "with certificates, filters and the transformation take more than 60 KiB: shorten them"}
+	}
+	return data, nil
+}
+
+func (r Registry) store(ctx context.Context, e Endpoint, revision uint64) (Endpoint, error) {
+	data, err := encode(e)
+	if err != nil {
+		return Endpoint{}, err
 	}
 	if e.Revision, err = r.documents.Put(ctx, keyPrefix+e.ID, data, revision, 0); err != nil {
 		return Endpoint{}, err

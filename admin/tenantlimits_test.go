@@ -1,0 +1,128 @@
+package admin_test
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/internal/meshtest"
+	"jetmesh/outbox"
+)
+
+const publicEndpoint = `{"name":"n","url":"https://hooks.invalid/in","secret":"0123456789"}`
+
+// tenantToken returns a token of the tenant acme that all servers know.
+func tenantToken(t *testing.T, servers ...*server) string {
+	t.Helper()
+	stored, token, err := servers[0].admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range servers {
+		s.awaitToken(stored.ID)
+	}
+	return token
+}
+
+// postAtOnce spreads n requests over the servers, and counts the answers by status.
+func postAtOnce(servers []*server, n int, token, path, body string) map[int]int {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	statuses := map[int]int{}
+	for i := range n {
+		wg.Go(func() {
+			r := servers[i%len(servers)].ask("POST", base+path, body, "Authorization: Bearer "+token)
+			mu.Lock()
+			defer mu.Unlock()
+			statuses[r.status]++
+		})
+	}
+	wg.Wait()
+	return statuses
+}
+
+func TestLimitsHoldForConcurrentRequestsToTwoServers(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	servers := []*server{serve(t, env), serve(t, env)}
+	s, token := servers[0], tenantToken(t, servers...)
+
+	if got := postAtOnce(servers, 40, token, "/webhook-endpoints", publicEndpoint); got[201] != 20 || got[422] != 20 {
+		t.Errorf("40 endpoints at once: %v", got)
+	}
+	own := as[client.WebhookEndpointList](s, token, "GET", "/webhook-endpoints", "", 200).Items
+	as[client.WebhookEndpoint](s, token, "DELETE", "/webhook-endpoints/"+own[0].Id, "", 200)
+	if got := postAtOnce(servers, 6, token, "/webhook-endpoints", publicEndpoint); got[201] != 1 || got[422] != 5 {
+		t.Errorf("6 endpoints for the place of a removed one: %v", got)
+	}
+
+	const rule = `{"name":"n","enabled":false,"source":"saga.dead","receivers":[{"kind":"subject"}]}`
+	for range 95 {
+		as[client.NotificationRule](s, s.token, "POST", "/notification-rules", rule, 201)
+	}
+	if got := postAtOnce(servers, 20, s.token, "/notification-rules", rule); got[201] != 5 || got[422] != 15 {
+		t.Errorf("20 rules beside 95: %v", got)
+	}
+}
+
+func TestTenantDoesNotSeeAnOperatorsNameOrReason(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t))
+	token, operator := tenantToken(t, s), s.newToken("alice", "*")
+	path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201).Id
+	if e := as[client.WebhookEndpoint](s, token, "POST", path+"/disable", `{"reason":"moving"}`, 200); e.EnabledReason != "moving" || e.EnabledChangedBy != "acme" || e.UpdatedBy != "acme" {
+		t.Errorf("the tenant's own change: %+v", e)
+	}
+	as[client.WebhookEndpoint](s, operator, "PUT", path, publicEndpoint, 200)
+	as[client.WebhookEndpoint](s, operator, "POST", path+"/disable", `{"reason":"suspected fraud"}`, 200)
+	if e := as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200); e.EnabledReason != "suspected fraud" || e.EnabledChangedBy != "alice" || e.UpdatedBy != "alice" {
+		t.Errorf("an operator sees %+v", e)
+	}
+	for _, r := range [][3]string{
+		{"GET", path}, {"GET", "/webhook-endpoints"}, {"POST", path + "/disable"}, {"PUT", path, publicEndpoint},
+		{"POST", path + "/rotate", `{"secret":"another secret"}`}, {"DELETE", path},
+	} {
+		got := s.ask(r[0], base+r[1], r[2], "Authorization: Bearer "+token)
+		if text := string(got.body); strings.Contains(text, "alice") || strings.Contains(text, "fraud") || !strings.Contains(text, `"enabledChangedBy":"operator"`) {
+			t.Errorf("%s %s: %s", r[0], r[1], got)
+		}
+	}
+}
+
+func TestEchoedPayloadKeepsHiddenFieldsHidden(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"card"} })
+	env.Relay(outbox.RelayConfig{})
+	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		w.WriteHeader(http.StatusUnprocessableEntity)
+		fmt.Fprintf(w, "rejected %s", body)
+	}))
+	defer echo.Close()
+	// The permission table of the manual says that this token may create an owner.
+	token := s.newToken("hooks", "outbox:webhook-endpoint:update")
+	e := as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", `{"name":"echo","url":"`+echo.URL+`","secret":"0123456789","owner":"orders"}`, 201)
+	runEndpoints(t, env)
+	event := meshtest.Event("orders")
+	event.Payload = []byte(`{"card":"topsecret","total":5}`)
+	id := env.Write(event)[0].Row.ID
+	env.AwaitStatus(id, outbox.StatusFailed)
+	for _, path := range []string{"/webhook-endpoints/" + e.Id + "/deliveries", "/events/" + id, "/events", "/trace/" + id, "/dead-letters", "/failure-groups", "/overview"} {
+		var r reply
+		meshtest.Await(t, "the answer in "+path, func() bool {
+			r = s.ask("GET", base+path, "")
+			return r.status != 200 || strings.Contains(string(r.body), "rejected")
+		})
+		if r.status != 200 || strings.Contains(string(r.body), "topsecret") {
+			t.Errorf("%s: %s", path, r)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
+)
+
+// requestTimeout bounds each request of [Set.Add], whatever time its caller has left.
+const requestTimeout = 3 * time.Second
+
+// A Set is the keys of a bucket that match a pattern. It enforces limits on their number across processes, without a lock that a
+// crash could leave behind. It is safe for concurrent use.
+type Set struct {
+	bucket  *Bucket
+	pattern string
+	turn    chan struct{} // callers in one process take turns, so that they do not conflict with each other
+}
+
+// OpenSet sends no request.
+func OpenSet(js jetstream.JetStream, bucket, pattern string) *Set {
+	b := Open(js, bucket)
+	b.Secret = true
+	return &Set{bucket: b, pattern: pattern, turn: make(chan struct{}, 1)}
+}
+
+// Add stores a key that has never existed, with the value that admit returns. admit reads the set, and returns an error if it has no
+// room. The server takes the write only if no key of the set has changed since admit began; otherwise Add repeats until ctx ends.
+func (s *Set) Add(ctx context.Context, key string, admit func() ([]byte, error)) (revision uint64, err error) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return 0, s.bucket.Explain("write", key, ctx.Err())
+	}
+	for {
+		last, err := s.lastChange(ctx)
+		if err != nil {
+			return 0, err
+		}
+		data, err := admit()
+		if err != nil {
+			return 0, err
+		}
+		if revision, err = s.put(ctx, key, data, last); !errors.Is(err, ErrConflict) {
+			return revision, err
+		}
+		if retry.Sleep(ctx, rand.N(20*time.Millisecond)); ctx.Err() != nil {
+			return 0, err
+		}
+	}
+}
+
+func (s *Set) lastChange(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, revision, _, err := s.bucket.Get(ctx, s.pattern)
+	return revision, err
+}
+
+func (s *Set) put(ctx context.Context, key string, data []byte, last uint64) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	msg := &nats.Msg{Subject: s.bucket.Subject(key), Data: data}
+	ack, err := s.bucket.JS.PublishMsg(ctx, msg, jetstream.WithExpectLastSequenceForSubject(last, s.bucket.Subject(s.pattern)))
+	if err != nil {
+		return 0, s.bucket.Explain("write", key, err)
+	}
+	return ack.Sequence, nil
+}

@@ -1,0 +1,51 @@
+package endpoints
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+// Create stores a new endpoint with an id of its own. The endpoint receives events published from now on. Invalid fields are
+// reported as joined [mesh.FieldError]s. There may be 20,000 endpoints, of which 200 have a durable.
+func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
+	return r.CreateIf(ctx, e, by, func([]*Endpoint) error { return nil })
+}
+
+// CreateIf is [Registry.Create] with a limit of the caller's: an error from allow refuses the endpoint. No process can add or change
+// an endpoint between that check and the write. allow may be called several times, and must not modify the endpoints.
+func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow func(existing []*Endpoint) error) (Endpoint, error) {
+	e.DefaultScheme = e.Settings.Scheme == "" && schemeFor(e.Settings.Secrets) != ""
+	if err := e.complete(); err != nil {
+		return Endpoint{}, err
+	}
+	id, err := uuid.NewV7()
+	if err != nil {
+		return Endpoint{}, fmt.Errorf("webhook: make an id: %w", err)
+	}
+	e.ID = id.String()
+	e.Revision, err = r.set.Add(ctx, keyPrefix+e.ID, func() ([]byte, error) {
+		queued, err := r.admit(ctx, &e, allow)
+		if err == nil && e.Owner {
+			err = r.checkUnowned(ctx, &e)
+		}
+		if err != nil {
+			return nil, err
+		}
+		now := r.documents.Mesh.Now().UTC()
+		e.CreatedAt, e.UpdatedAt, e.UpdatedBy = now, now, by
+		if e.QueuedAt, e.Draining = (time.Time{}), false; queued {
+			e.QueuedAt = now
+		}
+		return encode(e)
+	})
+	if err == nil && e.Owner {
+		err = r.claim(ctx, &e)
+	}
+	if err != nil {
+		return Endpoint{}, err
+	}
+	return e, nil
+}
