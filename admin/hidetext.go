@@ -4,12 +4,13 @@ import (
 	"encoding/json"
 	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 )
 
-// quotingFields are the fields of responses that may quote a payload: a receiver's answer, a handler's error, and texts made of them.
-var quotingFields = []string{"Answer", "Cause", "EnabledReason", "Error", "ErrorMessage", "Location", "Sample", "Summary", "Text"}
+const hiddenValue = "…"
+
+// quotingField matches the fields of responses that may quote a payload: a receiver's answer, a handler's error, and texts made of them.
+var quotingField = regexp.MustCompile(`(Answer|Cause|EnabledReason|Error|Location|Message|Sample|Summary|Text)$`)
 
 // A textHider hides the values of hidden fields in free text. Such text is often truncated, escaped twice or no JSON at all, so it
 // looks for a field's name in quotes or before a separator. If no plain JSON value follows, it drops the rest of the text.
@@ -61,7 +62,7 @@ func (h textHider) response(v reflect.Value) {
 			f := v.Field(i)
 			if f.Kind() != reflect.String {
 				h.response(f)
-			} else if f.CanSet() && slices.Contains(quotingFields, v.Type().Field(i).Name) {
+			} else if f.CanSet() && f.Len() > 0 && quotingField.MatchString(v.Type().Field(i).Name) {
 				if shown := h.text(f.String()); shown != f.String() {
 					f.SetString(shown)
 				}

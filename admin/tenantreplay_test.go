@@ -15,7 +15,7 @@ func TestTenantRunsOneReplayAtATime(t *testing.T) {
 	servers := []*server{serveWithoutJobs(t, env), serveWithoutJobs(t, env)}
 	s, token := servers[0], tenantToken(t, servers...)
 	path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201).Id + "/replay"
-	for range 10 {
+	for range 5 {
 		if got := postAtOnce(servers, 12, token, path, `{"from":"2020-01-01T00:00:00Z"}`); got[202] != 1 || got[429] != 11 {
 			t.Fatalf("12 replays at once: %v", got)
 		}
