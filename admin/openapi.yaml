@@ -678,7 +678,7 @@ paths:
         - {$ref: '#/components/parameters/EventType'}
         - {$ref: '#/components/parameters/AggregateId'}
         - {$ref: '#/components/parameters/IdempotencyKey'}
-        - {name: id, in: query, description: of one event, schema: {type: string, minLength: 1, maxLength: 128}}
+        - {$ref: '#/components/parameters/ScheduledId'}
       responses:
         '200':
           description: "The page"
@@ -1818,6 +1818,7 @@ components:
     DeliveryFrom: {name: from, in: query, description: 'started at this time or later', schema: {type: string, format: date-time}}
     DeliveryTo: {name: to, in: query, description: 'started before this time', schema: {type: string, format: date-time}}
     Id: {name: id, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 128}}
+    ScheduledId: {name: id, in: query, description: of one event, schema: {type: string, minLength: 1, maxLength: 128}}
     Seq: {name: seq, in: path, required: true, schema: {type: integer, format: int64, minimum: 1}}
     Name: {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9_-]+$'}}
     TraceKey: {name: id, in: path, required: true, description: 'Event id, idempotency key, aggregate id, trace id, command id or saga id, percent-encoded', schema: {type: string, minLength: 1, maxLength: 256}}

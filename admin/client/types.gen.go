@@ -2439,6 +2439,9 @@ type OutcomeOfSaga = SagaOutcome
 // SagaName defines model for SagaName.
 type SagaName = string
 
+// ScheduledId defines model for ScheduledId.
+type ScheduledId = string
+
 // Seq defines model for Seq.
 type Seq = int64
 
@@ -2891,7 +2894,7 @@ type ListScheduledEventsParams struct {
 	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
 
 	// Id of one event
-	Id string `form:"id,omitempty" json:"id,omitempty,omitzero"`
+	Id ScheduledId `form:"id,omitempty" json:"id,omitempty,omitzero"`
 }
 
 // CancelScheduledEventParams defines parameters for CancelScheduledEvent.
