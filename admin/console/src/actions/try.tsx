@@ -13,6 +13,8 @@ import { Refused } from './act';
 
 interface Trial {
   fingerprint: string;
+  variant?: string | undefined;
+  errorText?: string | undefined;
   status: 'failed' | 'skipped';
   /** Whose handler gets the event. */
   consumer: string;
@@ -108,9 +110,9 @@ function title(event: Event | undefined, over: boolean): string {
 }
 
 /** One that is exhausted loses nothing by another attempt; else the one that failed last. */
-async function choose({ fingerprint, status }: Trial, signal: AbortSignal): Promise<Schemas['Event'] | undefined> {
+async function choose({ fingerprint, variant, errorText, status }: Trial, signal: AbortSignal): Promise<Schemas['Event'] | undefined> {
   for (const exhausted of status === 'failed' ? [true, undefined] : [undefined]) {
-    const { items } = await ask(api.GET('/api/v1/admin/outbox/events', { params: { query: { fingerprint: [fingerprint], status: [status], exhausted, sort: 'failed', limit: 1 } }, signal }));
+    const { items } = await ask(api.GET('/api/v1/admin/outbox/events', { params: { query: { fingerprint: [fingerprint], variant: variant ? [variant] : undefined, errorText, status: [status], exhausted, sort: 'failed', limit: 1 } }, signal }));
     if (items[0]) return items[0];
   }
   return undefined;

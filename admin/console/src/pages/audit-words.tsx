@@ -25,13 +25,33 @@ const targets: [RegExp, string][] = [
   [/Webhook(?!EventType)/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'],
 ];
 
+const infinitives: Record<string, string> = {
+  replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', began: 'begin', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
+  made: 'make', changed: 'change', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
+  described: 'describe', removed: 'remove', moved: 'move', erased: 'erase', logged: 'log', edited: 'edit',
+};
+
+/** Only what happened is told in the past tense. */
+function verbOf(e: Schemas['AuditEntry']): string {
+  const verb = verbs[e.action] ?? e.action;
+  if (e.dryRun) return verb.replace(/^asked to/, e.outcome === 'ok' ? 'previewed:' : 'tried to preview:');
+  if (e.outcome !== 'ok') return verb.replace(/^(asked to|\w+)/, (did) => (did === 'asked to' ? 'tried to' : `tried to ${infinitives[did] ?? did}`));
+  // The name of a job begins with its count and noun.
+  return e.targetName && /(Event|Command|DeadLetter)s$/.test(e.action) ? `${verb.replace(/ (events|commands|dead letters)\b/, '')}:` : verb;
+}
+
+function targetOf({ target = '', targetName }: Schemas['AuditEntry']): string {
+  return targetName ?? (/^[0-9a-f-]{36}$/.test(target) ? `…${target.slice(-8)}` : target);
+}
+
 /** "on-call paused mail “until the relay is back”". */
 export function sentenceOf(e: Schemas['AuditEntry']): ComponentChildren {
   const page = targets.find(([like]) => like.test(e.action))?.[1];
   return (
     <>
-      {e.actor || 'somebody'} {verbs[e.action] ?? e.action}{' '}
-      {e.target && (page ? <a class="link" href={link(page, e.target)}>{e.target}</a> : e.target)}
+      {e.actor || 'somebody'} {verbOf(e)}{' '}
+      {e.target && (page ? <a class="link" href={link(page, e.target)} title={e.target}>{targetOf(e)}</a> : targetOf(e))}
+      {e.code === 'repeated' && <span class="who"> (repeated request, not applied again)</span>}
       {e.reason && <span class="who"> <q>{e.reason}</q></span>}
       {e.count && <span class="who"> and more, {e.count} requests</span>}
     </>

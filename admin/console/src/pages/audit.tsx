@@ -8,12 +8,15 @@ import { Part, State } from '../parts/states';
 import { Mark } from '../parts/status';
 import { type Column, Table } from '../parts/table';
 import { At } from '../parts/when';
-import { place } from '../router';
+import { place, refine } from '../router';
 import { sentenceOf } from './audit-words';
 
 type Entry = Schemas['AuditEntry'];
 
-const filters: readonly Filter[] = [{ name: 'actor', word: 'Who' }, { name: 'target', word: 'What' }, { name: 'outcome', word: 'Outcome', values: ['ok', 'refused', 'failed'] }];
+const filters: readonly Filter[] = [
+  { name: 'actor', word: 'Who' }, { name: 'target', word: 'What' }, { name: 'outcome', word: 'Outcome', values: ['ok', 'refused', 'failed'] },
+  { name: 'from', word: 'Since', kind: 'time' }, { name: 'to', word: 'Before', kind: 'time' },
+];
 
 export function Audit(): JSX.Element {
   const live = useAuditLog(50);
@@ -36,8 +39,9 @@ const columns: readonly Column<Entry>[] = [
 /** Who did what, as far as the address asks for it. */
 export function useAuditLog(limit: number): Live<Schemas['AuditPage']> {
   const cursor = place.value.query.get('cursor');
-  const query = { limit, ...asked(filters), ...(cursor ? { cursor } : {}) };
-  return useLive(`audit ${JSON.stringify(query)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/audit', { params: { query }, signal })), {
+  const query = () => ({ limit, ...asked(filters), ...(cursor ? { cursor } : {}) });
+  // The key is the address, since a relative time changes with each render.
+  return useLive(`audit ${limit} ${place.value.query.toString()}`, (signal) => ask(api.GET('/api/v1/admin/outbox/audit', { params: { query: query() }, signal })), {
     newer: (shown, fresh) => fresh.items.filter((e) => e.seq > (shown.items[0]?.seq ?? 0)).length,
   });
 }
@@ -45,7 +49,9 @@ export function useAuditLog(limit: number): Live<Schemas['AuditPage']> {
 export function AuditLog({ live }: { live: Live<Schemas['AuditPage']> }): JSX.Element | null {
   return (
     <Part live={live} what="the audit log">{({ items, nextCursor }) => items.length === 0
-      ? <State icon="person" title="Nobody did anything like that" />
+      ? <State icon="person" title={nextCursor ? 'No matches among the entries searched so far' : 'No matching entries'}>
+          {nextCursor && <button class="btn" type="button" onClick={() => refine({ cursor: nextCursor })}>Search older entries</button>}
+        </State>
       : <><Table label="Audit log" rows={items} columns={columns} id={(e) => String(e.seq)} name={(e) => e.action} /><Pager next={nextCursor}>Newest first</Pager></>}
     </Part>
   );

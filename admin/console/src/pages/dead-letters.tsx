@@ -8,7 +8,7 @@ import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { discardLetter, letterName, replayLetter } from '../actions/letters';
 import { copy } from '../parts/copy';
-import { asked, type Filter, Filters, Pager } from '../parts/filters';
+import { asked, errorTextFilter, type Filter, Filters, Pager, variantFilter } from '../parts/filters';
 import { Head } from '../parts/head';
 import { Part, State } from '../parts/states';
 import { useSubscriptions } from '../parts/subscriptions';
@@ -38,8 +38,9 @@ export function DeadLetters(): JSX.Element {
     { name: 'subscription', word: 'Subscription', values: subs.value?.map((s) => s.name) ?? [] },
     { name: 'consumer', word: 'Consumer', values: [...new Set(subs.value?.flatMap((s) => s.consumers))] },
     { name: 'eventType', word: 'Type', values: [...new Set(subs.value?.flatMap((s) => s.eventTypes ?? []))].filter((t) => t !== '*') },
+    errorTextFilter, { name: 'fingerprint', word: 'Group', several: true, rare: true, show: (v) => v.slice(0, 6) }, variantFilter,
   ];
-  const filter = asked(filters) as Record<string, string>;
+  const filter = asked(filters);
   const live = useLive(
     `dead letters ${JSON.stringify([filter, cursor])}`,
     (signal) => ask(api.GET('/api/v1/admin/outbox/dead-letters', { params: { query: { ...filter, cursor, limit: 50 } }, signal })),
@@ -93,7 +94,7 @@ function None({ some }: { some: boolean }): JSX.Element {
   if (!some) return <State shape="done" title="There is no dead letter"><p>No subscription has given up an event, or all were replayed or discarded.</p></State>;
   return (
     <State icon="search" title="No dead letter is like that">
-      <button class="btn" type="button" onClick={() => refine({ subscription: undefined, consumer: undefined, eventType: undefined })}>Remove the filters</button>
+      <button class="btn" type="button" onClick={() => refine({ subscription: undefined, consumer: undefined, eventType: undefined, errorText: undefined, fingerprint: undefined, variant: undefined })}>Remove the filters</button>
     </State>
   );
 }

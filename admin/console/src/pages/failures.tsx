@@ -6,7 +6,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { trouble } from '../frame/status';
-import { type Filter, Filters, Segments } from '../parts/filters';
+import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filters';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
 import { narrow } from '../parts/narrow';
@@ -27,9 +27,13 @@ const total = (a: Answer) => a.groups.reduce((n, g) => n + g.total, 0);
 export function Failures(): JSX.Element {
   const query = place.value.query;
   const [consumer, eventType] = [query.get('consumer') ?? undefined, query.get('eventType') ?? undefined];
+  const errorText = query.get('errorText') || undefined;
   const live = useLive(
-    `groups ${consumer ?? ''} ${eventType ?? ''}`,
-    (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query: { consumer, eventType } }, signal })),
+    `groups ${consumer ?? ''} ${eventType ?? ''} ${errorText ?? ''}`,
+    async (signal): Promise<Answer> => {
+      const answer = await ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query: { consumer, eventType, errorText } }, signal }));
+      return { ...answer, groups: answer.groups.map((g) => ({ ...g, errorText })) };
+    },
     { newer: (shown, fresh) => Math.max(total(fresh) - total(shown), 0) },
   );
   const all: readonly Group[] = live.value?.groups ?? [];
@@ -94,7 +98,7 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   return (
     <Head
       tab={dead > 0 ? `${number(dead)} exhausted, failures` : 'Failures'} title="Failures" live={live}
-      text={live.value && (sentences.join(' ') || (to || place.value.query.has('eventType') ? 'Nothing of what you filter by fails now.' : 'Nothing fails now.'))}
+      text={live.value && (sentences.join(' ') || (to || place.value.query.has('eventType') || place.value.query.has('errorText') ? 'Nothing of what you filter by fails now.' : 'Nothing fails now.'))}
     >
       <a class="btn btn-quiet" href={link('dead-letters')}>Dead letters</a>
     </Head>
@@ -112,7 +116,8 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
   const filters: readonly Filter[] = [
     { name: 'consumer', word: 'Consumer', values: values((g) => g.consumer) },
     { name: 'eventType', word: 'Type', values: values((g) => g.eventType) },
-    { name: 'errorCode', word: 'Error', values: values((g) => g.errorCode) },
+    errorTextFilter,
+    { name: 'errorCode', word: 'Error code', values: values((g) => g.errorCode) },
   ];
   const shown = segments.filter(([show]) => show !== 'held' || query.get('show') === 'held' || groups.some((g) => counted.held(g) > 0));
   return (
@@ -136,7 +141,7 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
 function None({ groups }: { groups: readonly Group[] }): JSX.Element | null {
   const query = place.value.query;
   if (groups.some((g) => matches(g, query))) return null;
-  const names = ['show', 'consumer', 'eventType', 'errorCode'].filter((name) => query.has(name));
+  const names = ['show', 'consumer', 'eventType', 'errorCode', 'errorText'].filter((name) => query.has(name));
   if (names.length === 0) return <State shape="done" title="Nothing has failed"><p>What fails from now on appears here by itself.</p></State>;
   return (
     <State icon="search" title="No failure is like that">

@@ -11,7 +11,7 @@ import { Icon } from './icon';
 export interface Filter {
   name: string;
   word: string;
-  kind?: 'text' | 'time';
+  kind?: 'text' | 'time' | 'search';
   /** Values that exist, to choose from while one types. */
   values?: readonly string[];
   /** May be repeated. */
@@ -21,6 +21,9 @@ export interface Filter {
   /** How a value is shown. */
   show?: (value: string) => string;
 }
+
+export const errorTextFilter: Filter = { name: 'errorText', word: 'Error text', kind: 'search' };
+export const variantFilter: Filter = { name: 'variant', word: 'Variant', several: true, rare: true };
 
 /** What an address asks for: the values of these filters, as the API takes them. */
 export function asked(filters: readonly Filter[]): Record<string, string | string[]> {
@@ -101,7 +104,7 @@ function FilterDialog({ filter }: { filter: Filter }): JSX.Element {
     >
       {time && <div class="btns">{recent.map(([value, word]) => <button key={value} class="btn" type="button" onClick={() => put(value)}>{word}</button>)}</div>}
       <div class="field">
-        <label for="filter-value">{time ? 'From' : filter.several ? 'One or more, with commas' : 'Exactly'}</label>
+        <label for="filter-value">{time ? 'Time' : filter.kind === 'search' ? 'Contains (case does not matter)' : filter.several ? 'One or more, with commas' : 'Exactly'}</label>
         <input class="input" id="filter-value" data-first autocomplete="off" spellcheck={false} value={text} list="filter-values" placeholder={time ? '2026-12-20 02:41 (UTC)' : ''} onInput={(e) => setText(e.currentTarget.value)} />
         <datalist id="filter-values">{filter.values?.map((v) => <option key={v} value={v} />)}</datalist>
       </div>

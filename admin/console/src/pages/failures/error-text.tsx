@@ -1,8 +1,15 @@
 import type { ComponentChildren, JSX } from 'preact';
 
+import type { Group } from './groups';
+
 /** The pattern of a group's errors: what differs from one to the next is left out. */
-export function Pattern({ text }: { text: string }): JSX.Element {
+function Pattern({ text }: { text: string }): JSX.Element {
   return <>{text.split('*').map((part, i) => <>{i > 0 && <i>…</i>}{part}</>)}</>;
+}
+
+/** A real error of a group, in one line. Without the permission to read it, its pattern. */
+export function SampleError({ group: g }: { group: Group }): JSX.Element {
+  return g.sampleError ? <>{g.sampleError}</> : <Pattern text={g.error || g.errorCode} />;
 }
 
 /** A whole error. What its group leaves out is pale, so that one sees what they have in common. */

@@ -15,8 +15,8 @@ const most = 6;
 /** The events that failed last; the others are one press away, however many they are. */
 export function GroupEvents({ group: g }: { group: Group }): JSX.Element {
   const status = g.status === 'skipped' ? 'skipped' : 'failed';
-  const live = useLive(`events ${keyOf(g)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/events', {
-    params: { query: { fingerprint: [g.fingerprint], status: [status], sort: 'failed', limit: most } }, signal,
+  const live = useLive(`events ${keyOf(g)} ${g.errorText ?? ''}`, (signal) => ask(api.GET('/api/v1/admin/outbox/events', {
+    params: { query: { fingerprint: [g.fingerprint], status: [status], errorText: g.errorText, sort: 'failed', limit: most } }, signal,
   })));
   return (
     <Part live={live} what="its events" rows={3}>{({ items }) => items.length > 0 && (

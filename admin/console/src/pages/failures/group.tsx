@@ -12,10 +12,11 @@ import { now, second, span } from '../../time';
 import { count, number } from '../../words';
 import { ErrorText } from './error-text';
 import { GroupEvents } from './events';
-import { eventsOf, type Group, keyOf, queryOf } from './groups';
-import { type Endpoints, receiver } from './names';
+import { eventsOf, type Group, isMixed, keyOf, queryOf } from './groups';
+import { type Endpoints, isDeleted, receiver } from './names';
 import { OwnRemedies } from './own';
 import { TapRemedies } from './tap';
+import { Variants } from './variants';
 
 interface Props {
   /** Undefined: there is nothing of it any more. */
@@ -45,7 +46,9 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
   const book = runbook(g);
   return (
     <>
-      <ErrorText text={latest} pattern={g.error} />
+      {isMixed(g)
+        ? <Variants group={g} to={receiver(g, endpoints)} replayable={!isDeleted(g, endpoints)} again={again} />
+        : <ErrorText text={latest ?? g.sampleError} pattern={g.error} />}
       {g.subscription ? <TapRemedies group={g} subscription={g.subscription} endpoints={endpoints} again={again} /> : <OwnRemedies group={g} again={again} />}
       {book && <p><a class="link" href={book} target="_blank" rel="noreferrer">Runbook for {g.eventType}</a></p>}
       {!g.subscription && <GroupEvents group={g} />}
@@ -56,7 +59,7 @@ function Body({ group: g, endpoints, again }: { group: Group; endpoints: Endpoin
 /** The whole text of one of its errors; the group itself has what they share. */
 function useLatest(g: Group): string | undefined {
   const id = g.sampleId;
-  const live = useLive(`error ${keyOf(g)}`, async (signal) => {
+  const live = useLive(`error ${keyOf(g)} ${g.variants?.[0]?.key ?? ''} ${g.errorText ?? ''}`, async (signal) => {
     if (!id || g.status === 'held') return undefined;
     const event = await ask(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id } }, signal }));
     return g.subscription ? event.records?.find((r) => r.subscription === g.subscription)?.errorMessage : event.errorMessage;

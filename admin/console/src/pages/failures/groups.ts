@@ -1,8 +1,57 @@
 import type { Schemas } from '../../api/client';
 import { link, type Query } from '../../router';
+import { number } from '../../words';
 
 /** Consoles of other outboxes are named by servers that know them. */
-export type Group = Schemas['FailureGroup'] & { consoleUrl?: string };
+export type Group = Schemas['FailureGroup'] & {
+  consoleUrl?: string;
+  /** The search that the counts are limited to. Every link and action must carry it. */
+  errorText?: string | undefined;
+  /** Set if this stands for one variant of a group. */
+  variant?: string;
+};
+
+export function isMixed(g: Group): boolean {
+  return (g.variantCount ?? 0) > 1;
+}
+
+export function variantOf(g: Group, { key, ...counts }: Schemas['FailureVariant']): Group {
+  return { ...g, sampleError: undefined, ...counts, variant: key, variantCount: 1 };
+}
+
+export function codeOf(variant = ''): string {
+  return variant === 'none' ? 'no code' : variant.replaceAll('/', ' ');
+}
+
+/** "280 × 503, 20 × 422". */
+export function mixOf(g: Group, most = 3): string {
+  const more = (g.variantCount ?? 0) - most;
+  return (g.variants ?? []).slice(0, most).map((v) => `${number(v.total)} × ${codeOf(v.key)}`).join(', ') + (more > 0 ? ` and ${number(more)} more` : '');
+}
+
+/** Added to the note of an action on a whole group. */
+export function withMix(g: Group, note: string | undefined): string | undefined {
+  return isMixed(g) ? `This group mixes different errors: ${mixOf(g)}. ${note ?? ''}` : note;
+}
+
+/** "to payouts with 503". */
+export function whichOf(g: Group, to: string): string {
+  return `to ${to}${g.variant ? ` with ${codeOf(g.variant)}` : ''}${g.errorText ? ` whose error contains “${g.errorText}”` : ''}`;
+}
+
+export interface GroupFilter {
+  consumer: string;
+  eventType: string;
+  fingerprint: string;
+  status: 'failed' | 'skipped';
+  variant: string | undefined;
+  errorText: string | undefined;
+}
+
+/** Selects exactly the events that a group counts. The fingerprint implies consumer and type: they make the job's description readable. */
+export function filterOf(g: Group): GroupFilter {
+  return { consumer: g.consumer, eventType: g.eventType, fingerprint: g.fingerprint, status: g.status === 'skipped' ? 'skipped' : 'failed', variant: g.variant, errorText: g.errorText };
+}
 
 /** What the segments show. */
 export type Show = 'exhausted' | 'retrying' | 'skipped' | 'held';
@@ -63,5 +112,10 @@ export function first(groups: readonly Group[], query: URLSearchParams): Group |
 
 /** Events of a group without a subscription; with them these are exactly those that it counts. */
 export function eventsOf(g: Group, more: Query = {}): string {
-  return link('events', { fingerprint: g.fingerprint, status: g.status, sort: 'failed', ...more });
+  return link('events', { fingerprint: g.fingerprint, status: g.status, variant: g.variant, errorText: g.errorText, sort: 'failed', ...more });
+}
+
+/** The dead letters of a group with a subscription. */
+export function lettersOf(g: Group): string {
+  return link('dead-letters', { subscription: g.subscription, consumer: g.consumer, eventType: g.eventType, fingerprint: g.fingerprint, variant: g.variant, errorText: g.errorText });
 }

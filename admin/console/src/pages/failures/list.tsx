@@ -7,8 +7,8 @@ import { At, Ago } from '../../parts/when';
 import { link, place } from '../../router';
 import { hour, now } from '../../time';
 import { number } from '../../words';
-import { Pattern } from './error-text';
-import { type Group, keyOf, queryOf } from './groups';
+import { SampleError } from './error-text';
+import { type Group, isMixed, keyOf, mixOf, queryOf } from './groups';
 import { type Endpoints, receiver } from './names';
 
 const page = 100;
@@ -52,7 +52,8 @@ function Row({ group: g, to, href, current }: { group: Group; to: string; href: 
       <Sign shape={shape} label={shape === 'dead' ? 'exhausted' : g.status} />
       <span class="clip">
         <b>{g.eventType || 'All events'}</b> <span class="faint">to {to}</span>
-        <span class="dim clip why"><Pattern text={g.error} /></span>
+        <span class="dim clip why"><SampleError group={g} /></span>
+        {isMixed(g) && <span class="dim clip"><b class="is-failed">Mixed:</b> {mixOf(g)}</span>}
         <span class="faint"><At at={g.firstSeenAt} /> to <Until at={g.lastSeenAt} />{g.aggregateType && `, ${g.aggregateType}`}</span>
       </span>
       <span class="n"><b>{number(g.total)}</b><span>{stateOf(g)}</span></span>

@@ -16,7 +16,8 @@ import { link } from '../../router';
 import { may } from '../../session';
 import { clock, minute, now, second, span } from '../../time';
 import { count, list, number } from '../../words';
-import { eventsOf, type Group } from './groups';
+import { eventsOf, filterOf, type Group, isMixed, variantOf, whichOf, withMix } from './groups';
+import { replayEvents } from './variants';
 
 type Subscription = Schemas['Subscription'];
 
@@ -34,19 +35,17 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const fails = g.status === 'failed' && now.value - Date.parse(g.lastSeenAt) < fresh;
 
   const refresh = () => { again(); subs.again(); };
-  const status = g.status === 'skipped' ? 'skipped' : 'failed';
-  const filter = { fingerprint: g.fingerprint, status } as const;
   const waits = sub?.paused ? `${sub.name} is paused: what is replayed waits until it is resumed.` : undefined;
   const some = g.exhausted > 0 && g.exhausted < g.total; // the rest is retried by itself
-  const replayAll = () => many({
-    kind: 'replay events', choice: { filter: some ? { ...filter, exhausted: true } : filter }, which: `to ${g.consumer}`,
-    note: waits ?? (some ? 'These are the exhausted ones. The others are retried by themselves.' : undefined), after: again,
-  });
+  const replayAll = () => replayEvents(g, withMix(g, waits ?? (some ? 'These are the exhausted ones. The others are retried by themselves.' : undefined)), again);
   const skipAll = () => (g.total === 1 && g.sampleId
     ? skipEvent({ id: g.sampleId, name: g.eventType, after: again })
-    : many({ kind: 'skip events', choice: { filter }, which: `to ${g.consumer}`, note: `${g.consumer} never gets them. They can be replayed until their retention ends.`, after: again }));
+    : many({ kind: 'skip events', choice: { filter: filterOf(g) }, which: whichOf(g, g.consumer), note: withMix(g, `${g.consumer} never gets them. They can be replayed until their retention ends.`), after: again }));
   const stop = sub && !sub.paused ? () => pause(sub.name, refresh) : undefined;
-  const one = () => tryOne({ fingerprint: g.fingerprint, status, consumer: g.consumer, paused: sub?.paused ?? false, replayAll: g.total > 1 ? replayAll : undefined, pause: stop, othersWork: others, after: again });
+  // A trial says something about its own variant only.
+  const largest = isMixed(g) && g.variants?.[0] ? variantOf(g, g.variants[0]) : g;
+  const replayRest = largest === g ? replayAll : () => replayEvents(largest, waits, again);
+  const one = () => tryOne({ ...filterOf(largest), paused: sub?.paused ?? false, replayAll: largest.total > 1 ? replayRest : undefined, pause: stop, othersWork: others, after: again });
   const gone = away().map((s) => s.name);
   const not = gone.length > 0 && `${list(gone)} ${gone.length > 1 ? 'do' : 'does'} not answer.`;
   const can = (permission: string) => !not && may(permission);

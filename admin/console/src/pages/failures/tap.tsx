@@ -7,7 +7,7 @@ import { Bar } from '../../parts/states';
 import { link } from '../../router';
 import { clock, minute, now, span } from '../../time';
 import { count } from '../../words';
-import type { Group } from './groups';
+import { type Group, lettersOf, whichOf, withMix } from './groups';
 import { type Endpoints, isDeleted } from './names';
 
 interface Props {
@@ -23,10 +23,10 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
   const endpoint = endpoints.get(subscription);
   const deleted = isDeleted(g, endpoints);
   const console = consoleOf(g);
-  const dead = g.exhausted > 0 && <a class={`btn ${id || console ? '' : 'btn-main'}`} href={link('dead-letters', { subscription, consumer: g.consumer, eventType: g.eventType })}>Look at {count(g.exhausted, 'dead letter')}</a>;
-  const filter = { subscription, fingerprint: g.fingerprint };
+  const dead = g.exhausted > 0 && <a class={`btn ${id || console ? '' : 'btn-main'}`} href={lettersOf(g)}>Look at {count(g.exhausted, 'dead letter')}</a>;
+  const filter = { subscription, fingerprint: g.fingerprint, errorText: g.errorText };
   const off = endpoint && !endpoint.enabled;
-  const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: `to ${endpoint?.name ?? subscription}`, note: off ? `${endpoint.name} is disabled: they wait until it is enabled.` : undefined, after: again });
+  const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(g, endpoint?.name ?? subscription), note: withMix(g, off ? `${endpoint.name} is disabled: they wait until it is enabled.` : undefined), after: again });
   const news = g.status === 'failed' && now.value - Date.parse(g.lastSeenAt) < 10 * minute;
   return (
     <>

@@ -7,6 +7,7 @@ import { link } from '../../router';
 import { me } from '../../session';
 import { clock, minute } from '../../time';
 import { count } from '../../words';
+import { isMixed, mixOf } from '../failures/groups';
 import type { Detail, Kind } from './kind';
 
 type Group = Schemas['FailureGroup'];
@@ -32,7 +33,7 @@ function Events({ of }: { of: Detail }): JSX.Element {
       if (!group || group.total < 2) return <p class="dim">No other event {of.status === 'skipped' ? 'was skipped after' : 'fails with'} this error.</p>;
       return (
         <p class="dim">
-          It is one of <a class="link" href={link('events', { fingerprint: group.fingerprint, status: group.status })}>{count(group.total, 'event')}</a> with the same error since {clock(group.firstSeenAt)}.{' '}
+          It is one of <a class="link" href={link('events', { fingerprint: group.fingerprint, status: group.status })}>{count(group.total, 'event')}</a> with {isMixed(group) ? 'a similar' : 'the same'} error since {clock(group.firstSeenAt)}{isMixed(group) && `: ${mixOf(group)}`}.{' '}
           <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>See the group</a>
         </p>
       );

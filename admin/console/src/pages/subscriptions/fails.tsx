@@ -6,7 +6,8 @@ import { Sign } from '../../parts/icon';
 import { Part } from '../../parts/states';
 import { link } from '../../router';
 import { count, number } from '../../words';
-import { Pattern } from '../failures/error-text';
+import { SampleError } from '../failures/error-text';
+import { isMixed, mixOf } from '../failures/groups';
 import type { Subscription } from './condition';
 
 type Group = Schemas['FailureGroup'];
@@ -31,7 +32,8 @@ export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
             <Sign shape={g.exhausted > 0 ? 'dead' : 'failed'} />
             <div>
               <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription })}>{count(g.total, 'event')}</a> of type {g.eventType}{g.exhausted > 0 ? ` ${g.exhausted === 1 ? 'waits' : 'wait'} for a person` : ` ${g.total === 1 ? 'is' : 'are'} retried`}
-              <p class="dim">{g.error ? <Pattern text={g.error} /> : g.errorCode}</p>
+              <p class="dim sample"><SampleError group={g} /></p>
+              {isMixed(g) && <p class="dim">Mixed: {mixOf(g)}</p>}
             </div>
           </li>
         ))}</ul>
