@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
 const mostCauses = 100
@@ -130,8 +131,11 @@ func (s *service) eventCauses(o *client.Overview, seen *sight) {
 	}
 	for i := range groups {
 		g := &groups[i]
+		if g.Consumer == command.BridgeConsumer { // its errors need another permission than events'
+			g.SampleError = ""
+		}
 		c := client.Cause{Kind: "events", Code: client.EventsFailing, NeedsPerson: g.Exhausted > 0, Count: g.Total, Exhausted: g.Exhausted, Since: g.FirstSeenAt, Consumer: g.Consumer, EventType: g.EventType,
-			Fingerprint: g.Fingerprint, ErrorCode: g.ErrorCode, Error: g.Error, SampleId: g.SampleId, Subscription: g.Subscription, Source: g.Source, ConsoleUrl: g.ConsoleUrl}
+			Fingerprint: g.Fingerprint, ErrorCode: g.ErrorCode, Error: g.Error, SampleError: g.SampleError, VariantCount: g.VariantCount, SampleId: g.SampleId, Subscription: g.Subscription, Source: g.Source, ConsoleUrl: g.ConsoleUrl}
 		switch {
 		case g.Subscription == "":
 			c.Subscription, c.Command = seen.owner(g.Consumer), "events ls --status failed --group "+g.Fingerprint
@@ -147,7 +151,10 @@ func (s *service) eventCauses(o *client.Overview, seen *sight) {
 		if g.Retryable > 0 {
 			does = append(does, "retries "+count(g.Retryable, "event"))
 		}
-		c.Text = fmt.Sprintf("%s %s of type %s: %s.", cmp.Or(g.Subscription, g.Consumer), strings.Join(does, " and "), g.EventType, cmp.Or(g.Error, g.ErrorCode))
+		c.Text = fmt.Sprintf("%s %s of type %s: %s.", cmp.Or(g.Subscription, g.Consumer), strings.Join(does, " and "), g.EventType, cmp.Or(clip(g.SampleError, 200), g.Error, g.ErrorCode))
+		if g.VariantCount > 1 {
+			c.Text += fmt.Sprintf(" The group mixes %d different errors.", g.VariantCount)
+		}
 		o.Causes = append(o.Causes, c)
 	}
 }

@@ -57,7 +57,7 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
   const id = cleaned(text);
   const subscriptions = useSubscriptions(0);
   const trace = useTrace(idLike(id) ? id : '');
-  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? [])];
+  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? []), ...inErrors(text.trim())];
   const current = Math.min(at, hits.length - 1);
   const open = (hit: Hit | undefined) => {
     if (!hit) return;
@@ -91,6 +91,10 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
       <p class="vh" role="status">{hits.length} found</p>
     </Modal>
   );
+}
+
+function inErrors(errorText: string): Hit[] {
+  return errorText && may('outbox:event:view') ? [{ icon: 'failures', word: `Search errors for “${errorText}”`, to: link('failures', { errorText }) }] : [];
 }
 
 type Trace = Awaited<ReturnType<typeof lookUp>>;

@@ -127,7 +127,7 @@ function Need({ cause: c, subscriptions, again }: { cause: Cause; subscriptions:
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs a person' : 'goes on by itself'} />
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.error}>{isOverdue(c) ? c.text : c.code === 'endpoint-disabled' || !c.error ? 'What waits is not lost.' : [c.consumer, c.error.replaceAll('*', '…')].filter(Boolean).join(' · ')}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.sampleError ?? c.error}>{isOverdue(c) ? c.text : c.code === 'endpoint-disabled' || !c.error ? 'What waits is not lost.' : [c.consumer, (c.variantCount ?? 0) > 1 && `${number(c.variantCount ?? 0)} different errors`, c.sampleError ?? c.error.replaceAll('*', '…')].filter(Boolean).join(' · ')}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions, again)}</div>

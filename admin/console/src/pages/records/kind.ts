@@ -1,6 +1,6 @@
 import { api, ask, askRecord, type Schemas } from '../../api/client';
 import type { Message } from '../../api/payload';
-import type { Filter } from '../../parts/filters';
+import { errorTextFilter, type Filter, variantFilter } from '../../parts/filters';
 
 /** An event or a command: both are written, tried, and settled or given up. */
 export interface Row {
@@ -80,10 +80,12 @@ export const events: Kind = {
     { ...common.consumer, several: true },
     { name: 'eventType', word: 'Type', several: true },
     common.aggregateId, common.idempotencyKey, common.traceId, common.createdFrom, common.createdTo,
-    { name: 'errorCode', word: 'Error', several: true },
+    errorTextFilter,
+    { name: 'errorCode', word: 'Error code', several: true, rare: true },
     { name: 'aggregateType', word: 'Aggregate type', several: true, rare: true },
     { name: 'failedFrom', word: 'Failed since', kind: 'time', rare: true },
     { name: 'fingerprint', word: 'Same failure as', several: true, rare: true, show: (v) => `group ${v.slice(0, 6)}` },
+    variantFilter,
   ],
   list: async (query, signal) => {
     const page = await ask(api.GET('/api/v1/admin/outbox/events', { params: { query }, signal }));
