@@ -64,7 +64,7 @@ func TestMixedGroupIsDecidedVariantByVariant(t *testing.T) {
 	b.open("/")
 	b.sees("2 different errors · payout good-13: status 503")
 
-	b.keys("/")
+	b.press("Find")
 	b.await("the search to take the focus", func() bool { return eval[bool](b, `document.activeElement.role === 'combobox'`) })
 	b.keys("PAYOUT bad")
 	b.confirm("Search errors for")
