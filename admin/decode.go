@@ -1,16 +1,14 @@
 package admin
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"jetmesh/internal/input"
 )
 
 // decodeStrictly reads one JSON object and nothing after it, in which no key stands twice, no text holds NUL, and numbers are
@@ -20,8 +18,8 @@ import (
 // schema: it stops at a list that is too long and after maxComplaints errors, and skips values that have no place in the schema.
 func decodeStrictly(c *complaints, body []byte, schema *jsonschema.Schema, raw []string) (any, bool) {
 	d := &strictDecoder{body: body, raw: raw}
-	if !json.Valid(body) {
-		c.add("body", "%s", syntaxOf(body))
+	if wrong := input.CheckJSON(body); wrong != nil {
+		c.add("body", "is not JSON: %v", wrong)
 		return nil, false
 	}
 	value, ok := d.value(nil, schema)
@@ -29,18 +27,6 @@ func decodeStrictly(c *complaints, body []byte, schema *jsonschema.Schema, raw [
 		c.merge(&d.wrong)
 	}
 	return value, ok
-}
-
-// syntaxOf says why a body is not JSON.
-func syntaxOf(body []byte) string {
-	at := int64(len(body))
-	err := json.NewDecoder(bytes.NewReader(body)).Decode(new(json.RawMessage))
-	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
-		at = syntax.Offset - 1
-	} else if !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
-		return "holds more than one JSON value"
-	}
-	return fmt.Sprintf("is not JSON, at byte %d", at)
 }
 
 // A strictDecoder walks JSON that is known to be valid. Unlike a [json.Decoder] it skips a value without copying it.

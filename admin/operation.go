@@ -46,7 +46,7 @@ func on[P, B any](do func(context.Context, in[P, B]) (out, error)) handler {
 			}
 		}
 		if x.op.body != nil && len(x.body) > 0 {
-			if err := json.Unmarshal(x.body, r.Body); err != nil {
+			if err := json.Unmarshal(canonicalJSON("", x.op.body, x.body), r.Body); err != nil {
 				return out{}, fmt.Errorf("admin: the body of %s: %w", x.op.id, err)
 			}
 		}
@@ -69,7 +69,7 @@ func (x *exchange) parameters() ([]byte, error) {
 				return nil, err
 			}
 		case "query":
-			text = query.Get(p.name)
+			text = canonicalText(p.name, p.schema, query.Get(p.name))
 		case "header":
 			text = x.c.Get(p.name)
 		}
@@ -188,7 +188,7 @@ func (s *service) operations() map[string]handler {
 		"summarizeCommands":          on(s.summarizeCommands),
 		"summarizeEvents":            on(s.summarizeEvents),
 		"testNotificationRule":       on(s.testNotificationRule),
-		"trace":                      on(s.trace),
+		"trace":                      on(s.traceAnyForm),
 		"updateNotificationRule":     on(s.updateNotificationRule),
 		"updateWebhookEndpoint":      on(s.updateWebhookEndpoint),
 	}

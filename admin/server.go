@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/gofiber/fiber/v2"
 	"github.com/google/uuid"
 
+	"jetmesh/internal/input"
 	"jetmesh/mesh"
 )
 
@@ -92,7 +94,8 @@ func (x *exchange) run(ctx context.Context) error {
 		}
 		return x.answer(problemf(404, codeNoPath, "there is no such path: GET /openapi.json lists them"))
 	}
-	x.body = x.c.Request().Body() // as it came: Ctx.Body would decompress it
+	x.body = bytes.TrimPrefix(x.c.Request().Body(), []byte(input.BOM)) // not Ctx.Body, which would decompress it
+	x.canonicalPath()
 	if p := x.refuse(ctx); p != nil {
 		if x.op.method == fiber.MethodGet {
 			return x.answer(p)

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
@@ -144,17 +143,7 @@ func newCompiler() *jsonschema.Compiler {
 	c.UseLoader(jsonschema.SchemeURLLoader{}) // of no scheme
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.AssertFormat()
-	c.RegisterFormat(&jsonschema.Format{Name: "date-time", Validate: func(v any) error {
-		text, ok := v.(string)
-		if !ok {
-			return nil
-		}
-		at, err := time.Parse(time.RFC3339, text)
-		if err != nil || at.Year() < 1 {
-			return fmt.Errorf("must be a time like 2006-01-02T15:04:05Z")
-		}
-		return nil
-	}})
+	c.RegisterFormat(&jsonschema.Format{Name: "date-time", Validate: checkTime})
 	return c
 }
 

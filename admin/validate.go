@@ -14,6 +14,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
+
+	"jetmesh/internal/input"
 )
 
 // complaints collects a request's validation errors.
@@ -182,7 +184,7 @@ func (o *operation) checkBody(c *complaints, r request) *problem {
 		return problemf(415, codeMediaType, "the body must not be compressed")
 	}
 	if !utf8.Valid(r.body) {
-		return problemf(422, codeInvalid, "the body is not valid UTF-8").field("body", "is not valid UTF-8")
+		return problemf(422, codeInvalid, "the body is not valid UTF-8: "+input.CheckJSON(r.body).Error()).field("body", "is not valid UTF-8")
 	}
 	if value, ok := decodeStrictly(c, r.body, o.body, o.raw); ok {
 		c.validate(o.body, value, "")

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"golang.org/x/sync/semaphore"
@@ -46,7 +47,7 @@ func (s *service) deleteWebhookEventType(ctx context.Context, r in[none, none]) 
 }
 
 func eventTypeOf(t catalog.Type) (out, error) {
-	var fields map[string]any
+	var fields map[string]json.RawMessage // numbers keep their digits
 	err := convert(t, &fields)
 	return out{Body: fields}, err
 }
