@@ -80,6 +80,7 @@ func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailure
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors
 		answer.Groups = append(answer.Groups, s.heldGroups(p.Consumer, records)...)
 	}
+	s.nameHandlers(answer.Groups)
 	slices.SortStableFunc(answer.Groups, func(a, b client.FailureGroup) int { return cmp.Or(b.Exhausted-a.Exhausted, b.Total-a.Total) })
 	if len(answer.Groups) > outbox.GroupsMost {
 		answer.Groups, answer.More = answer.Groups[:outbox.GroupsMost], true

@@ -47,12 +47,14 @@ type sight struct {
 	waiting  []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	dead     saga.Page                // sagas
 	failures []outbox.FailureGroup    // of this outbox
+	unlisted []outbox.FailureGroup    // sums of the groups that failures has no room for
 	overdue  []overdue.Group          // scheduled events
 
 	subscriptions []mesh.SubscriptionState
 	processes     []roster.Process
 	endpoints     []client.WebhookEndpoint
 	outboxes      []client.Outbox
+	blocked       map[string][]mesh.BlockedKey // by ordered subscription
 }
 
 const (
@@ -187,10 +189,7 @@ func (s *service) postgresQuestions(seen *sight) []question {
 			seen.waiting, err = s.Schema.WaitingConsumers(ctx, s.DB)
 			return err
 		},
-		func(ctx context.Context) (err error) {
-			seen.failures, _, err = s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{})
-			return err
-		},
+		func(ctx context.Context) error { return s.readFailures(ctx, seen) },
 		func(ctx context.Context) (err error) {
 			seen.overdue, err = s.overdueEvents(ctx)
 			return err
@@ -226,5 +225,6 @@ func (s *service) natsQuestions(seen *sight) []question {
 			seen.outboxes, err = s.outboxes(ctx)
 			return err
 		},
+		func(ctx context.Context) error { return s.readBlocked(ctx, seen) },
 	}
 }

@@ -48,6 +48,7 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
 		return cmp.Or(rank(a)-rank(b), b.Count-a.Count)
 	})
+	s.addTotals(ctx, &o, &seen)
 	o.Causes = o.Causes[:min(len(o.Causes), mostCauses)]
 	if o.Outboxes == nil {
 		o.Outboxes = []client.Outbox{}
@@ -104,9 +105,10 @@ func (s *service) relayCauses(o *client.Overview, seen *sight) {
 		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No relay is active. To be published: %s.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
 			Since: seen.at.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
+	owners := seen.owners()
 	for _, w := range seen.waiting {
 		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("The consumer %s has no owner, or its owner lags: %s.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
-			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: seen.owner(w.Consumer), Command: "events ls --status pending --consumer " + w.Consumer})
+			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
 }
 
@@ -129,6 +131,7 @@ func (s *service) eventCauses(o *client.Overview, seen *sight) {
 			groups = append(groups, groupOfRows(&seen.failures[i], seen.relay.Source))
 		}
 	}
+	owners := seen.owners()
 	for i := range groups {
 		g := &groups[i]
 		if g.Consumer == command.BridgeConsumer { // its errors need another permission than events'
@@ -138,7 +141,7 @@ func (s *service) eventCauses(o *client.Overview, seen *sight) {
 			Fingerprint: g.Fingerprint, ErrorCode: g.ErrorCode, Error: g.Error, SampleError: g.SampleError, VariantCount: g.VariantCount, SampleId: g.SampleId, Subscription: g.Subscription, Source: g.Source, ConsoleUrl: g.ConsoleUrl}
 		switch {
 		case g.Subscription == "":
-			c.Subscription, c.Command = seen.owner(g.Consumer), "events ls --status failed --group "+g.Fingerprint
+			c.Subscription, c.Command = owners[g.Consumer], "events ls --status failed --group "+g.Fingerprint
 		case g.Exhausted > 0: // the list of events has none of another outbox, and of a tap it says that they are dispatched
 			c.Command = "dead ls --subscription " + g.Subscription + " --consumer " + g.Consumer + " --type " + g.EventType
 		default:
@@ -157,16 +160,6 @@ func (s *service) eventCauses(o *client.Overview, seen *sight) {
 		}
 		o.Causes = append(o.Causes, c)
 	}
-}
-
-// owner is the subscription that handles a consumer's events, "" if there is none.
-func (s *sight) owner(consumer string) string {
-	for i := range s.subscriptions {
-		if sub := &s.subscriptions[i]; sub.Kind == mesh.KindOwner && sub.Durable != nil && slices.Contains(sub.Consumers, consumer) {
-			return sub.Name
-		}
-	}
-	return ""
 }
 
 func (s *service) commandCauses(o *client.Overview, _ *sight) {
@@ -191,6 +184,7 @@ func (s *service) sagaCauses(o *client.Overview, seen *sight) {
 }
 
 func (s *service) subscriptionCauses(o *client.Overview, seen *sight) {
+	o.Causes = append(o.Causes, blockedCauses(seen)...)
 	runs := runners(seen.processes)
 	for i := range seen.subscriptions {
 		sub := &seen.subscriptions[i]

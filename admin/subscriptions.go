@@ -23,12 +23,15 @@ func (s *service) listSubscriptions(ctx context.Context, _ in[none, none]) (out,
 		return out{}, err
 	}
 	parked, runs := s.Failures.Parked(), runners(processes)
+	t := s.currentTally(ctx)
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
 			continue // it goes by another name
 		}
-		answer.Items = append(answer.Items, runBy(subscriptionOf(&list[i], parked), runs))
+		sub := runBy(subscriptionOf(&list[i], parked), runs)
+		sub.Counts, sub.BlockedKeys = new(t.of(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.blocked[sub.Name], maxBlockedInList)
+		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
 	return out{Body: answer}, nil
@@ -48,14 +51,8 @@ func (s *service) getSubscription(ctx context.Context, r in[none, none]) (out, e
 	if state.Queue != nil {
 		sub.Lag = s.waitingIn(ctx, r.Name)[r.Name]
 	}
-	if state.Durable != nil && state.Durable.Ordered {
-		blocked, err := s.Mesh.Blocked(ctx, r.Name)
-		if err != nil {
-			return out{}, err
-		}
-		for _, b := range blocked[:min(len(blocked), 1000)] {
-			sub.BlockedKeys = append(sub.BlockedKeys, b.AggregateType+"/"+b.AggregateID)
-		}
+	if err := s.addDetails(ctx, &sub, &state, processes); err != nil {
+		return out{}, err
 	}
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)

@@ -21,7 +21,7 @@ func TestDialogsByKeyboard(t *testing.T) {
 	b := newTab(t, serve(t, env).base, desk)
 	const inside = `(document.querySelector('dialog[open]')?.contains(document.activeElement) ?? false)`
 	for _, c := range []struct{ path, opener string }{
-		{"/", "Find an id or a page /"}, {"/", "Keyboard shortcuts"}, {"/", "Pause mail"},
+		{"/", "Find an id or a page /"}, {"/", "Keyboard shortcuts"},
 		{"/failures", "Try one"}, {"/failures", "Replay all…"}, {"/failures", "Skip all…"},
 		{"/events", "Write an event"}, {"/events", "Consumer"},
 		{"/events/" + id, "Replay"}, {"/events/" + id, "Skip…"}, {"/events/" + id, "Mark as dispatched…"},

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
 )
 
 // content is what a record carries.
@@ -82,7 +83,9 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("locked by", e.LockedBy)
 	t.Field("locked at", e.LockedAt)
 	t.Field("duplicate of", e.DuplicateOf)
-	if e.Unowned {
+	if e.Unowned && e.ContentType == mesh.ErasedContentType {
+		t.Field("unowned", "only taps have received it; it was erased, so no owner gets it")
+	} else if e.Unowned {
 		t.Field("unowned", "only taps have received it; an owner that starts within its retention gets it")
 	}
 	t.Field("created", e.CreatedAt)

@@ -37,6 +37,9 @@ func newOverview(s *settings) *cobra.Command {
 func overviewText(o *client.Overview) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", operate.Printable(o.Verdict))
+	if c := o.Counts; c != nil && c.All != (client.Counts{}) {
+		fmt.Fprintf(&b, "Events: %s.\n", countsText(&c.All))
+	}
 	for _, cause := range o.Causes {
 		mark := " "
 		if cause.NeedsPerson {
@@ -50,4 +53,8 @@ func overviewText(o *client.Overview) string {
 		}
 	}
 	return b.String()
+}
+
+func countsText(c *client.Counts) string {
+	return fmt.Sprintf("%d pending, %d in flight, %d blocked, %d retrying, %d exhausted, %d skipped", c.Pending, c.InFlight, c.Blocked, c.Retrying, c.Exhausted, c.Skipped)
 }

@@ -141,6 +141,9 @@ func stateOf(s mesh.SubscriptionState) string {
 	}
 }
 
+// maxBlockedShown is the limit of the admin API.
+const maxBlockedShown = 1000
+
 func newSubsShow(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
 	return s.subsRead(cmd, showAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
@@ -148,11 +151,27 @@ func newSubsShow(s *settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		var blocked []mesh.BlockedKey
+		if sub.Durable != nil && sub.Durable.Ordered {
+			if blocked, err = m.Blocked(ctx, sub.Name); err != nil {
+				return err
+			}
+		}
+		var keys []string
+		for i := range min(len(blocked), maxBlockedShown) {
+			keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
+		}
 		if s.admin.output == "json" {
-			return printJSON(out, sub)
+			return printJSON(out, struct {
+				mesh.SubscriptionState
+				BlockedKeys []string `json:"blockedKeys,omitempty"`
+			}{sub, keys})
 		}
 		w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 		showSubscription(w, sub)
+		for i, key := range keys {
+			fmt.Fprintf(w, "blocked\t%s\n", operate.Printable(blockedText(key, blocked[i].Head.EventID, blocked[i].Followers)))
+		}
 		return w.Flush()
 	})
 }

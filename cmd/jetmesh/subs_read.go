@@ -79,10 +79,33 @@ func showAsked(c *adminCall, args []string) error {
 		t.Field("state", askedState(sub))
 		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them wait for a retry", sub.Lag, sub.AckPending, sub.Parked))
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
-		for _, key := range sub.BlockedKeys {
+		if sub.Counts != nil {
+			t.Field("events", countsText(sub.Counts))
+		}
+		for i, key := range sub.BlockedKeys {
+			if i < len(sub.BlockedAggregates) { // an older server sends only the keys
+				key = blockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
+			}
 			t.Field("blocked", key)
 		}
+		for _, h := range sub.Hung {
+			t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
+		}
+		for _, p := range sub.PassedOver {
+			why := "no handler"
+			if p.NeedsRefill {
+				why = "has a handler now; jetmesh doctor prints the refill"
+			}
+			t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
+		}
 	})
+}
+
+func blockedText(aggregate, eventID string, followers int) string {
+	if followers <= 0 {
+		return fmt.Sprintf("%s by event %s", aggregate, eventID)
+	}
+	return fmt.Sprintf("%s: %d behind event %s", aggregate, followers, eventID)
 }
 
 func askedState(sub client.Subscription) string {

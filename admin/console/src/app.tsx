@@ -17,6 +17,7 @@ import { Login } from './pages/login';
 import { Notifications } from './pages/notifications';
 import { Overview } from './pages/overview';
 import { Sagas } from './pages/sagas';
+import { Scheduled } from './pages/scheduled';
 import { Subscriptions } from './pages/subscriptions';
 import { Webhooks } from './pages/webhooks';
 import { Head } from './parts/head';
@@ -30,6 +31,7 @@ const pages: Record<string, (id: string | undefined) => JSX.Element> = {
   failures: () => <Failures />,
   'dead-letters': (id) => (id ? <DeadLetterPage key={id} id={id} /> : <DeadLetters />),
   events: (id) => (id ? <EventPage key={id} id={id} /> : <Events />),
+  scheduled: (id) => <Scheduled id={id} />,
   subscriptions: (id) => <Subscriptions name={id} />,
   commands: (id) => (id ? <CommandPage key={id} id={id} /> : <Commands />),
   sagas: (id) => <Sagas id={id} />,

@@ -19,7 +19,12 @@ export function isOverdue(c: Cause): boolean {
   return c.code === 'events-waiting' && (c.errorCode?.startsWith('scheduled_') ?? false);
 }
 
+/** Aggregates of an ordered subscription that wait behind a retrying event. */
+export function isBlocked(c: Cause): boolean {
+  return c.errorCode === 'aggregate_blocked' && c.kind === 'subscription';
+}
+
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
-  return link() + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[c.code]);
+  return link() + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -28,13 +28,13 @@ export function away(): readonly Schemas['ServerState'][] {
 
 /** How many need a person and how many go on by themselves, for the numbers beside the pages' names. */
 export function trouble(kinds: readonly Cause['kind'][]): { dead: number; failed: number } {
+  const o = overview.value?.value;
   const sum = { dead: 0, failed: 0 };
-  for (const c of overview.value?.value?.causes ?? []) {
-    if (!kinds.includes(c.kind)) continue;
-    // Of events and commands each one counts, of all else each cause.
-    const [all, dead] = c.exhausted === undefined ? [1, c.needsPerson ? 1 : 0] : [c.count ?? c.exhausted, c.exhausted];
-    sum.dead += dead;
-    sum.failed += all - dead;
+  if (kinds.includes('events') && o?.counts && !o.withheld?.includes('outbox:event:view')) return { dead: o.counts.all.exhausted, failed: o.counts.all.retrying };
+  for (const total of o?.causeTotals ?? []) {
+    if (!kinds.some((kind) => kind === total.kind)) continue;
+    sum.dead += total.exhausted || total.needsPerson; // commands and sagas count one by one, all else by cause
+    sum.failed += total.ongoing;
   }
   return sum;
 }

@@ -5,7 +5,7 @@ import { useEffect, useRef } from 'preact/hooks';
 
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
-import { trouble } from '../frame/status';
+import { overview, trouble } from '../frame/status';
 import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filters';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
@@ -36,7 +36,7 @@ export function Failures(): JSX.Element {
     },
     { newer: (shown, fresh) => Math.max(total(fresh) - total(shown), 0) },
   );
-  const all: readonly Group[] = live.value?.groups ?? [];
+  const all: readonly Group[] = live.value?.groups.filter((g) => !query.get('handler') || g.handler === query.get('handler')) ?? [];
   const { chosen, key } = useChosen(all, live.value !== undefined);
   const endpoints = useEndpointNames(all.some((g) => endpointOf(g.subscription)));
   if (narrow.value && key) {
@@ -54,7 +54,7 @@ export function Failures(): JSX.Element {
               <h2 class="vh" id="groups">Groups</h2>
               <GroupList groups={sorted(all, query.get('sort')).filter((g) => matches(g, query))} current={key} endpoints={endpoints} />
               <None groups={all} />
-              <More answer={answer} />
+              <More answer={{ ...answer, groups: [...all] }} />
             </section>
             {key && !narrow.value && <GroupPane key={key} group={chosen} all={all} endpoints={endpoints} live={live} />}
           </div>
@@ -87,8 +87,11 @@ function useChosen(all: readonly Group[], read: boolean): { chosen: Group | unde
 }
 
 function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer> }): JSX.Element {
-  const [dead, retrying, held] = [sum(groups, 'exhausted'), sum(groups, 'retrying'), sum(groups, 'held')];
-  const consumer = place.value.query.get('consumer');
+  const query = place.value.query;
+  const consumer = query.get('handler') ?? query.get('consumer');
+  // The list ends after 1,000 groups; the overview counts them all.
+  const whole = live.value?.more && !consumer && !query.has('eventType') && !query.has('errorText') ? overview.value?.value?.counts?.all : undefined;
+  const [dead, retrying, held] = [whole?.exhausted ?? sum(groups, 'exhausted'), whole?.retrying ?? sum(groups, 'retrying'), sum(groups, 'held')];
   const to = consumer ? ` to ${consumer}` : '';
   const sentences = [
     dead > 0 && `${count(dead, 'event')}${to} ${dead === 1 ? 'is exhausted and waits' : 'are exhausted and wait'} for a person.`,
@@ -115,6 +118,7 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
   const values = (of: (g: Group) => string) => [...new Set(groups.map(of).filter(Boolean))].sort();
   const filters: readonly Filter[] = [
     { name: 'consumer', word: 'Consumer', values: values((g) => g.consumer) },
+    { name: 'handler', word: 'Subscription', values: values((g) => g.handler ?? '') },
     { name: 'eventType', word: 'Type', values: values((g) => g.eventType) },
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', values: values((g) => g.errorCode) },
@@ -141,7 +145,7 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
 function None({ groups }: { groups: readonly Group[] }): JSX.Element | null {
   const query = place.value.query;
   if (groups.some((g) => matches(g, query))) return null;
-  const names = ['show', 'consumer', 'eventType', 'errorCode', 'errorText'].filter((name) => query.has(name));
+  const names = ['show', 'handler', 'consumer', 'eventType', 'errorCode', 'errorText'].filter((name) => query.has(name));
   if (names.length === 0) return <State shape="done" title="Nothing has failed"><p>What fails from now on appears here by itself.</p></State>;
   return (
     <State icon="search" title="No failure is like that">

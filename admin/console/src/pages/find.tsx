@@ -50,12 +50,11 @@ function All({ id }: { id: string }): JSX.Element {
       </>
     );
   }
-  const bad = found?.filter((r) => r.rank === 0).length ?? 0;
   return (
     <>
       <Head
         tab={`All of ${id}`} title={<>All that has to do with <span class="mono">{id}</span></>} live={live}
-        text={found && `${count(found.length, 'record')}. ${bad > 0 ? `${bad === 1 ? 'One failed' : `${bad} failed`}: ${bad === 1 ? 'it stands' : 'they stand'} first.` : 'None fails.'}`}
+        text={found && summary(found)}
       />
       <Part live={live} what="what is known">{(trace) => {
         const moments = momentsOf(trace);
@@ -74,6 +73,12 @@ function All({ id }: { id: string }): JSX.Element {
       }}</Part>
     </>
   );
+}
+
+/** "3 records: 1 exhausted, 2 handled." */
+function summary(found: readonly Found[]): string {
+  const states = [...Map.groupBy(found, (r) => r.status)].map(([state, all]) => `${all.length} ${state}`);
+  return `${count(found.length, 'record')}: ${states.join(', ')}.`;
 }
 
 const mostAtFirst = 20;

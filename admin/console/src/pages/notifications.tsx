@@ -30,7 +30,7 @@ export function Notifications({ id }: { id: string | undefined }): JSX.Element {
       <Head tab="Notifications" title="Notifications" text={rules && summary(rules)} live={live}>
         {rules && rules.length > 0 && <ActButton icon="plus" permission={right} onClick={() => create(live.again)}>New rule</ActButton>}
       </Head>
-      <div class={`sec cols ${pane ? 'cols-pane' : ''}`}>
+      <div class={`cols ${pane ? 'cols-pane' : ''}`}>
         <section class="sec" aria-label="Rules">
           <h2 class="vh">Rules</h2>
           <Part live={live} what="the notification rules">{({ items }) => (items.length > 0

@@ -5,9 +5,9 @@ import { useState } from 'preact/hooks';
 
 import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
-import { overview } from '../frame/status';
 import { OpenLink } from '../parts/beside';
 import { copy } from '../parts/copy';
+import { Failing } from '../parts/counts';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
 import { Icon } from '../parts/icon';
@@ -26,13 +26,13 @@ import { useEndpointNames } from './webhooks/endpoints';
 export function Subscriptions({ name }: { name: string | undefined }): JSX.Element {
   const live = useLive('subscriptions', (signal) => ask(api.GET('/api/v1/admin/outbox/subscriptions', { signal })));
   const endpoints = useEndpointNames();
-  const rows = rowsOf(live.value?.items ?? [], overview.value?.value?.causes ?? [], endpoints);
+  const rows = rowsOf(live.value?.items ?? [], endpoints);
   const pane = name && <SubscriptionPane key={name} name={name} endpoint={endpoints.get(name)} changed={live.again} />;
   if (narrow.value && pane) return pane;
   return (
     <>
       <Head tab={name ? `${endpoints.get(name)?.name ?? name}, subscriptions` : 'Subscriptions'} title="Subscriptions" text={live.value && summary(rows)} live={live} />
-      <div class={`sec cols ${pane ? 'cols-pane-s' : ''}`}>
+      <div class={`cols ${pane ? 'cols-pane-s' : ''}`}>
         <section class="sec" aria-label="Subscriptions">
           <h2 class="vh">All subscriptions</h2>
           <Part live={live} what="the subscriptions" rows={10}>{() => <List rows={rows} open={name} />}</Part>
@@ -48,14 +48,14 @@ function summary(rows: readonly Row[]): string {
   const of = (wanted: (r: Row) => unknown) => rows.filter(wanted).length;
   const parts: [number, string, string][] = [
     [of((r) => r.condition.rank > 2), 'needs a person', 'need a person'],
-    [of((r) => r.condition.rank === 2), 'retries', 'retry'],
+    [of((r) => r.condition.rank === 2), 'is retrying', 'are retrying'],
     [of((r) => r.sub.paused), 'is paused', 'are paused'],
     [of((r) => r.endpoint && !r.endpoint.enabled && r.condition.rank < 2), 'is disabled', 'are disabled'],
   ];
   const said = parts.filter(([n]) => n > 0).map(([n, one, many]) => `${number(n)} ${n === 1 ? one : many}`);
   const well = of((r) => r.condition.shape === 'done');
-  if (said.length === 0) return well === 1 ? 'It flows.' : `All ${number(well)} flow.`;
-  return `${list(said)}. ${well > 0 ? `${number(well)} ${well === 1 ? 'flows' : 'flow'}.` : ''}`;
+  if (said.length === 0) return well === 1 ? 'The subscription is healthy.' : `All ${number(well)} are healthy.`;
+  return `${list(said)}. ${well > 0 ? `${number(well)} healthy.` : ''}`;
 }
 
 const tests: Record<string, (r: Row) => boolean> = { trouble: inTrouble, paused: (r) => r.sub.paused, taps: (r) => r.sub.kind === 'tap' };
@@ -69,7 +69,7 @@ function List({ rows, open }: { rows: readonly Row[]; open: string | undefined }
   const found = rows.filter((r) => (tests[show]?.(r) ?? true) && named(r, searched()));
   const shown = found.slice(0, most);
   const count1 = (name: string) => <span class="faint">{number(rows.filter(tests[name] ?? Boolean).length)}</span>;
-  const hrefOf = (r: Row) => (r.endpoint ? link('webhooks', r.endpoint.id) : link('subscriptions', r.sub.name, { show, q }));
+  const hrefOf = (r: Row) => link('subscriptions', r.sub.name, { show, q });
   return (
     <>
       <div class="filters filters-find" role="search">
@@ -79,7 +79,7 @@ function List({ rows, open }: { rows: readonly Row[]; open: string | undefined }
         ]} />
         <Search label="Name, consumer or type" />
       </div>
-      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => c.head !== 'Handles') : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
+      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => c.head !== 'Handles' && c.head !== 'Processes') : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
       {found.length > shown.length && <p class="pager"><span>{number(shown.length)} of {number(found.length)}</span><button class="link" type="button" onClick={() => setMost(most + step)}>Show more</button></p>}
       {found.length === 0 && rows.length > 0 && (
         <State icon="search" title="No subscription is like that">
@@ -98,18 +98,18 @@ function named(r: Row, text: string): boolean {
 
 function columns(hrefOf: (r: Row) => string): Column<Row>[] {
   return [
-    { head: 'State', class: 'c3', width: 'w-cond', cell: (r) => <Condition row={r} /> },
-    { head: 'Name', class: 'main-cell c1', cell: (r) => <><OpenLink href={hrefOf(r)}>{r.name}</OpenLink>{r.endpoint && <Icon name="webhooks" />}</> },
-    { head: 'Handles', class: 'dim c4', cell: (r) => types(r) },
+    { head: 'State', class: 'c3', width: 'w-cond', cell: (r) => <Mark shape={r.condition.shape}>{r.condition.word}</Mark> },
+    { head: 'Name', class: 'main-cell c1', cell: (r) => <><OpenLink href={hrefOf(r)}>{r.name}</OpenLink>{r.endpoint && <Icon name="webhooks" />}<BlockedNames row={r} /></> },
+    { head: 'Handles', class: 'dim', cell: (r) => types(r) },
     { head: 'Processes', class: 'num dim', width: 'w-n', cell: (r) => number(r.sub.processes ?? 0) },
-    { head: 'Waiting', class: 'num c2', width: 'w-n', cell: (r) => (r.waiting > 0 ? <OpenLink href={hrefOf(r)}>{number(r.waiting)}</OpenLink> : <span class="faint">0</span>) },
+    { head: 'Waiting', class: 'num c2', width: 'w-n', cell: (r) => (r.counts.waiting > 0 ? <OpenLink href={hrefOf(r)}>{number(r.counts.waiting)}</OpenLink> : <span class="faint">0</span>) },
+    { head: 'Failing', class: 'c5', width: 'w-failing', cell: (r) => <Failing counts={r.counts} subscription={r.sub.name} /> },
   ];
 }
 
-/** What an owner gave up or retries is listed among the failures. */
-function Condition({ row: { sub, condition } }: { row: Row }): JSX.Element {
-  const mark = <Mark shape={condition.shape}>{condition.word}</Mark>;
-  return sub.kind === 'owner' && /exhausted|retried/.test(condition.word) ? <a href={link('failures', { consumer: sub.consumers.length === 1 ? sub.consumers[0] : undefined })}>{mark}</a> : mark;
+function BlockedNames({ row: { sub, counts } }: { row: Row }): JSX.Element | null {
+  const first = sub.blockedKeys?.[0];
+  return first ? <small class="blocked-names dim">{first}{counts.blockedAggregates > 1 && ` and ${number(counts.blockedAggregates - 1)} more`} blocked</small> : null;
 }
 
 /** An endpoint takes what its settings say; its process asks for all and leaves out the rest. */

@@ -7,6 +7,7 @@ import { ActButton } from '../actions/act';
 import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
 import { OpenLink } from '../parts/beside';
+import { Failing, noCounts } from '../parts/counts';
 import { Head } from '../parts/head';
 import { narrow } from '../parts/narrow';
 import { Search, searched } from '../parts/search';
@@ -47,11 +48,13 @@ export function Webhooks({ id }: { id: string | undefined }): JSX.Element {
 function summary(all: readonly Endpoint[]): string {
   const names = (which: readonly Endpoint[]) => (which.length > 3 ? count(which.length, 'endpoint') : list(which.map((e) => e.name)));
   const [dead, failing, off] = [all.filter(gaveUp), all.filter((e) => e.enabled && (e.failingSince ?? e.pausedUntil)), all.filter((e) => !e.enabled && !gaveUp(e))];
+  const exhausted = all.filter((e) => e.counts?.exhausted);
   const said = [
     dead.length > 0 && `${names(dead)} ${dead.length === 1 ? 'was' : 'were'} disabled by jetmesh: ${dead.length === 1 ? (dead[0]?.enabledReason ?? 'it only failed') : 'they only failed'}.`,
     failing.length > 0 && `${names(failing)} ${failing.length === 1 ? 'takes' : 'take'} nothing now; events are retried.`,
     off.length > 0 && `${names(off)} ${off.length === 1 ? 'is' : 'are'} disabled.`,
-    all.length > 0 && dead.length + failing.length + off.length === 0 && 'All partners take their events.',
+    exhausted.length > 0 && `${names(exhausted)} ${exhausted.length === 1 ? 'has' : 'have'} exhausted events.`,
+    all.length > 0 && dead.length + failing.length + off.length + exhausted.length === 0 && 'All partners take their events.',
   ].filter(Boolean);
   return said.join(' ') + (dead.length + failing.length > 0 ? ' Nothing is lost.' : '');
 }
@@ -72,6 +75,8 @@ function List({ all, open }: { all: readonly Endpoint[]; open: string | undefine
     { head: 'Endpoint', class: 'main-cell c1', cell: (e) => <OpenLink href={link('webhooks', e.id)}>{e.name}</OpenLink> },
     { head: 'Host', class: 'dim', cell: (e) => (e.configured ? 'in the settings of a process' : e.url.replace(/^https?:\/\/|\/…$/g, '')) },
     { head: 'Is sent', class: 'dim c4', cell: (e) => (e.configured ? 'what its process says' : e.eventTypes.length ? e.eventTypes.join(', ') : `all of ${e.consumers.join(', ')}`) },
+    { head: 'Waiting', class: 'num', width: 'w-n', cell: (e) => (e.counts?.waiting ? number(e.counts.waiting) : <span class="faint">0</span>) },
+    { head: 'Failing', class: 'c5', width: 'w-failing', cell: (e) => <Failing counts={e.counts ?? noCounts} subscription={e.subscription} /> },
     { head: 'Last answer', class: 'dim c2', width: 'w-cond', cell: (e) => lately.has(e.id) && <LastAnswer id={e.id} /> },
   ];
   return (

@@ -19,6 +19,7 @@ export interface Found {
 }
 
 const looks: Record<string, [Shape, number]> = {
+  exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'in flight': ['running', 1],
   failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['running', 1], running: ['running', 1], aborting: ['running', 1], skipped: ['skipped', 2], compensated: ['skipped', 2],
 };
 
@@ -33,11 +34,11 @@ export function recordsOf(trace: Trace): Found[] {
       const value = i.details?.[name];
       return typeof value === 'string' ? value : '';
     };
-    const status = said('status') || said('outcome') || (i.status ?? '');
+    const status = said('state') || said('status') || said('outcome') || (i.status ?? '');
     const [shape, rank] = looks[status] ?? ['done', 2];
-    const of = /^written: (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? '';
+    const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? '';
     found.push({
-      id, page, to: link(page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}of ${of}, to ${said('consumer')}`,
+      id, page, to: link(status === 'scheduled' ? 'scheduled' : page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}of ${of}, to ${said('consumer')}`,
       status, shape, at: i.at, rank,
     });
   }

@@ -53,11 +53,11 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
     ...(can('outbox:event:replay') ? { r: replayAll } : {}), ...(can('outbox:event:skip') && g.status === 'failed' ? { s: skipAll } : {}),
   });
 
-  const best = sub?.paused ? 'resume' : trial?.succeeded ? 'all' : trial && fails && stop && !others ? 'pause' : g.status === 'failed' ? 'one' : '';
+  const best = sub?.paused ? 'resume' : trial?.succeeded ? 'all' : trial && fails && stop && !others && g.retryable > 0 ? 'pause' : g.status === 'failed' ? 'one' : '';
   const [shape, advice] = adviceOn(g, sub, trial, fails, others);
   return (
     <>
-      {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>Which</a>}>{sub.name} works in order: {count(sub.blockedKeys.length, 'key')} {sub.blockedKeys.length === 1 ? 'waits' : 'wait'} behind what fails.</Bar> : null}
+      {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>Which</a>}>{sub.name} works in order: {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} {sub.blockedKeys.length === 1 ? 'is' : 'are'} blocked.</Bar> : null}
       {advice && <Bar kind={shape === 'failed' ? '' : 'is-info'} shape={shape}>{advice}</Bar>}
       <div class="btns">
         {sub?.paused && <ActButton main={best === 'resume'} permission="outbox:subscription:update" not={not} onClick={() => resume(sub.name, refresh)}>Resume {sub.name}</ActButton>}

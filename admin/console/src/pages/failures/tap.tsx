@@ -23,7 +23,7 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
   const endpoint = endpoints.get(subscription);
   const deleted = isDeleted(g, endpoints);
   const console = consoleOf(g);
-  const dead = g.exhausted > 0 && <a class={`btn ${id || console ? '' : 'btn-main'}`} href={lettersOf(g)}>Look at {count(g.exhausted, 'dead letter')}</a>;
+  const dead = g.exhausted > 0 && <a class="btn" href={lettersOf(g)}>Look at {count(g.exhausted, 'dead letter')}</a>;
   const filter = { subscription, fingerprint: g.fingerprint, errorText: g.errorText };
   const off = endpoint && !endpoint.enabled;
   const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(g, endpoint?.name ?? subscription), note: withMix(g, off ? `${endpoint.name} is disabled: they wait until it is enabled.` : undefined), after: again });
@@ -34,7 +34,7 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
       <div class="btns">
         {console && <a class="btn btn-main" href={console}>Open its console</a>}
         {id && !deleted && <a class="btn btn-main" href={link('webhooks', id)}>Look at {endpoint?.name ?? 'the endpoint'}</a>}
-        {g.exhausted > 0 && !deleted && <ActButton icon="replay" permission="outbox:dead-letter:replay" onClick={replay}>Replay {g.exhausted > 1 ? 'all' : 'it'}…</ActButton>}
+        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !console} permission="outbox:dead-letter:replay" onClick={replay}>Replay {g.exhausted > 1 ? 'all' : 'it'}…</ActButton>}
         {dead}
         {!id && <a class="btn btn-quiet" href={link('subscriptions', subscription)}>Look at {subscription}</a>}
       </div>

@@ -1,5 +1,6 @@
 import { api, ask, askRecord, type Schemas } from '../../api/client';
 import type { Message } from '../../api/payload';
+import { noCounts } from '../../parts/counts';
 import { errorTextFilter, type Filter, variantFilter } from '../../parts/filters';
 
 /** An event or a command: both are written, tried, and settled or given up. */
@@ -42,7 +43,12 @@ export interface Page { items: Row[]; nextCursor?: string }
 export type Query = Record<string, string | string[] | number>;
 
 /** How many failed, of all that there are. */
-export interface Troubles { exhausted: number; retried: number }
+export interface Troubles {
+  exhausted: number;
+  retried: number;
+  /** Failing at taps and webhook endpoints, or of other outboxes: the list has no failed row for them. */
+  elsewhere?: number;
+}
 
 export interface Kind {
   noun: 'event' | 'command';
@@ -96,9 +102,9 @@ export const events: Kind = {
     return { value: ofEvent(value), etag };
   },
   troubles: async (signal) => {
-    const { groups } = await ask(api.GET('/api/v1/admin/outbox/failure-groups', { signal }));
-    const own = groups.filter((g) => !g.subscription && g.status === 'failed'); // those of taps are no rows of this list
-    return { exhausted: sum(own.map((g) => g.exhausted)), retried: sum(own.map((g) => g.retryable)) };
+    const { counts } = await ask(api.GET('/api/v1/admin/outbox/overview', { signal }));
+    const { all, outbox } = counts ?? { all: noCounts, outbox: noCounts };
+    return { exhausted: outbox.exhausted, retried: outbox.retrying, elsewhere: all.exhausted + all.retrying - outbox.exhausted - outbox.retrying };
   },
 };
 

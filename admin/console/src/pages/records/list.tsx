@@ -87,7 +87,7 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
   const t = live.value;
   if (!t) return null;
   const failed = (exhausted: boolean) => link(kind.path, kind.noun === 'event' ? { exhausted } : { status: 'failed' });
-  if (t.exhausted + t.retried === 0) return <>{kind.noun === 'event' ? 'None fails.' : 'What undoes something. None fails.'}</>;
+  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'None fails.' : 'What undoes something. None fails.'}</>;
   if (kind.noun === 'command') {
     const all = t.exhausted + t.retried;
     return <><a class="link" href={failed(true)}>{count(all, 'command')}</a> failed: {t.exhausted === all ? (all === 1 ? 'it waits for a person.' : 'they wait for a person.') : t.exhausted === 0 ? 'tried again by themselves.' : `${number(t.exhausted)} of them wait for a person.`}</>;
@@ -95,7 +95,8 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
   return (
     <>
       {t.exhausted > 0 && <><a class="link" href={failed(true)}>{count(t.exhausted, 'event')}</a> {t.exhausted === 1 ? 'waits' : 'wait'} for a person. </>}
-      {t.retried > 0 && <><a class="link" href={failed(false)}>{count(t.retried, 'event')}</a> failed and {t.retried === 1 ? 'is' : 'are'} tried again by {t.retried === 1 ? 'itself' : 'themselves'}.</>}
+      {t.retried > 0 && <><a class="link" href={failed(false)}>{count(t.retried, 'event')}</a> failed and {t.retried === 1 ? 'is' : 'are'} tried again by {t.retried === 1 ? 'itself' : 'themselves'}. </>}
+      {!!t.elsewhere && <>Failing at taps, webhook endpoints or in other outboxes: <a class="link" href={link('failures')}>{count(t.elsewhere, 'event')}</a>.</>}
     </>
   );
 }

@@ -48,6 +48,11 @@ const byPeople: Record<string, string> = {
   replayDeadLetters: 'replayed its dead letter, with others', discardDeadLetters: 'discarded its dead letter, with others', redeliverToWebhookEndpoint: 'sent it again to a webhook endpoint',
 };
 
+/** Where an event still waits: "pending at webhook endpoint acme, which is disabled". */
+export function waitsOf(trace: Trace | undefined, id: string): string[] {
+  return trace?.items.filter((i) => i.eventId === id && said(i, 'waitsFor')).map((i) => i.summary) ?? [];
+}
+
 /** Turns what is known under an id into a story. What several sources tell, it tells once. */
 export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
   const out: Moment[] = [];
@@ -67,7 +72,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
     switch (i.kind) {
       case 'event':
       case 'command':
-        add(i, { icon: 'db', title: 'Written', text: i.sagaId ? `to ${owner}, in the transaction that ended the saga` : `to ${owner}`, row: i.kind === 'event' ? 'Outbox' : owner });
+        add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `to ${owner}, in the transaction that ended the saga` : `to ${owner}`, row: i.kind === 'event' ? 'Outbox' : owner });
         break;
       case 'published':
         add(i, { icon: 'stream', title: 'Published', took: since(out.filter(ofIt), i), row: 'Outbox' });
@@ -100,6 +105,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         break;
       }
       case 'record': // of decisions, where the audit log may not be seen
+        if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Pending at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook endpoint /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
         if (said(i, 'decidedBy') && !decided.has(idOf(i)) && !decided.has(said(i, 'jobId'))) add(i, { icon: 'person', title: `${said(i, 'decidedBy')} decided about it`, quote: said(i, 'reason'), row: 'People' });
         break;
       case 'audit': {

@@ -22,7 +22,7 @@ import { decide, nameOf, stands, type What, whyNot } from './deeds';
 import { Facts } from './facts';
 import type { Detail, Kind } from './kind';
 import { Life } from './life';
-import { momentsOf, tapName } from './moments';
+import { momentsOf } from './moments';
 import { around } from './opened';
 import { ownerOf, sentence } from './state';
 import { Strip } from './strip';
@@ -92,7 +92,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   return (
     <>
       <Head
-        tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeOf(r)} live={pace(kind, r) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, (name) => tapName(trace instanceof Problem ? undefined : trace, name))}</span>}
+        tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeOf(r)} live={pace(kind, r) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, trace instanceof Problem ? undefined : trace)}</span>}
         title={<>{r.type} {r.aggregateId && <span class="faint">of {r.aggregateType} {r.aggregateId}</span>}</>}
       >
         {beside.above && <a class="btn btn-quiet btn-icon" href={beside.above} aria-label="The one above in the list" title="The one above, k"><Icon name="left" /></a>}

@@ -7,6 +7,7 @@ import { link } from '../../router';
 import { clock, now, second, span } from '../../time';
 import { list } from '../../words';
 import type { Detail, Kind } from './kind';
+import { tapName, waitsOf } from './moments';
 
 type Subscription = Schemas['Subscription'];
 
@@ -16,22 +17,24 @@ export function ownerOf(r: Pick<Detail, 'consumer'>, subscriptions: readonly Sub
 }
 
 /** What happened, whether it ends by itself, and what a person can do. */
-export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscription[] | undefined, nameOfTap: (subscription: string) => string): ComponentChildren {
+export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscription[] | undefined, trace: Schemas['Trace'] | undefined): ComponentChildren {
   const owner = kind.noun === 'event' ? ownerOf(r, subscriptions) : undefined;
   const ago = (iso: string | undefined) => `${span(now.value - Date.parse(iso ?? r.updatedAt))} ago`;
   const paused = owner?.paused && <> <a class="link" href={link('subscriptions', owner.name)}>{owner.name}</a> is paused{owner.pausedUntil && ` until ${clock(owner.pausedUntil)}`}: it waits for that.</>;
   switch (r.status) {
     case kind.done: {
       const taps = r.records?.filter((t) => t.status === 'failed' && t.subscription !== owner?.name) ?? [];
-      const refused = taps.length > 0 && `${list(taps.map((t) => nameOfTap(t.subscription)))} did not take it: ${taps.some((t) => t.exhausted) ? 'that waits for a person.' : 'that is tried again by itself.'}`;
+      const at = (state: string, which: typeof taps) => which.length > 0 && `It is ${state} at ${list(which.map((t) => tapName(trace, t.subscription)))}.`;
+      const left = [at('exhausted', taps.filter((t) => t.exhausted)), at('retrying', taps.filter((t) => !t.exhausted)), ...waitsOf(trace, r.id).map((wait) => `It is ${wait}.`)].filter(Boolean).join(' ');
+      if (r.unowned && isEmptied(r)) return <>No owner has handled it, and none will: its payload was erased. It went to taps only, {ago(r.settledAt)}. {left}</>;
       if (r.unowned) {
         const next = owner ? `It waits for its handover to ${owner.name}.` : `An owner of ${r.consumer} that starts within its retention gets it.`;
-        return <>No owner has handled it: it went to taps only, {ago(r.settledAt)}. {next}{paused}{refused && ` ${refused}`}</>;
+        return <>No owner has handled it: it went to taps only, {ago(r.settledAt)}. {next}{paused} {left}</>;
       }
       return (
         <>
           {r.decidedBy ? `${r.decidedBy} marked it as ${r.status}` : `${r.consumer} handled it`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(r.createdAt))} after it was written.{' '}
-          {refused ? `But ${refused}` : 'Nothing is left to do.'}
+          {left || (trace && !trace.incomplete?.length && 'Nothing is left to do.')}
         </>
       );
     }
@@ -54,6 +57,11 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
   }
 }
 
+/** An event without its payload is not handed over to an owner. */
+function isEmptied(r: Detail): boolean {
+  return r.contentType === 'application/vnd.jetmesh.erased';
+}
+
 function comes(r: Detail): string {
   const wait = Date.parse(r.nextRetryAt ?? '') - now.value;
   return wait > 0 ? ` in ${span(wait)}` : ' any moment';
@@ -64,8 +72,8 @@ function waiting(kind: Kind, r: Detail, owner: Subscription | undefined): Compon
   const age = now.value - Date.parse(r.createdAt);
   const known = overview.value?.value;
   if (r.status === 'running') return `${r.decidedBy ? `${r.decidedBy} does it by hand` : `${r.consumer} works on it${r.lockedBy ? `, on ${r.lockedBy}` : ''}`}, since ${span(now.value - Date.parse(r.updatedAt))}.`;
-  if (kind.noun === 'event' && owner?.blockedKeys?.some((k) => k === r.aggregateId || k.endsWith(`/${r.aggregateId ?? ''}`))) {
-    return <>It waits behind an <a class="link" href={link('events', { aggregateId: r.aggregateId, status: 'failed' })}>event of the same {r.aggregateType} that fails</a>, to keep their order.</>;
+  if (kind.noun === 'event' && owner?.blockedKeys?.some((k) => k === `${r.aggregateType ?? ''}/${r.aggregateId ?? ''}`)) {
+    return <>It is blocked behind an <a class="link" href={link('events', { aggregateId: r.aggregateId, status: 'failed' })}>event of the same {r.aggregateType} that is retrying</a>, to keep their order.</>;
   }
   if (owner?.paused) return 'It was written, and is not handled yet.';
   if (age > 5 * second) {

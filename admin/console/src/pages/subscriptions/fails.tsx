@@ -1,7 +1,8 @@
 import type { JSX } from 'preact';
 
-import { api, ask, type Schemas } from '../../api/client';
+import { api, ask } from '../../api/client';
 import { useLive } from '../../api/live';
+import { failingText } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { Part } from '../../parts/states';
 import { link } from '../../router';
@@ -10,28 +11,26 @@ import { SampleError } from '../failures/error-text';
 import { isMixed, mixOf } from '../failures/groups';
 import type { Subscription } from './condition';
 
-type Group = Schemas['FailureGroup'];
-
 const most = 3;
 
 /** What fails there, the worst first, each with the way to its events. */
 export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
   const consumer = sub.consumers.length === 1 ? sub.consumers[0] : undefined;
   const live = useLive(`fails ${sub.name}`, (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query: { consumer } }, signal })));
-  const mine = live.value?.groups.filter((g) => g.status === 'failed' && of(g, sub)) ?? [];
+  const mine = live.value?.groups.filter((g) => g.status === 'failed' && g.handler === sub.name) ?? [];
   if (live.value && mine.length === 0) return null;
   return (
     <section class="sec" aria-label="What fails">
       <div class="sec-head">
         <h3>What fails</h3>
-        {sub.kind === 'owner' && <a class="link end" href={link('failures', { consumer: sub.consumers.length === 1 ? sub.consumers[0] : undefined })}>{mine.length > most ? `All ${number(mine.length)} causes` : 'Failures'}</a>}
+        <a class="link end" href={link('failures', { handler: sub.name })}>{mine.length > most ? `All ${number(mine.length)} causes` : 'Failures'}</a>
       </div>
       <Part live={live} what="the failures" rows={2}>{() => (
         <ul class="stack-s">{mine.slice(0, most).map((g) => (
           <li class="need-s" key={g.fingerprint + g.status}>
             <Sign shape={g.exhausted > 0 ? 'dead' : 'failed'} />
             <div>
-              <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription })}>{count(g.total, 'event')}</a> of type {g.eventType}{g.exhausted > 0 ? ` ${g.exhausted === 1 ? 'waits' : 'wait'} for a person` : ` ${g.total === 1 ? 'is' : 'are'} retried`}
+              <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription })}>{count(g.total, 'event')}</a> of type {g.eventType}: {failingText({ exhausted: g.exhausted, retrying: g.retryable })}
               <p class="dim sample"><SampleError group={g} /></p>
               {isMixed(g) && <p class="dim">Mixed: {mixOf(g)}</p>}
             </div>
@@ -40,9 +39,4 @@ export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
       )}</Part>
     </section>
   );
-}
-
-/** Groups of this outbox's own events name no subscription: their consumer has one owner. */
-function of(g: Group, sub: Subscription): boolean {
-  return g.subscription ? g.subscription === sub.name : sub.kind === 'owner' && sub.consumers.includes(g.consumer);
 }

@@ -4,9 +4,9 @@ import { ActButton } from '../../actions/act';
 import { pause, resume } from '../../actions/pause';
 import { api, ask, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
-import { overview } from '../../frame/status';
 import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
+import { CountList, failingText } from '../../parts/counts';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
 import { Ago, At } from '../../parts/when';
@@ -17,8 +17,9 @@ import { capital, count, number } from '../../words';
 import { sentenceOf } from '../audit-words';
 import type { Endpoint } from '../webhooks/endpoints';
 import { Blocked } from './blocked';
-import { type Row, rowsOf, type Subscription } from './condition';
+import { type Row, rowOf } from './condition';
 import { Fails } from './fails';
+import { Notices } from './notices';
 
 interface Props { name: string; endpoint: Endpoint | undefined; changed: () => void }
 
@@ -30,7 +31,7 @@ export function SubscriptionPane({ name, endpoint, changed }: Props): JSX.Elemen
     live.again();
     changed();
   };
-  const [row] = live.value ? rowsOf([live.value], overview.value?.value?.causes ?? [], new Map(endpoint ? [[name, endpoint]] : [])) : [];
+  const row = live.value && rowOf(live.value, endpoint);
   return (
     <Pane name={endpoint?.name ?? name} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '' }), word: 'Subscriptions' }} live={live}>
       {live.error?.status === 404 && !live.value
@@ -50,7 +51,9 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
   return (
     <>
       {sub.paused && <PausedBy audit={audit} />}
+      <Notices sub={sub} />
       <div class="btns">
+        {row.counts.exhausted > 0 && <a class={`btn ${sub.paused ? '' : 'btn-main'}`} href={link('failures', { handler: sub.name, show: 'exhausted' })}>Review and replay</a>}
         {sub.paused
           ? <ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
           : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'It was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
@@ -58,9 +61,9 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         {sub.kind === 'owner' && <a class="btn btn-quiet" href={link('events', { consumer: sub.consumers })}>Its events</a>}
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>Its dead letters</a>
       </div>
-      {sub.blockedKeys && sub.blockedKeys.length > 0 && <Blocked sub={sub} keys={sub.blockedKeys} again={again} />}
+      {sub.blockedAggregates && <Blocked sub={sub} aggregates={sub.blockedAggregates} total={row.counts.blockedAggregates} again={again} />}
       {may('outbox:event:view') && <Fails sub={sub} />}
-      <Waiting sub={sub} />
+      <CountList sub={sub} />
       <LastHour subscription={sub.name} />
       <Facts row={row} />
       {may('outbox:audit:view') && <People audit={audit} name={sub.name} />}
@@ -78,16 +81,16 @@ function Matter({ row }: { row: Row }): JSX.Element {
 }
 
 /** What is the matter, in a sentence. */
-function matter({ sub, endpoint, exhausted, waiting, condition }: Row): string {
-  const wait = waiting > 0 ? `${count(waiting, 'event')} ${waiting === 1 ? 'waits' : 'wait'}, none is lost.` : 'Nothing waits.';
+function matter({ sub, endpoint, counts }: Row): string {
+  const { waiting, blockedAggregates } = counts;
+  const failing = failingText(counts) && `${failingText(counts)}. `;
+  const wait = failing + (waiting > 0 ? `${count(waiting, 'event')} ${waiting === 1 ? 'is' : 'are'} waiting.` : 'No events are waiting.');
   if (!sub.exists) return 'It was removed; nobody gets its events.';
   if (sub.paused) return `It is paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, then it goes on by itself` : ''}. ${wait}`;
   if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
   if (!sub.processes && sub.lag > 0) return `No process runs it. ${wait}`;
-  if (sub.blockedKeys?.length) return `${count(sub.blockedKeys.length, 'failing event')} ${sub.blockedKeys.length === 1 ? 'holds' : 'hold'} back what comes after, each for its own aggregate. All others flow.`;
-  if (exhausted > 0) return `It gave up ${count(exhausted, 'event')}: a person decides. The others flow.`;
-  if (condition.shape === 'failed') return `What fails is retried by itself. ${wait}`;
-  return waiting > 0 ? `It works on ${count(waiting, 'event')}.` : 'All that came is handled.';
+  if (blockedAggregates > 0) return `${count(blockedAggregates, 'aggregate')} ${blockedAggregates === 1 ? 'is' : 'are'} blocked. ${wait}`;
+  return failing || waiting > 0 ? wait : 'All events are handled.';
 }
 
 type Audit = Schemas['AuditPage'];
@@ -100,19 +103,6 @@ function useAudit(name: string): Live<Audit> {
 function PausedBy({ audit }: { audit: Live<Audit> }): JSX.Element | null {
   const last = audit.value?.items.find((e) => e.action === 'pauseSubscription');
   return last ? <p class="who">{capital(last.actor || 'somebody')} paused it <Ago at={last.at} /> ago{last.reason ? <>: <q>{last.reason}</q></> : ', without a reason.'}</p> : null;
-}
-
-/** How many wait, and where they can be seen. Only the owner's events carry its answer in their status. */
-function Waiting({ sub }: { sub: Subscription }): JSX.Element {
-  const owner = sub.kind === 'owner';
-  const to = (n: number, query: Parameters<typeof link>[1]) => (owner && n > 0 ? <a class="link" href={link('events', { consumer: sub.consumers }, query)}>{number(n)}</a> : number(n));
-  return (
-    <dl class="kv">
-      <dt>Not yet delivered</dt><dd>{to(sub.lag, { status: 'dispatching' })}</dd>
-      <dt>Not yet answered</dt><dd>{to(sub.ackPending - sub.parked, { status: 'dispatching' })}</dd>
-      <dt>Wait for a retry</dt><dd>{to(sub.parked, { status: 'failed', exhausted: false })}</dd>
-    </dl>
-  );
 }
 
 export function LastHour({ subscription }: { subscription: string }): JSX.Element {

@@ -1,0 +1,44 @@
+import { api, ask, type Schemas } from '../api/client';
+import { exactNow, full, zone } from '../time';
+import { act } from './act';
+import { eventName } from './records';
+
+type Event = Schemas['Event'];
+
+function move(e: Event, notBefore: Date, { reason, key }: { reason: string | undefined; key: string }): Promise<unknown> {
+  return ask(api.POST('/api/v1/admin/outbox/scheduled-events/{id}/move', {
+    params: { path: { id: e.id }, header: { 'Idempotency-Key': key } }, body: { notBefore: notBefore.toISOString(), ...(reason ? { reason } : {}) },
+  }));
+}
+
+export function moveScheduled(e: Event, after: () => void): void {
+  const utc = zone.peek() === 'utc';
+  let time = full(e.notBefore ?? e.createdAt).slice(0, 19).replace(' ', 'T');
+  act({
+    title: `Reschedule ${eventName(e)}?`, button: 'Reschedule', text: 'A time in the past sends the event at once.',
+    fields: (
+      <div class="field">
+        <label for="due">Due ({utc ? 'UTC' : 'local time'})</label>
+        <input class="input" id="due" type="datetime-local" required step={1} min="1970-01-02T00:00" max="2199-12-30T00:00" defaultValue={time} onInput={(input) => (time = input.currentTarget.value)} />
+      </div>
+    ),
+    run: (how) => move(e, new Date(time + (utc ? 'Z' : '')), how),
+    done: { text: `Rescheduled ${eventName(e)}` }, after,
+  });
+}
+
+export function sendScheduled(e: Event, after: () => void): void {
+  const due = new Date(exactNow()); // the same in a repeated request
+  act({
+    title: `Send ${eventName(e)} now?`, button: 'Send now', text: 'The event enters the outbox at once. This cannot be undone.',
+    run: (how) => move(e, due, how), done: { text: `${eventName(e)} is due now` }, after,
+  });
+}
+
+export function cancelScheduled(e: Event, after: () => void): void {
+  act({
+    title: `Cancel ${eventName(e)}?`, button: 'Delete event', danger: true, reason: 'required', text: 'The event is deleted and never delivered. This cannot be undone.',
+    run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/scheduled-events/{id}/cancel', { params: { path: { id: e.id }, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {} })),
+    done: { text: `Cancelled ${eventName(e)}` }, after,
+  });
+}

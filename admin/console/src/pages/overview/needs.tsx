@@ -1,0 +1,122 @@
+import type { ComponentChildren, JSX } from 'preact';
+
+import { ActButton } from '../../actions/act';
+import { pause, resume } from '../../actions/pause';
+import { ping } from '../../actions/ping';
+import type { Schemas } from '../../api/client';
+import type { Cause } from '../../frame/status';
+import { failingText } from '../../parts/counts';
+import { Sign } from '../../parts/icon';
+import { called, endpointOf } from '../../parts/subscriptions';
+import { link } from '../../router';
+import { isBlocked, isOverdue, runbookOf } from '../../runbook';
+import { clock, now, span } from '../../time';
+import { capital, count } from '../../words';
+import type { Endpoint } from '../webhooks/endpoints';
+
+type Subscription = Schemas['Subscription'];
+
+/** A cause, with the name that people know its subscription by. */
+export type Need = Cause & { who: string };
+
+/** Events of one type that fail for several reasons are one thing to whoever is on call. */
+export function needsOf(causes: readonly Cause[], endpoints: ReadonlyMap<string, Endpoint>): Need[] {
+  return [...Map.groupBy(causes, keyOf).values()].map((all) => {
+    const [c] = all as [Cause];
+    const endpoint = c.endpointId || endpointOf(c.subscription) ? endpoints.get(c.subscription ?? '') : undefined;
+    const who = endpoint?.name ?? (c.code === 'events-failing' ? (c.subscription ?? c.consumer) : (c.consumer ?? c.subscription)) ?? '';
+    if (!c.ofType) return { ...c, who };
+    return { ...c, who, count: c.ofType.count, exhausted: c.ofType.exhausted, since: all.flatMap((one) => one.since ?? []).sort()[0] };
+  });
+}
+
+function keyOf(c: Cause): string {
+  return [c.code, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, c.code === 'events-waiting' && c.errorCode, c.kind === 'server' && c.text].join(' ');
+}
+
+const mostShown = 8;
+
+export function Needs({ needs, subscriptions, again }: { needs: readonly Need[]; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element | null {
+  if (needs.length === 0) return null;
+  return (
+    <section class="sec" aria-labelledby="needs">
+      <h2 class="vh" id="needs">What needs you</h2>
+      <ol class="needs">{needs.slice(0, mostShown).map((c) => <Row key={keyOf(c)} need={c} subscriptions={subscriptions} again={again} />)}</ol>
+      {needs.length > mostShown && (
+        <details>
+          <summary class="link">Show more causes</summary>
+          <ol class="needs">{needs.slice(mostShown).map((c) => <Row key={keyOf(c)} need={c} subscriptions={subscriptions} again={again} />)}</ol>
+        </details>
+      )}
+    </section>
+  );
+}
+
+export function headline(c: Need): string {
+  if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
+  if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
+  if (isBlocked(c)) return c.text.replace(/ in \S+\.$/, () => ` in ${c.who}`);
+  if (c.code === 'events-waiting') return `Events for ${c.who} wait for a handler`;
+  if (c.code === 'subscription-paused') return `${c.who} is paused`;
+  if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
+  return capital(c.text.replace(/\.$/, ''));
+}
+
+function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
+  const n = c.count ?? 0;
+  const noun = { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
+  return (
+    <li class="need">
+      <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs a person' : 'goes on by itself'} />
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
+      <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
+      <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
+      <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), again)}</div>
+    </li>
+  );
+}
+
+function detail(c: Need): string {
+  if (isOverdue(c)) return c.text;
+  if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
+  if (c.code === 'endpoint-disabled' || !c.error) return 'Waiting events are not lost.';
+  const errors = c.ofType ? c.ofType.groups - 1 + (c.variantCount ?? 1) : (c.variantCount ?? 1);
+  return [c.consumer, errors > 1 && `${c.ofType ? 'at least ' : ''}${errors} different errors`, c.sampleError ?? c.error.replaceAll('*', '…')].filter(Boolean).join(' · ');
+}
+
+function stateOf(c: Need): string {
+  const { count: n = 0, exhausted = 0 } = c;
+  if (isBlocked(c)) return 'blocked';
+  if (isOverdue(c)) return 'overdue';
+  if (c.kind === 'saga') return n === 1 ? 'waits for a person' : 'wait for a person';
+  if (c.code !== 'events-failing' && c.code !== 'commands-exhausted') return 'pending';
+  return exhausted === 0 ? 'retrying' : exhausted === n ? 'exhausted' : failingText({ exhausted, retrying: n - exhausted });
+}
+
+/** Where a cause is shown whole; events of another outbox in its own console. */
+function pageOf(c: Cause): string {
+  if (isOverdue(c)) return link('scheduled', c.sampleId ?? '');
+  const there = (address: string) => (c.consoleUrl ? c.consoleUrl.replace(/\/$/, '') + '/' + address.slice(link().length) : address);
+  switch (c.kind) {
+    case 'events':
+      if (c.code === 'events-waiting') return link('events', { status: 'pending', consumer: c.consumer });
+      return there(link('failures', { consumer: c.consumer, eventType: c.eventType, handler: c.subscription }));
+    case 'commands': return link('commands', { status: 'failed', consumer: c.consumer, commandType: c.eventType });
+    case 'saga': return c.sagaId ? link('sagas', c.sagaId) : link('sagas', { outcome: 'dead' });
+    case 'subscription': return link('subscriptions', c.subscription ?? '');
+    case 'webhook': return link('webhooks', c.endpointId ?? '');
+    default: return link('events', { status: 'pending' });
+  }
+}
+
+/** The one thing that helps now. A pause saves the retries of events that still have some; it does nothing for exhausted events. */
+function remedy(c: Need, sub: Subscription | undefined, again: () => void): ComponentChildren {
+  const exhausted = c.exhausted ?? 0;
+  const retrying = c.code === 'events-failing' && (c.count ?? 0) > exhausted;
+  const pausable = sub?.exists && !sub.paused && retrying;
+  const main = exhausted > 0 && !sub?.paused && !pausable;
+  const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Decide' : main ? 'Review and replay' : 'Look'}</a>;
+  if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Ping it</ActButton></>;
+  if (sub?.paused) return <>{look}<ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
+  return <>{look}{pausable && <ActButton icon="pause" main={c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;
+}

@@ -1,0 +1,110 @@
+import type { JSX } from 'preact';
+
+import { ActButton } from '../actions/act';
+import { eventName } from '../actions/records';
+import { cancelScheduled, moveScheduled, sendScheduled } from '../actions/scheduled';
+import { api, ask, type Schemas } from '../api/client';
+import { useLive } from '../api/live';
+import { overview } from '../frame/status';
+import { OpenLink, Pane } from '../parts/beside';
+import { copy } from '../parts/copy';
+import { asked, type Filter, Filters } from '../parts/filters';
+import { Head } from '../parts/head';
+import { narrow } from '../parts/narrow';
+import { Bar, Part, State } from '../parts/states';
+import { Mark } from '../parts/status';
+import { type Column, Table } from '../parts/table';
+import { At } from '../parts/when';
+import { link, place, refine } from '../router';
+import { isOverdue, runbookOf } from '../runbook';
+import { full, minute, now, span } from '../time';
+
+type Event = Schemas['Event'];
+
+const filters: readonly Filter[] = [
+  { name: 'consumer', word: 'Consumer' }, { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, { name: 'idempotencyKey', word: 'Key' },
+];
+
+const linkTo = (...path: string[]) => link('scheduled', ...path, Object.fromEntries(place.value.query));
+
+const columns: readonly Column<Event>[] = [
+  { head: 'Event', class: 'main-cell c1', cell: (e) => <OpenLink href={linkTo(e.id)}>{e.eventType}</OpenLink> },
+  { head: 'Aggregate', class: 'dim c5', cell: (e) => e.aggregateId },
+  { head: 'Consumer', class: 'dim c3', cell: (e) => e.consumer },
+  { head: 'Due', class: 'c2', width: 'w-cond', cell: (e) => <Due event={e} /> },
+];
+
+/** Events that wait for their time, the earliest first. */
+export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
+  const query = { ...asked(filters), cursor: place.value.query.get('cursor') ?? undefined, limit: 50 };
+  const live = useLive(`scheduled ${JSON.stringify(query)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query }, signal })));
+  const pane = id && <Details key={id} id={id} changed={live.again} />;
+  if (narrow.value && pane) return pane;
+  return (
+    <>
+      <Head tab="Scheduled events" title="Scheduled events" text="Each event enters the outbox when it is due. The earliest is listed first." live={live} />
+      {overview.value?.value?.causes.filter(isOverdue).map((c) => (
+        <Bar key={c.errorCode} kind="is-bad" shape="dead" end={<a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a>}>{c.text}</Bar>
+      ))}
+      <div class={`cols ${pane ? 'cols-pane-s' : ''}`}>
+        <section class="sec" aria-labelledby="scheduled">
+          <h2 class="vh" id="scheduled">All scheduled events</h2>
+          <Filters filters={filters} />
+          <Part live={live} what="the scheduled events" rows={8}>{({ items, nextCursor }) => (
+            <>
+              {items.length === 0
+                ? <Empty />
+                : <Table label="Scheduled events" rows={items} columns={columns} id={(e) => e.id} name={eventName} href={(e) => linkTo(e.id)} open={id} keys={{ y: (e) => void copy(e.id, "the event's id") }} />}
+              <p class="pager">
+                {query.cursor && <button class="link" type="button" onClick={() => refine({})}>Earliest</button>}
+                {nextCursor && <button class="link" type="button" onClick={() => refine({ cursor: nextCursor })}>Later</button>}
+              </p>
+            </>
+          )}</Part>
+        </section>
+        {pane}
+      </div>
+    </>
+  );
+}
+
+function Due({ event }: { event: Event }): JSX.Element {
+  const wait = Date.parse(event.notBefore ?? '') - now.value;
+  if (wait < -minute) return <Mark shape="dead">{span(-wait)} overdue</Mark>;
+  return <Mark shape="pending">{wait > 0 ? `in ${span(wait)}` : 'now'}</Mark>;
+}
+
+function Empty(): JSX.Element {
+  if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written with a NotBefore time are listed here until they are due.</p></State>;
+  return <State icon="search" title="No scheduled event matches these filters"><a class="btn" href={link('scheduled')}>Clear filters</a></State>;
+}
+
+function Details({ id, changed }: { id: string; changed: () => void }): JSX.Element {
+  const live = useLive(`scheduled event ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query: { id } }, signal })));
+  const e = live.value?.items[0];
+  const after = () => {
+    live.again();
+    changed();
+  };
+  return (
+    <Pane name={e ? eventName(e) : 'Scheduled event'} text={e && <p><Due event={e} /></p>} back={{ href: linkTo(), word: 'Scheduled events' }} live={live}>
+      <Part live={live} what="this event">{() => (e ? (
+        <>
+          <div class="btns">
+            <ActButton icon="clock" permission="outbox:event:replay" onClick={() => moveScheduled(e, after)}>Reschedule…</ActButton>
+            <ActButton permission="outbox:event:replay" onClick={() => sendScheduled(e, after)}>Send now…</ActButton>
+            <ActButton danger permission="outbox:event:skip" onClick={() => cancelScheduled(e, after)}>Cancel event…</ActButton>
+          </div>
+          <dl class="kv">
+            <dt>Due</dt><dd>{full(e.notBefore ?? e.createdAt)}</dd>
+            <dt>Written</dt><dd><At at={e.createdAt} /></dd>
+            <dt>Consumer</dt><dd>{e.consumer}</dd>
+            <dt>Id</dt><dd class="mono">{e.id}</dd>
+            {e.idempotencyKey && <><dt>Key</dt><dd class="mono">{e.idempotencyKey}</dd></>}
+            {e.traceId && <><dt>Trace</dt><dd class="mono"><a class="link" href={link('find', { id: e.traceId })}>{e.traceId}</a></dd></>}
+          </dl>
+        </>
+      ) : <p class="dim">This event is not scheduled. It was cancelled, or it was due and is <a class="link" href={link('find', { id })}>in the outbox</a>.</p>)}</Part>
+    </Pane>
+  );
+}

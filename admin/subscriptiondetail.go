@@ -1,0 +1,55 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/kv"
+	"jetmesh/internal/roster"
+	"jetmesh/internal/taptypes"
+	"jetmesh/mesh"
+)
+
+// addDetails adds what the list of subscriptions leaves out, and the counts.
+func (s *service) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
+	t := s.currentTally(ctx)
+	blocked := t.blocked[sub.Name]
+	if state.Durable != nil && state.Durable.Ordered {
+		if blocked, err = s.Mesh.Blocked(ctx, sub.Name); err != nil {
+			return err
+		}
+	}
+	t.blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
+	sub.BlockedKeys, sub.BlockedAggregates = blockedKeys(blocked, maxBlockedInDetail), blockedAggregates(blocked)
+	sub.Counts = new(t.of(sub.Name, sub.Lag, sub.AckPending))
+	for _, p := range processes {
+		for _, h := range p.Hung {
+			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungFor {
+				sub.Hung = append(sub.Hung, client.HungHandlers{Instance: p.Instance, Handlers: h.Handlers, EventId: h.EventID, Since: h.Since})
+			}
+		}
+	}
+	if state.Kind == mesh.KindTap && state.Durable != nil {
+		sub.PassedOver, err = s.passedOver(ctx, state, processes)
+	}
+	return err
+}
+
+func (s *service) passedOver(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
+	var types taptypes.Types
+	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, taptypes.Key(tap.Name), &types); err != nil {
+		return nil, err
+	}
+	types.LearnFrom(processes, tap.Name)
+	for _, span := range types.Passed {
+		if !span.Expired(s.Mesh.Now()) && slices.Contains(tap.Consumers, span.Consumer) {
+			list = append(list, client.PassedOverType{Consumer: span.Consumer, EventType: span.Type, NeedsRefill: types.Handles(span.Consumer, span.Type)})
+		}
+	}
+	slices.SortFunc(list, func(a, b client.PassedOverType) int {
+		return cmp.Or(cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.EventType, b.EventType))
+	})
+	return slices.Compact(list), nil // a type has a span for each outbox
+}

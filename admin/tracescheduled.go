@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+var w3cTraceID = regexp.MustCompile(`^[0-9a-f]{32}$`)
+
+// scheduled adds the events that wait for their time, and returns how many there are. It follows the events of the outbox, so an
+// event that moves there meanwhile is listed once at most.
+func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
+	filters := []outbox.ScheduledFilter{{AggregateID: t.id}, {IdempotencyKey: t.id}}
+	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
+		filters = append(filters, outbox.ScheduledFilter{ID: t.id})
+	}
+	if w3cTraceID.MatchString(t.id) { // this reads the whole table
+		filters = append(filters, outbox.ScheduledFilter{TraceID: t.id})
+	}
+	for _, f := range filters {
+		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, f, traceEvents, "")
+		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
+			t.withheld = append(t.withheld, "scheduled events: the database user may not read them")
+			return n, nil
+		}
+		if err != nil {
+			return n, t.lacks(err, "scheduled events")
+		}
+		if page.NextCursor != "" {
+			t.lack(fmt.Sprintf("scheduled events beyond the earliest %d", traceEvents))
+		}
+		for i := range page.Items {
+			if r := &page.Items[i]; t.subjects[r.ID] == "" && (r.Consumer != command.BridgeConsumer || actorOf(ctx).may(viewCommands)) {
+				t.addScheduled(r)
+				n++
+			}
+		}
+	}
+	return n, nil
+}
+
+func (t *tracer) addScheduled(r *outbox.Row) {
+	due := r.NotBefore.UTC().Format(time.RFC3339)
+	details := map[string]any{
+		"consumer": r.Consumer, "eventType": r.Type, "aggregateType": r.AggregateType, "aggregateId": r.AggregateID, "traceId": r.TraceID,
+		"status": outbox.StatusScheduled, "state": outbox.StatusScheduled, "notBefore": due,
+	}
+	if r.IdempotencyKey != "" {
+		details["idempotencyKey"] = r.IdempotencyKey
+	}
+	t.found(r.ID, "event", "", false)
+	t.add([]tracedItem{{traceItem: traceItem{
+		At: r.CreatedAt.UTC(), Kind: "event", EventId: r.ID, Status: outbox.StatusScheduled, Details: details,
+		Summary: fmt.Sprintf("scheduled for %s: %s of %s %s to %s", due, r.Type, r.AggregateType, r.AggregateID, r.Consumer),
+	}}})
+}

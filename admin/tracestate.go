@@ -1,0 +1,172 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/hookstream"
+	"jetmesh/internal/read"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
+)
+
+// A stalledTap takes no events now, so an event that its owner has handled may still wait there.
+type stalledTap struct {
+	subscription, name string
+	reason             string // completes "which ..."
+	wants              func(*outbox.Row) bool
+	endpointID         string
+	durable            *mesh.Durable // nil for a queue
+}
+
+// states adds an item for each tap that an event still waits for, and gives each event its worst state at any subscription. It follows
+// the items of records and webhook deliveries.
+func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
+	answered, worst := map[[2]string]bool{}, map[string]string{}
+	for i := range t.items {
+		switch it := &t.items[i]; {
+		case it.Kind == "record" && it.Status == mesh.RecordFailed && it.Subscription != "" && t.chain(it.Subscription) != "":
+			answered[[2]string{it.EventId, it.Subscription}] = true
+			if it.Details["exhausted"] == true {
+				worst[it.EventId] = "exhausted"
+			} else {
+				worst[it.EventId] = cmp.Or(worst[it.EventId], "retrying")
+			}
+		case it.Kind == "record" && it.Status != mesh.RecordReplaying, it.Kind == client.TraceItemsKindWebhookDelivery && it.Status == attemptSucceeded:
+			answered[[2]string{it.EventId, it.Subscription}] = true
+		}
+	}
+	taps, err := t.stalledTaps(ctx, rows)
+	if problem := t.lacks(err, "webhook endpoints"); problem != nil {
+		return problem
+	}
+	for _, tap := range taps {
+		holds, err := t.backlogOf(ctx, &tap)
+		if problem := t.lacks(err, "webhook queues"); problem != nil || err != nil {
+			return problem
+		}
+		for i := range rows {
+			if r := &rows[i]; r.PublishedAt != nil && tap.wants(r) && holds(r) && !answered[[2]string{r.ID, tap.subscription}] {
+				worst[r.ID] = cmp.Or(worst[r.ID], "pending")
+				t.add([]tracedItem{{traceItem: traceItem{
+					At: r.PublishedAt.UTC(), Kind: "record", EventId: r.ID, Subscription: tap.subscription, Status: outbox.StatusPending,
+					Summary: fmt.Sprintf("pending at %s, which %s", tap.name, tap.reason),
+					Details: map[string]any{"waitsFor": tap.name, "why": tap.reason, "endpointId": tap.endpointID},
+				}}})
+			}
+		}
+	}
+	states := map[string]string{}
+	for i := range rows {
+		states[rows[i].ID] = stateOfEvent(&rows[i], worst[rows[i].ID])
+	}
+	for i := range t.items {
+		if it := &t.items[i]; it.Kind == "event" && states[it.EventId] != "" {
+			it.Details["state"] = states[it.EventId]
+		}
+	}
+	return nil
+}
+
+// stateOfEvent combines the row's status with the event's worst state at a tap, which is "" if no tap has anything left to do.
+func stateOfEvent(r *outbox.Row, atTaps string) string {
+	switch {
+	case atTaps == "exhausted", r.Status == outbox.StatusFailed && r.NextRetryAt == nil:
+		return "exhausted"
+	case atTaps == "retrying", r.Status == outbox.StatusFailed:
+		return "retrying"
+	case r.Status == outbox.StatusDispatching:
+		return "in flight"
+	case r.Status == outbox.StatusDispatched && r.Unowned:
+		return cmp.Or(atTaps, "taps only")
+	case r.Status == outbox.StatusDispatched:
+		return cmp.Or(atTaps, "handled")
+	}
+	return cmp.Or(atTaps, r.Status)
+}
+
+// stalledTaps lists the disabled, paused and failing endpoints and the paused and unattended taps that take any of the rows.
+func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
+	if t.s.lookout == nil || len(rows) == 0 {
+		return nil, nil
+	}
+	seen := t.s.lookout.glance()
+	runs, durables := runners(seen.processes), map[string]*mesh.Durable{}
+	for i := range seen.subscriptions {
+		d := seen.subscriptions[i].Durable
+		if d == nil || d.Kind != mesh.KindTap {
+			continue
+		}
+		durables[d.Subscription] = d
+		tap := stalledTap{subscription: d.Subscription, name: d.Subscription, durable: d, wants: func(r *outbox.Row) bool { return slices.Contains(d.Consumers, r.Consumer) }}
+		switch _, isEndpoint := endpoints.IDOf(d.Subscription); {
+		case isEndpoint || !actorOf(ctx).may("outbox:subscription:view"):
+		case d.Paused:
+			tap.reason = "is paused"
+		case d.Waiting == 0 && len(runs[d.Subscription]) == 0:
+			tap.reason = "has no running process"
+		}
+		if tap.reason != "" {
+			taps = append(taps, tap)
+		}
+	}
+	reasons := map[string]string{}
+	for i := range seen.endpoints {
+		switch e := &seen.endpoints[i]; {
+		case !e.Enabled:
+			reasons[e.Id] = "is disabled"
+		case !e.PausedUntil.IsZero(), durables[e.Subscription] != nil && durables[e.Subscription].Paused:
+			reasons[e.Id] = "is paused"
+		case !e.FailingSince.IsZero():
+			reasons[e.Id] = "is failing"
+		}
+	}
+	if len(reasons) == 0 || !actorOf(ctx).may(viewEndpoints) {
+		return taps, nil
+	}
+	all, err := t.s.Endpoints.Current(ctx)
+	for _, e := range all {
+		wants := func(r *outbox.Row) bool {
+			return slices.Contains(e.Consumers, r.Consumer) && e.Wants(&r.Event) && r.PublishedAt != nil && !r.PublishedAt.Before(e.CreatedAt)
+		}
+		if reasons[e.ID] == "" || e.Owner || len(taps) >= traceLogs || !slices.ContainsFunc(rows, func(r outbox.Row) bool { return wants(&r) }) {
+			continue
+		}
+		tap := stalledTap{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID}
+		if !e.Queued() {
+			if tap.durable = durables[tap.subscription]; tap.durable == nil {
+				continue
+			}
+		}
+		taps = append(taps, tap)
+	}
+	return taps, err
+}
+
+// routingSlack allows for the time from an event's publication to its copy in a queue, and for the two clocks.
+const routingSlack = time.Minute
+
+// backlogOf returns whether an event lies within a tap's backlog. Within it, the event may have been answered already.
+func (t *tracer) backlogOf(ctx context.Context, tap *stalledTap) (func(*outbox.Row) bool, error) {
+	if d := tap.durable; d != nil {
+		last := d.Delivered
+		if tap.endpointID != "" { // its deliveries are logged, and it returns what it has fetched
+			last = d.AckFloor
+		}
+		return func(r *outbox.Row) bool { return uint64(r.StreamSeq) > last }, nil
+	}
+	names := hookstream.Of(t.s.Mesh.Names)
+	stream, err := t.s.Mesh.Open(ctx, names.Queues())
+	var oldest *jetstream.RawStreamMsg
+	if err == nil {
+		oldest, err = read.First(ctx, stream, names.QueueSubject(tap.subscription), 1)
+	}
+	return func(r *outbox.Row) bool { return oldest != nil && oldest.Time.Before(r.PublishedAt.Add(routingSlack)) }, err
+}
