@@ -208,8 +208,15 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 			t.lack(fmt.Sprintf("events beyond the latest %d", traceEvents))
 		}
 	}
+	ids, err := t.batched(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
-		row, _, err := t.s.Schema.Get(ctx, t.s.DB, t.id)
+		ids = append(ids, t.id)
+	}
+	for _, id := range ids {
+		row, _, err := t.s.Schema.Get(ctx, t.s.DB, id)
 		if err == nil {
 			rows = append(rows, row)
 		} else if !errors.Is(err, outbox.ErrNotFound) {

@@ -3,16 +3,43 @@ package admin
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
 // traceLogs bounds the endpoints, and the rules, whose logs one trace reads.
 const traceLogs = 200
+
+var batchID = regexp.MustCompile(`^` + webhook.BatchIDPrefix + `[0-9a-f]{32}$`)
+
+// batched finds the events of the webhook batch that has the traced id.
+func (t *tracer) batched(ctx context.Context) (ids []string, err error) {
+	if !batchID.MatchString(t.id) || !t.may(ctx, viewEndpoints, "webhook deliveries") {
+		return nil, nil
+	}
+	for _, failures := range []bool{false, true} { // the log of failures reaches further back
+		found, next, err := endpoints.Attempts{Mesh: t.s.Mesh}.Search(ctx, endpoints.Query{EventID: t.id, Failed: failures}, traceEvents, 0)
+		if err != nil {
+			return nil, t.lacks(err, "webhook deliveries")
+		}
+		for i := range found {
+			ids = append(ids, found[i].EventIDs()...)
+		}
+		if len(ids) > 0 {
+			return slices.Compact(slices.Sorted(slices.Values(ids))), nil
+		}
+		if next > 0 {
+			t.lack("older webhook deliveries (`jetmesh webhooks deliveries ID --event` searches all of one endpoint)")
+		}
+	}
+	return nil, nil
+}
 
 // deliveries adds the latest requests to webhook endpoints with the events that were found.
 func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
@@ -42,6 +69,12 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 			it.Kind, it.Subscription = client.TraceItemsKindWebhookDelivery, endpoints.SubscriptionOf(e.ID)
 			it.Summary = fmt.Sprintf("attempt %d at webhook endpoint %s %s%s", a.Number, e.Name, it.Status, because(a.ErrorCode, a.Error))
 			it.Details = map[string]any{"endpointId": e.ID, "attempt": a.Number, "status": a.Status, "durationMs": millis(a.Duration)}
+			if batch := a.BatchID(); batch != "" {
+				it.Summary, it.Details["batchId"] = "in "+batch+": "+it.Summary, batch
+			}
+			if len(a.Halved) > 0 {
+				it.Summary += "; the batch was sent again in halves"
+			}
 		})
 	})
 	return t.lacks(err, "webhook deliveries")

@@ -132,7 +132,7 @@ func (s *service) createWebhookEndpoint(ctx context.Context, r in[client.CreateW
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
-	return out{Status: 201, ETag: etag(versionOf(&e, &st)), Body: endpointOf(&e, &st)}, nil
+	return out{Status: 201, ETag: etag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
 }
 
 // getWebhookEndpoint answers the operation.
@@ -169,7 +169,7 @@ func (s *service) updateWebhookEndpoint(ctx context.Context, r in[client.UpdateW
 		return out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return out{ETag: etag(versionOf(&e, &st)), Body: endpointOf(&e, &st)}, nil
+	return out{ETag: etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
 }
 
 // deleteWebhookEndpoint answers the operation. Its tap goes when no process runs it any more, see [endpointTaps].
@@ -238,13 +238,17 @@ func (s *service) rotateWebhookSecret(ctx context.Context, r in[client.RotateWeb
 		return out{}, err
 	}
 	overlap := time.Duration(r.Body.OverlapSeconds) * time.Second
-	overlap = cmp.Or(overlap, defaultOverlap)
+	if !r.Body.ExpireNow {
+		overlap = cmp.Or(overlap, defaultOverlap)
+	} else if overlap != 0 {
+		return out{}, endpointFields(&mesh.FieldError{Field: "overlapSeconds", Reason: "cannot be given with expireNow: leave out one of the two"})
+	}
 	e, err := s.Endpoints.Rotate(ctx, r.Id, r.Body.Secret, overlap, old.Revision, actorOf(ctx).Name)
 	if err != nil {
 		return out{}, endpointFields(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return out{ETag: etag(versionOf(&e, &st)), Body: endpointOf(&e, &st)}, nil
+	return out{ETag: etag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st)}, nil
 }
 
 // pingTime is below a request's.

@@ -24,8 +24,9 @@ func (c *Client) CreateWebhookEndpoint(ctx context.Context, e WebhookEndpointInp
 	return post[WebhookEndpoint](ctx, c, e, p, endpoints)
 }
 
-// UpdateWebhookEndpoint replaces an endpoint's settings. Values sent back in their masked form are kept, and so is the secret if it
-// is omitted.
+// UpdateWebhookEndpoint replaces an endpoint's settings. Values sent back in their masked form are kept, and so are Secret, Match,
+// Transform, BatchSize, Tls and Oauth if they are omitted. Other omitted fields, EventTypes and Headers among them, are reset: see the
+// answer's Warnings.
 func (c *Client) UpdateWebhookEndpoint(ctx context.Context, id string, e WebhookEndpointInput, p ...UpdateWebhookEndpointParams) (WebhookEndpoint, error) {
 	return call[WebhookEndpoint](ctx, c, http.MethodPut, e, p, []string{endpoints, id})
 }
@@ -45,7 +46,8 @@ func (c *Client) DisableWebhookEndpoint(ctx context.Context, id string, a Action
 	return post[WebhookEndpoint](ctx, c, a, p, endpoints, id, "disable")
 }
 
-// RotateWebhookSecret gives an endpoint a new secret. For a while requests are signed with the old one, too.
+// RotateWebhookSecret gives an endpoint a new secret. For a while requests are signed with the old one, too: for 24 hours
+// if OverlapSeconds is 0. ExpireNow ends the old one at once.
 func (c *Client) RotateWebhookSecret(ctx context.Context, id string, r WebhookRotation, p ...RotateWebhookSecretParams) (WebhookEndpoint, error) {
 	return post[WebhookEndpoint](ctx, c, r, p, endpoints, id, "rotate")
 }

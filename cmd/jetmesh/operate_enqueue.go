@@ -69,9 +69,9 @@ func (n *newRecord) read(stdin io.Reader) error {
 		errs = append(errs, errors.New("give --consumer and --type"))
 	}
 	for _, pair := range n.headerPairs {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok || name == "" {
-			errs = append(errs, fmt.Errorf("--header must be NAME=VALUE, not %q", clip(pair)))
+		name, value, err := cutHeader(pair)
+		if err != nil {
+			errs = append(errs, err)
 			continue
 		}
 		if n.headers == nil {
@@ -132,7 +132,7 @@ func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
 // newEnqueue is a command that writes a record.
 func newEnqueue(s *settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
 	var n newRecord
-	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: usage(noArgsBesideHeaders),
 		Long: "Write a new " + noun + ` to be handled.
 
 If one with the same --key exists, that one is shown and nothing is written.`}

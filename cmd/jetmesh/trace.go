@@ -16,7 +16,8 @@ func newTrace(s *settings) *cobra.Command {
 		Long: `Show the history of one id, in order of time: writes, publishes, attempts, failures and outcomes;
 the saga that wrote an event, webhook deliveries, notifications, and operators' actions.
 
-The id is that of an event, a command or a saga, an idempotency key, an aggregate's id or a trace's.`}
+The id is that of an event, a command or a saga, an idempotency key, an aggregate's id, a trace's,
+or the Webhook-Id of a batch.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := kind{}.ids(cmd, args)
 		if err != nil {

@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -88,11 +86,9 @@ func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) e
 				to.Headers = map[string]string{}
 			}
 			for _, text := range f.headers {
-				name, value, ok := strings.Cut(text, "=")
+				name, value, err := cutHeader(text)
 				removeHeader(to.Headers, name)
-				if to.Headers[name] = value; !ok || name == "" {
-					errs = append(errs, errors.New("--header must be NAME=VALUE")) // the value may be a secret
-				}
+				to.Headers[name], errs = value, append(errs, err)
 			}
 		},
 	} {
@@ -113,32 +109,16 @@ func removeHeader(headers map[string]string, name string) bool {
 	return len(headers) < before
 }
 
-// secretFlag is a secret from a file, or a new one.
-type secretFlag struct{ file string }
-
-func (f *secretFlag) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.file, "secret-file", "", "file that holds the secret to sign with (default: a new one is made, and printed this once)")
-	argument(cmd, "secret-file")
-}
-
-// read returns the secret, and whether it is new to everybody.
-func (f *secretFlag) read() (secret string, made bool, err error) {
-	if f.file != "" {
-		if secret, err = input.ReadSecret(f.file, input.SigningKey); err != nil {
-			return "", false, usageError{fmt.Errorf("--secret-file: %w", err)}
-		}
-		return secret, false, nil
-	}
-	key := make([]byte, 32)
-	_, _ = rand.Read(key) // never fails
-	return "whsec_" + base64.StdEncoding.EncodeToString(key), true, nil
-}
-
 // toldWebhook prints a created or changed endpoint, and a newly generated secret: the API never returns secrets.
 func (c *adminCall) toldWebhook(what, made string, change func(context.Context) (client.WebhookEndpoint, error)) error {
 	answer, err := operate.Ask(c.ctx, change)
 	if err != nil {
 		return err
+	}
+	for _, warning := range answer.Value.Warnings {
+		if !strings.HasPrefix(warning, "PUT ") { // update leaves out only what a flag has removed
+			c.note("warning: %s", operate.Printable(warning))
+		}
 	}
 	if !c.json {
 		text := fmt.Sprintf("endpoint %s %s\n", operate.Printable(answer.Value.Id), what)
@@ -168,7 +148,7 @@ func newWebhooksCreate(s *settings) *cobra.Command {
 	var consumers []string
 	var owner, tenant string
 	var ordered bool
-	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: usage(noArgsBesideHeaders),
 		Long: `Create an endpoint for events published from now on.
 
 Requests are signed: give the receiver the secret that is printed. It is shown this once.
@@ -194,7 +174,7 @@ the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the r
 				made = text
 			}
 		}
-		return c.each("new endpoint", []string{f.input.Name}, f.act.key, func(string) error {
+		return c.withSecret("new endpoint", []string{f.input.Name}, f.act.key, made, func(string) error {
 			return c.toldWebhook("is made", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.CreateWebhookEndpoint(ctx, e, client.CreateWebhookEndpointParams{IdempotencyKey: f.act.key})
 			})
@@ -262,41 +242,4 @@ func inputOf(e client.WebhookEndpoint) client.WebhookEndpointInput {
 		RequestTimeoutSeconds: e.RequestTimeoutSeconds, Concurrency: e.Concurrency, RatePerSecond: e.RatePerSecond, MaxRetries: e.MaxRetries,
 		DisableAfterSeconds: e.DisableAfterSeconds, Tls: e.Tls, Oauth: e.Oauth,
 	}
-}
-
-func newWebhooksRotate(s *settings) *cobra.Command {
-	act := actFlags{hasIfMatch: true}
-	var secret secretFlag
-	var overlap time.Duration
-	cmd := &cobra.Command{Use: "rotate ID", Short: "Give an endpoint a new secret; requests are signed with the old one, too, for a while", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		ids, err := ofWebhooks.ids(cmd, args)
-		if err != nil {
-			return err
-		}
-		if overlap < 0 || overlap%time.Second != 0 {
-			return usageError{errors.New("--overlap must be whole seconds, 1s to 720h")}
-		}
-		text, isNew, err := secret.read()
-		if err != nil {
-			return err
-		}
-		if err := act.prepare(1); err != nil {
-			return err
-		}
-		made := ""
-		if isNew {
-			made = text
-		}
-		return c.each(ofWebhooks.noun, ids, act.key, func(id string) error {
-			return c.toldWebhook("has a new secret", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
-				return c.RotateWebhookSecret(ctx, id, client.WebhookRotation{Secret: text, OverlapSeconds: int(overlap / time.Second), Reason: act.reason}, client.RotateWebhookSecretParams{IdempotencyKey: act.key, IfMatch: act.ifMatch})
-			})
-		})
-	})
-	cmd.Flags().DurationVar(&overlap, "overlap", 0, "how long the old secret signs, too, 1s to 720h (default 24h)")
-	argument(cmd, "overlap")
-	act.register(cmd)
-	secret.register(cmd)
-	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -53,6 +54,9 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 				if a.Location != "" {
 					text = "redirect to " + a.Location
 				}
+				if len(a.HalvedEventIds) > 0 {
+					text = strings.TrimSpace("(sent again in halves) " + text)
+				}
 				if q.EndpointId == "" {
 					return []any{a.StartedAt, a.EndpointId, status, a.EventType, operate.Clip(text, 80), a.EventId}
 				}
@@ -63,7 +67,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&q.Outcome, "outcome", "", "succeeded or failed")
 	flags.IntVar(&q.Status, "status", 0, "HTTP status of the answer")
-	flags.StringVar(&q.EventId, "event", "", "id of the event")
+	flags.StringVar(&q.EventId, "event", "", "id of the event, or the Webhook-Id of a batch")
 	flags.StringVar(&q.EventType, "type", "", "type of the event")
 	flags.Var(&since, "since", "from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	flags.Var(&until, "until", "before this time")

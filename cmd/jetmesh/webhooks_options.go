@@ -23,7 +23,7 @@ type hookOptions struct {
 
 func (o *hookOptions) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringArrayVar(&o.match, "match", nil, "only events with this header, NAME=VALUE; may be given several times")
+	flags.StringArrayVar(&o.match, "match", nil, "only events with this header, NAME=VALUE; may be given once for each name, and all must match")
 	flags.StringArrayVar(&o.scopes, "oauth-scope", nil, "scope to ask for; may be given several times")
 	flags.IntVar(&o.batch, "batch", 1, "events in one request, up to 100")
 	argument(cmd, "match", "oauth-scope", "batch")
@@ -86,6 +86,9 @@ func (o *hookOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointInput)
 	}
 	for _, text := range o.match {
 		if name, value, ok := strings.Cut(text, "="); ok {
+			if other, given := (*to.Match)[name]; given && other != value {
+				errs = append(errs, fmt.Errorf("--match gives %.60q two values, but an event must match all: create one endpoint for each value", name))
+			}
 			(*to.Match)[name] = value
 		} else if text != "" {
 			errs = append(errs, errors.New("--match must be NAME=VALUE"))

@@ -202,16 +202,20 @@ func (e *Endpoint) chooseSchemes() {
 	e.Settings.Secrets = secrets
 }
 
-// Warnings say why a valid endpoint may not work as its author expects.
-func (e *Endpoint) Warnings() (warnings []string) {
+// Warnings say why a valid endpoint may not work as its author expects. before is the endpoint before a change, or the zero value.
+func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
 	if text := divisionWarning(e.Transform); text != "" {
 		warnings = append(warnings, text)
 	}
-	if s := e.Settings.Secrets; len(s) > 1 && s[0].Scheme == "" && s[1].Scheme != "" {
-		warnings = append(warnings, fmt.Sprintf("the new secret does not begin with whsec_, so v1 signatures and the header Webhook-Id end at %s. "+
-			"If the receiver verifies Standard Webhooks, rotate to a whsec_ secret", s[1].NotAfter.Format(time.RFC3339)))
+	if e.DefaultScheme && before.newestIsStandard() && !e.newestIsStandard() {
+		warnings = append(warnings, "the new secret does not begin with whsec_, so v1 signatures and the header Webhook-Id end with the old secret. "+
+			"If the receiver verifies Standard Webhooks, rotate to a whsec_ secret")
 	}
 	return warnings
+}
+
+func (e *Endpoint) newestIsStandard() bool {
+	return len(e.Settings.Secrets) > 0 && schemeFor(e.Settings.Secrets[:1]) != ""
 }
 
 // schemeFor signs by Standard Webhooks too, if the secrets allow it.

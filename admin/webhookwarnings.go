@@ -1,0 +1,53 @@
+package admin
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// savedEndpoint is the answer to a change: the endpoint with its warnings.
+func savedEndpoint(e, before *endpoints.Endpoint, st *webhook.State, warnings ...string) client.WebhookEndpoint {
+	answer := endpointOf(e, st)
+	answer.Warnings = append(warnings, e.Warnings(before)...)
+	return answer
+}
+
+// droppedByPut warns of the settings that a PUT has reset because its body left them out. The command line, which always sends every
+// setting, recognises these warnings by their first word.
+func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (warnings []string) {
+	old := &before.Settings
+	if b.EventTypes == nil && len(before.Types) > 0 {
+		warnings = append(warnings, "PUT without eventTypes has removed the filter "+strings.Join(before.Types, ", ")+": the endpoint now gets every type")
+	}
+	if b.Headers == nil && len(old.Headers) > 0 {
+		warnings = append(warnings, "PUT without headers has removed "+strings.Join(slices.Sorted(maps.Keys(old.Headers)), ", ")+": send them again with their values")
+	}
+	var reset []string
+	for field, dropped := range map[string]bool{
+		"signingEnabled":        b.SigningEnabled == nil && old.Signing != nil && !*old.Signing,
+		"retryClientErrors":     b.RetryClientErrors == nil && old.RetryClientErrors != nil && !*old.RetryClientErrors,
+		"signatureScheme":       b.SignatureScheme == "" && old.Scheme != "" && !before.DefaultScheme,
+		"method":                b.Method == "" && old.Method != "",
+		"contentType":           b.ContentType == "" && old.ContentType != "",
+		"successStatusMin":      b.SuccessStatusMin == 0 && old.SuccessMin != 0,
+		"successStatusMax":      b.SuccessStatusMax == 0 && old.SuccessMax != 0,
+		"requestTimeoutSeconds": b.RequestTimeoutSeconds == 0 && old.RequestTimeout != 0,
+		"concurrency":           b.Concurrency == 0 && old.Concurrency != 0,
+		"ratePerSecond":         b.RatePerSecond == 0 && old.Rate != 0,
+		"maxRetries":            b.MaxRetries == 0 && before.MaxRetries != 0,
+		"disableAfterSeconds":   b.DisableAfterSeconds == 0 && old.DisableAfter != 0,
+	} {
+		if dropped {
+			reset = append(reset, field)
+		}
+	}
+	if slices.Sort(reset); len(reset) > 0 {
+		warnings = append(warnings, "PUT has reset to their defaults the fields that it left out: "+strings.Join(reset, ", "))
+	}
+	return warnings
+}

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/internal/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+var reachesLoopback = webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
+
+func operatedWithHooks(t *testing.T) *operatedMesh {
+	return operated(t, func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
+}
+
+func (o *operatedMesh) createHook(flags string) (id, secret string) {
+	o.t.Helper()
+	out := o.expect(exitOK, "is made", "", "webhooks create --name acme "+flags)
+	return strings.Fields(out)[1], secretIn(o.t, out)
+}
+
+func TestOldSecretSignsAsBeforeUntilTheOverlapEnds(t *testing.T) {
+	o := operatedWithHooks(t)
+	var verifier atomic.Pointer[standard.Webhook]
+	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); verifier.Load().Verify(body, r.Header) != nil {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer partner.Close()
+	id, secret := o.createHook("--url " + partner.URL)
+	library, err := standard.NewWebhook(secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	verifier.Store(library)
+
+	o.expect(exitOK, "has a new secret", "v1 signatures", "webhooks rotate "+id+" --overlap 24h --secret-file "+settingsFile(t, "a plain s3cr3t"))
+	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
+	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --rate 100")
+	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id)
+	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
+	if e, err := o.admin.Service.Endpoints.Get(t.Context(), id); err != nil || e.Settings.Scheme != "" {
+		t.Errorf("the second release would refuse the scheme %q with a plain secret: %v", e.Settings.Scheme, err)
+	}
+
+	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id+" --overlap 0s")
+	o.expect(exitFailure, "", "answered 401", "webhooks ping "+id)
+}
+
+func TestLostAnswerLosesNoSecret(t *testing.T) {
+	o := operatedWithHooks(t)
+	target, _ := url.Parse(o.url)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	lossy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		proxy.ServeHTTP(httptest.NewRecorder(), r)
+		w.WriteHeader(http.StatusBadGateway)
+	}))
+	defer lossy.Close()
+	r := newHookReceiver(t)
+	repeat := func(line string) (id string) {
+		code, out, errs := runCommand(t, strings.Fields(line+" --admin-url "+lossy.URL)...)
+		advice := regexp.MustCompile(`--secret-file FILE --idempotency-key [0-9a-f-]+`).FindString(errs)
+		if code != 7 || advice == "" || strings.Contains(errs, "whsec_") {
+			t.Fatalf("code %d, stdout %q, stderr %q", code, out, errs)
+		}
+		secret := secretIn(t, "\n"+out)
+		id = strings.Fields(o.expect(exitOK, "endpoint", "", line+" "+strings.Replace(advice, "FILE", settingsFile(t, secret), 1)))[1]
+		r.knows(secret)
+		o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
+		return id
+	}
+	repeat("webhooks rotate " + repeat("webhooks create --name acme --url "+r.URL))
+	if list := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items; len(list) != 1 || len(list[0].Secrets) != 2 {
+		t.Errorf("a repeat took effect again: %+v", list)
+	}
+	if out := o.expect(exitUsage, "", "url cannot be used", "webhooks create --name n --url ftp://example.com"); out != "" {
+		t.Errorf("a refusal printed %q", out)
+	}
+}
+
+func TestBatchIsFoundByItsID(t *testing.T) {
+	o := operatedWithHooks(t)
+	var refused, taken atomic.Value // ids of requests
+	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var items []any
+		if _ = json.NewDecoder(r.Body).Decode(&items); len(items) > 1 {
+			refused.Store(r.Header.Get("Webhook-Id"))
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+		} else {
+			taken.Store(r.Header.Get("Webhook-Id"))
+		}
+	}))
+	defer partner.Close()
+	o.createHook("--batch 2 --url " + partner.URL)
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: o.NC, Mesh: mesh.Config{Logger: o.Log}, Client: reachesLoopback})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.Run("runner of endpoints", runner.Run)
+	o.Relay(outbox.RelayConfig{})
+	for refused.Load() == nil { // until two events meet in a batch
+		for _, w := range o.Write(meshtest.Event("webhook"), meshtest.Event("webhook")) {
+			o.await("200", "webhooks deliveries --status 200 --event "+w.Row.ID)
+			o.await(`"batchId"`, "webhooks deliveries -o json --status 200 --event "+w.Row.ID)
+		}
+	}
+	for batch, events := range map[string]int{refused.Load().(string): 2, taken.Load().(string): 1} {
+		o.await(batch, "webhooks deliveries -o json --event "+batch)
+		traced := o.expect(exitOK, "in "+batch, "", "trace -o json "+batch)
+		if n := strings.Count(traced, "written: "); n != events {
+			t.Errorf("%d events in the trace of %s, want %d: %s", n, batch, events, traced)
+		}
+	}
+	o.expect(3, "", "", "trace batch_"+strings.Repeat("0", 32))
+}
+
+func TestSavingAnEndpointWarns(t *testing.T) {
+	o := operatedWithHooks(t)
+	id, _ := o.createHook("--url http://127.0.0.1 --type order.* --header X-Key=s3cr3t --header X-Old=1 --rate 5 --match region=eu")
+	for flags, want := range map[string]string{
+		"--transform data.price/100":                  "line 1, column 11: / drops the remainder",
+		"--transform data.price/100.0":                "",
+		"--transform data.net*1.19/100":               "",
+		"--transform double(data.a)/2":                "",
+		"--transform= --remove-header X-Old --rate 0": "",
+	} {
+		if code, _, errs := runCommand(t, strings.Fields("webhooks update "+id+" "+flags)...); code != exitOK || !strings.Contains(errs, want) || (want == "") != (errs == "") {
+			t.Errorf("%s: code %d, stderr %q", flags, code, errs)
+		}
+	}
+	put := func(more string) string {
+		body := `{"name":"acme","url":"http://127.0.0.1"` + more + `}`
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, o.url+"/api/v1/admin/outbox/webhook-endpoints/"+id, strings.NewReader(body))
+		req.Header = http.Header{"Authorization": {"Bearer " + os.Getenv("JETMESH_TOKEN")}, "Content-Type": {"application/json"}}
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		var answer struct{ Warnings []string }
+		if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || resp.StatusCode != http.StatusOK {
+			t.Fatalf("%s, %v", resp.Status, err)
+		}
+		return strings.Join(answer.Warnings, "\n")
+	}
+	const all = `,"eventTypes":["order.*"],"headers":{"X-Key":"s3cr3t"},"method":"PUT"`
+	if kept, emptied := put(all), put(`,"eventTypes":[],"headers":{},"method":"POST"`); kept+emptied != "" {
+		t.Errorf("warnings about given fields: %q, %q", kept, emptied)
+	}
+	put(all)
+	if got := put(""); !strings.Contains(got, "every type") || !strings.Contains(got, "X-Key") || !strings.Contains(got, "method") || strings.Contains(got, "s3cr3t") {
+		t.Errorf("warnings: %q", got)
+	}
+}
+
+func TestRefusedFiltersAndHeaders(t *testing.T) {
+	noVariables(t)
+	t.Setenv("JETMESH_ADMIN_URL", newHookReceiver(t).URL) // nothing is sent
+	t.Setenv("JETMESH_TOKEN", "unused")
+	const create = "webhooks create --name n --url https://example.com"
+	if code, _, errs := runCommand(t, strings.Fields(create+" --match region=eu --match region=us")...); code != exitUsage || !strings.Contains(errs, "one endpoint for each value") {
+		t.Errorf("two values: code %d, %q", code, errs)
+	}
+	for _, command := range []string{create, "events enqueue --consumer a --type b"} {
+		for _, header := range [][]string{{"Authorization: Basic s3cr3t=="}, {"Authorization: Bearer s3cr3t"}, {"=s3cr3t"}, {"X-Key:", "s3cr3t"}, {"X-Key", "s3cr3t"}} {
+			code, out, errs := runCommand(t, append(strings.Fields(command+" --header"), header...)...)
+			if code != exitUsage || !strings.Contains(errs, "NAME=VALUE") || strings.Contains(out+errs, "s3cr3t") {
+				t.Errorf("%s --header %q: code %d, %q", command, header, code, errs)
+			}
+		}
+	}
+}
