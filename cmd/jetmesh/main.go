@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -29,6 +30,7 @@ func main() {
 	// The first signal drains; a second one, after the default action is back, kills.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
+	limitMemory(ctx, memlimit.FromCgroup)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 
@@ -157,7 +158,7 @@ func (s *settings) relayEvents(ctx context.Context, pool *pgxpool.Pool, topology
 // ballast is untouched memory: it is not resident, but raises the garbage collector's target. A relay's heap is only a few
 // megabytes, so collections would otherwise take a fifth of its time. GOGC or GOMEMLIMIT, if set, take precedence.
 func ballast() [][]byte {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
+	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" || debug.SetMemoryLimit(-1) < 128<<20 { // it counts against the limit
 		return nil
 	}
 	// In pieces: Go clears a whole allocation, which makes it resident, if any of its pages was used before.
