@@ -84,6 +84,13 @@ function ChooseFilter({ filters }: { filters: readonly Filter[] }): JSX.Element 
 
 const recent = [['15m', 'Last 15 min'], ['1h', 'Last hour'], ['1d', 'Last day'], ['7d', 'Last week']] as const;
 
+/** Reads ISO 8601, a date, or a time as psql prints it. The last two are in UTC unless they have an offset. */
+function typedTime(text: string): number {
+  const m = /^(\d{4}-\d\d-\d\d)(?: (\d\d:\d\d[:.\d]*) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?)?$/.exec(text);
+  if (!m) return /^\d{4}-\d\d-\d\dT/.test(text) ? Date.parse(text) : NaN;
+  return Date.parse(`${m[1] ?? ''}T${m[2] ?? '00:00'}${m[3] ? `${m[3]}:${m[4] ?? '00'}` : 'Z'}`);
+}
+
 function FilterDialog({ filter }: { filter: Filter }): JSX.Element {
   const [text, setText] = useState(place.peek().query.getAll(filter.name).join(', '));
   const put = (value: string) => {
@@ -93,7 +100,7 @@ function FilterDialog({ filter }: { filter: Filter }): JSX.Element {
   };
   const time = filter.kind === 'time';
   const send = () => {
-    const at = time ? Date.parse(text.includes('T') ? text : text.replace(' ', 'T') + 'Z') : 0;
+    const at = time ? typedTime(text.trim()) : 0;
     if (time && !/^\d+[mhd]$/.test(text) && Number.isNaN(at)) return;
     put(time && !/^\d+[mhd]$/.test(text) ? new Date(at).toISOString() : text);
   };
