@@ -186,6 +186,7 @@ func New(cfg Config) (*Admin, error) {
 	a.metrics = newMetrics(spec.operations, notifier.Collector(), exhausted{a.Service.CommandView})
 	// A payload in base64, and what stands around it.
 	a.Service.Jobs = newJobs(cfg.Mesh, a.Service.Operator, a.Service.Commands, a.Service.Tokens, log)
+	a.Service.Jobs.again = newFailedAgain(a.Service.Jobs, a.Service.Failures, a.Service.CommandView)
 	maxPayload := cmp.Or(cfg.Mesh.Conn().MaxPayload(), 8<<20) // while NATS is unreachable, assume the largest recommended limit
 	a.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
 	a.health = &Health{DB: cfg.DB, Roles: []string{"admin"}, Schema: cfg.Schema, Conn: cfg.Mesh.Conn, Mesh: func() *mesh.Mesh { return cfg.Mesh }, Gatherer: cfg.Gatherer, More: a.missing, Logger: log}
@@ -220,7 +221,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	deaths := sagaDeaths{a.Service.Sagas, a.Service.Notifier, newBucket(a.cfg.Mesh), a.Service.Jobs.own, a.log}
 	taps := endpointTaps{a.service, a.log}
 	parts := []func(context.Context) error{
-		a.Service.Tokens.Run, a.Service.Failures.Run, a.Service.CommandView.Run, a.Service.Jobs.Run, a.Service.Notifier.Run, deaths.run, taps.run, taps.refillQueues, a.reconcile, a.service.lookout.run, a.service.rates.run, a.Service.Backup.Run, a.refusals.run,
+		a.Service.Tokens.Run, a.Service.Failures.Run, a.Service.CommandView.Run, a.Service.Jobs.Run, a.Service.Jobs.again.run, a.Service.Notifier.Run, deaths.run, taps.run, taps.refillQueues, a.reconcile, a.service.lookout.run, a.service.rates.run, a.Service.Backup.Run, a.refusals.run,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -97,6 +97,7 @@ func inBulk[F any](ctx context.Context, s *service, kind client.JobKind, list st
 		}
 	}
 	doc := job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
+	doc.Selection = describeFilter(b.Filter)
 	return s.bulk(ctx, doc, asked{b.DryRun, b.Preview}, targets)
 }
 
@@ -109,14 +110,14 @@ func (s *service) jobOf(doc job) client.Job {
 		state = statePaused
 	}
 	again := 0
-	if strings.HasPrefix(doc.Kind, "replay-") { // others run nothing
+	if doc.replays() { // others run nothing
 		again = s.Failures.FailedAgain(doc.ID)
 	}
 	return client.Job{
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
 		Total: doc.Total, Done: doc.Done + doc.Partly, Replayed: doc.Replayed, RefusedCount: doc.Refused,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
-		Result: doc.result(), Outbox: doc.OutboxName,
+		Result: doc.result(), Outbox: doc.OutboxName, Selection: doc.Selection,
 	}
 }
 
@@ -133,21 +134,6 @@ func (j *job) result() client.JobResult {
 		return client.JobResultRefused
 	}
 	return client.JobResultPartial
-}
-
-// jobsOf converts jobs for responses. Jobs that replay commands take their counts from the commands' view.
-func (s *service) jobsOf(docs []job) []client.Job {
-	var again map[string]int
-	list := make([]client.Job, len(docs))
-	for i, doc := range docs {
-		if list[i] = s.jobOf(doc); doc.Kind == string(client.ReplayCommands) {
-			if again == nil {
-				again = s.CommandView.FailedAgain()
-			}
-			list[i].FailedAgain = again[doc.ID]
-		}
-	}
-	return list
 }
 
 // listJobs answers the operation.
@@ -176,7 +162,7 @@ func (s *service) listJobs(ctx context.Context, r in[client.ListJobsParams, none
 			break
 		}
 	}
-	return out{Body: client.JobPage{Items: s.jobsOf(page), NextCursor: next}}, nil
+	return out{Body: client.JobPage{Items: s.jobsOf(ctx, page), NextCursor: next}}, nil
 }
 
 // placeOf grows with the job's place from the end of the list.
@@ -192,7 +178,7 @@ func (s *service) getJob(ctx context.Context, r in[none, none]) (out, error) {
 	if err != nil {
 		return out{}, err
 	}
-	body := s.jobsOf([]job{doc})[0]
+	body := s.jobsOf(ctx, []job{doc})[0]
 	for _, f := range list {
 		body.Refused = append(body.Refused, client.Refusal{Id: f.id, Code: f.code, Status: f.status, Detail: f.detail})
 	}
@@ -224,5 +210,5 @@ func (s *service) changeJob(ctx context.Context, id string, change func(context.
 	if err != nil {
 		return out{}, err
 	}
-	return out{Body: s.jobsOf([]job{doc})[0]}, nil
+	return out{Body: s.jobsOf(ctx, []job{doc})[0]}, nil
 }

@@ -36,6 +36,7 @@ type Jobs struct {
 	operator outbox.Operator
 	commands command.Commands
 	tokens   *Tokens
+	again    *failedAgain
 	holder   string        // this process
 	lease    time.Duration // without a sign of life of its holder; then a job is taken over
 	wake     chan struct{}
@@ -93,6 +94,7 @@ type job struct {
 	TokenID      string    `json:"tokenId,omitempty"` // that asked for it: the job ends when it is revoked
 	Tenant       string    `json:"tenant,omitempty"`  // of that token
 	Reason       string    `json:"reason,omitempty"`
+	Selection    string    `json:"selection,omitempty"` // its filter in words
 	ResetRetries bool      `json:"resetRetries,omitempty"`
 	ErrorCode    string    `json:"errorCode,omitempty"` // for targets that the job marks failed
 	ErrorMessage string    `json:"errorMessage,omitempty"`

@@ -1167,6 +1167,26 @@ paths:
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
         '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/jobs/{id}/failed-again:
+    get:
+      operationId: listFailedAgain
+      tags: [jobs]
+      summary: "The events or commands that failed after a job replayed them; they stay listed when they are handled later"
+      x-permission: outbox:job:view
+      x-own: true
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/FailedAgainPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/jobs/{id}/cancel:
     post:
       operationId: cancelJob
@@ -2425,6 +2445,24 @@ components:
         code: {type: string}
         status: {type: string}
         detail: {type: string}
+    FailedAgain:
+      type: object
+      description: 'Has eventId and subscription, or commandId. The other fields are the present state: absent if it has expired, or the token may not view it.'
+      properties:
+        eventId: {type: string}
+        subscription: {type: string}
+        commandId: {type: string}
+        type: {type: string}
+        aggregateId: {type: string}
+        status: {type: string, description: of the failure record or the command}
+        exhausted: {type: boolean}
+        errorMessage: {type: string}
+    FailedAgainPage:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/FailedAgain'}}
+        nextCursor: {type: string}
     Job:
       type: object
       required: [id, kind, state, total, done, replayed, refusedCount, createdAt, updatedAt]
@@ -2442,6 +2480,7 @@ components:
         done: {type: integer}
         replayed: {type: integer, description: 'to how many it was done, whatever the job does'}
         failedAgain: {type: integer, description: 'of those replayed: how many have failed since, and nobody has decided about them yet'}
+        failedAgainTotal: {type: integer, description: 'of those replayed: how many have failed since, whatever became of them later; it never shrinks'}
         pending: {type: integer, description: 'of those replayed: how many have no outcome yet'}
         selection: {type: string, description: 'the job''s filter in words; absent for a list of ids'}
         refusedCount: {type: integer}

@@ -148,6 +148,7 @@ func (s *service) operations() map[string]handler {
 		"listCommands":               on(s.listCommands),
 		"listDeadLetters":            on(s.listDeadLetters),
 		"listEvents":                 on(s.listEvents),
+		"listFailedAgain":            on(s.listFailedAgain),
 		"listFailureGroups":          on(s.listFailureGroups),
 		"listJobs":                   on(s.listJobs),
 		"listNotificationRules":      on(s.listNotificationRules),

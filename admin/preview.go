@@ -15,10 +15,11 @@ import (
 // A preview is the result of a dry run, stored under preview.<id> with its targets under preview.<id>.chunk.<n>. A job started from
 // the preview takes exactly these targets.
 type preview struct {
-	Kind    string `json:"kind"`
-	TokenID string `json:"tokenId,omitempty"`
-	Outbox  string `json:"outbox,omitempty"` // see outboxID
-	Chunks  int    `json:"chunks"`
+	Kind      string `json:"kind"`
+	TokenID   string `json:"tokenId,omitempty"`
+	Outbox    string `json:"outbox,omitempty"` // see outboxID
+	Selection string `json:"selection,omitempty"`
+	Chunks    int    `json:"chunks"`
 }
 
 const (
@@ -37,7 +38,7 @@ func previewKey(id string) string { return "preview." + id }
 func (s *service) preview(ctx context.Context, doc job, selected selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Jobs.bucket.Mesh.Now().UTC()
 	var first []target
-	total, err := s.Jobs.keepPreview(ctx, id, preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox}, func(take func(target) error) error {
+	total, err := s.Jobs.keepPreview(ctx, id, preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(target) error) error {
 		return selected(func(t target) error {
 			if len(first) < previewed {
 				first = append(first, t)
@@ -102,8 +103,9 @@ func (j *Jobs) keepPreview(ctx context.Context, id string, p preview, selected s
 	return total, err
 }
 
-// previewed yields the set of a preview that the same token was shown, for a job of the same kind and outbox.
-func (j *Jobs) previewed(ctx context.Context, id string, doc job, own outboxID) (selection, error) {
+// previewed yields the set of a preview that the same token was shown, for a job of the same kind and outbox. It gives doc the
+// preview's selection.
+func (j *Jobs) previewed(ctx context.Context, id string, doc *job, own outboxID) (selection, error) {
 	var p preview
 	found := uuid.Validate(id) == nil
 	if found {
@@ -118,6 +120,7 @@ func (j *Jobs) previewed(ctx context.Context, id string, doc job, own outboxID) 
 	if !own.accepts(p.Outbox) {
 		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another outbox: send it to the admin server that made it, or ask again with dryRun"}
 	}
+	doc.Selection = p.Selection
 	return func(take func(target) error) error {
 		for n := range p.Chunks {
 			var chunk jobChunkDoc
@@ -170,7 +173,7 @@ func (s *service) bulk(ctx context.Context, doc job, ask asked, selected selecti
 	}
 	if ask.preview != "" {
 		var err error
-		if selected, err = s.Jobs.previewed(ctx, ask.preview, doc, own); err != nil {
+		if selected, err = s.Jobs.previewed(ctx, ask.preview, &doc, own); err != nil {
 			return out{}, err
 		}
 	}

@@ -77,7 +77,7 @@ func (s *service) replayToWebhookEndpoint(ctx context.Context, r in[none, client
 	if !b.From.Before(to) {
 		return out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}
-	doc := job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond}
+	doc := job{Kind: string(client.ReplayWebhooks), Reason: b.Reason, ResetRetries: true, PerSecond: b.PerSecond, Selection: "endpoint " + e.Name}
 	selected := func(take func(target) error) error {
 		for _, consumer := range e.Consumers {
 			err := eachWritten(ctx, s.Operator, consumer, b.From, to, selectionOf(&e), func(id string) error { return take(target{ID: id, Subscription: name}) })

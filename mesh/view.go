@@ -18,6 +18,10 @@ import (
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
 // bucket; every method may be called at any time and says how fresh its answer is.
 type View struct {
+	// OnFailedAgain, unless it is nil, is called for each record of an event that has failed since a job's decision, with the
+	// record's DecisionID and <subscription>.<event id>. It must return soon, and must not use the view. Set it before Run.
+	OnFailedAgain func(job, key string)
+
 	m *Mesh
 
 	mu    sync.Mutex
@@ -116,8 +120,12 @@ func (v *View) follow(ctx context.Context) {
 func (v *View) take(msg *read.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if old, rec := cmp.Or(v.next, v.seen).take(msg); v.next == nil {
+	old, rec := cmp.Or(v.next, v.seen).take(msg)
+	if v.next == nil {
 		v.countFailure(old, rec)
+	}
+	if rec != nil && v.OnFailedAgain != nil && rec.failedSinceDecision() {
+		v.OnFailedAgain(rec.DecisionID, rec.key())
 	}
 }
 

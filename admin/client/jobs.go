@@ -28,6 +28,11 @@ func (c *Client) GetJob(ctx context.Context, id string) (Job, error) {
 	return get[Job](ctx, c, nil, jobs, id)
 }
 
+// ListFailedAgain returns a page of the events or commands that failed after a job replayed them.
+func (c *Client) ListFailedAgain(ctx context.Context, id string, p ...ListFailedAgainParams) (FailedAgainPage, error) {
+	return get[FailedAgainPage](ctx, c, p, jobs, id, "failed-again")
+}
+
 // CancelJob ends a job after its current step. Finished work is not undone.
 func (c *Client) CancelJob(ctx context.Context, id string, a Action, p ...CancelJobParams) (Job, error) {
 	return post[Job](ctx, c, a, p, jobs, id, "cancel")

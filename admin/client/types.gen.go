@@ -1363,6 +1363,26 @@ type FailAction struct {
 	Reason       string `json:"reason,omitempty,omitzero"`
 }
 
+// FailedAgain Has eventId and subscription, or commandId. The other fields are the present state: absent if it has expired, or the token may not view it.
+type FailedAgain struct {
+	AggregateId  string `json:"aggregateId,omitempty,omitzero"`
+	CommandId    string `json:"commandId,omitempty,omitzero"`
+	ErrorMessage string `json:"errorMessage,omitempty,omitzero"`
+	EventId      string `json:"eventId,omitempty,omitzero"`
+	Exhausted    bool   `json:"exhausted,omitempty,omitzero"`
+
+	// Status of the failure record or the command
+	Status       string `json:"status,omitempty,omitzero"`
+	Subscription string `json:"subscription,omitempty,omitzero"`
+	Type         string `json:"type,omitempty,omitzero"`
+}
+
+// FailedAgainPage defines model for FailedAgainPage.
+type FailedAgainPage struct {
+	Items      []FailedAgain `json:"items"`
+	NextCursor string        `json:"nextCursor,omitempty,omitzero"`
+}
+
 // FailureGroup defines model for FailureGroup.
 type FailureGroup struct {
 	AggregateType string `json:"aggregateType"`
@@ -1491,10 +1511,13 @@ type Job struct {
 	Done      int       `json:"done"`
 
 	// FailedAgain of those replayed: how many have failed since, and nobody has decided about them yet
-	FailedAgain int       `json:"failedAgain,omitempty,omitzero"`
-	FinishedAt  time.Time `json:"finishedAt,omitempty,omitzero"`
-	Id          string    `json:"id"`
-	Kind        JobKind   `json:"kind"`
+	FailedAgain int `json:"failedAgain,omitempty,omitzero"`
+
+	// FailedAgainTotal of those replayed: how many have failed since, whatever became of them later; it never shrinks
+	FailedAgainTotal int       `json:"failedAgainTotal,omitempty,omitzero"`
+	FinishedAt       time.Time `json:"finishedAt,omitempty,omitzero"`
+	Id               string    `json:"id"`
+	Kind             JobKind   `json:"kind"`
 
 	// Outbox database and schema whose admin servers run the job; absent if any admin server may
 	Outbox string `json:"outbox,omitempty,omitzero"`
@@ -2794,6 +2817,14 @@ type ListJobsParams struct {
 type CancelJobParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// ListFailedAgainParams defines parameters for ListFailedAgain.
+type ListFailedAgainParams struct {
+	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor Cursor `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
 }
 
 // PauseJobParams defines parameters for PauseJob.

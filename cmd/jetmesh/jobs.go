@@ -40,7 +40,7 @@ func newJobs(s *settings) *cobra.Command {
 		return c.follow(ids[0])
 	})
 	cmd := s.group("jobs", "List, await, pause and cancel the admin server's bulk jobs",
-		newJobsList(s), newShow(s, ofJobs, "Show jobs and their refused records", get, showJob), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
+		newJobsList(s), newShow(s, ofJobs, "Show jobs and their refused records", get, showJob), newJobsFailed(s), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
 	for _, c := range cmd.Commands() {
 		if c.Name() != "ls" {
 			c.ValidArgsFunction = completeJobs(s)
@@ -58,14 +58,14 @@ func newJobsList(s *settings) *cobra.Command {
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				return c.ListJobs(ctx, client.ListJobsParams{Limit: p.limit, Cursor: p.cursor})
 			},
-			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED", "OUTBOX"},
+			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED", "OUTBOX", "FILTER", "REASON"},
 			piped:  []string{"ID", "KIND", "STATE", "DONE", "TOTAL", "REPLAYED", "REFUSED", "BY", "CREATED", "FINISHED"},
 			row: func(j client.Job) []any {
 				state := string(j.State) // scripts compare it with succeeded
 				if operate.Width(c.out) > 0 {
 					state = operate.State(j)
 				}
-				return []any{j.Id, state, j.CreatedAt, j.Kind, j.Replayed, j.RefusedCount, j.Total, j.Done, j.By, j.FinishedAt, j.Outbox}
+				return []any{j.Id, state, j.CreatedAt, j.Kind, j.Replayed, j.RefusedCount, j.Total, j.Done, j.By, j.FinishedAt, j.Outbox, j.Selection, j.Reason}
 			},
 		}.run(c, p)
 	})
@@ -83,9 +83,13 @@ func showJob(t *operate.Table, a operate.Answer[client.Job]) {
 		t.Field("result", result)
 	}
 	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), operate.Done(j.Kind), operate.Number(j.RefusedCount)))
-	if j.FailedAgain > 0 {
-		t.Field("failed again", operate.Number(j.FailedAgain)+", not yet replayed or skipped")
+	if n := operate.FailedAgain(j); n > 0 {
+		t.Field("failed again", fmt.Sprintf("%s, of which %s still failing and not replayed since", operate.Number(n), operate.Number(j.FailedAgain)))
 	}
+	if j.Pending > 0 {
+		t.Field("pending", operate.Number(j.Pending))
+	}
+	t.Field("filter", j.Selection)
 	if j.PerSecond > 0 {
 		t.Field("per second", j.PerSecond)
 	}

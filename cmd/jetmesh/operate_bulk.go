@@ -203,13 +203,17 @@ func (c *adminCall) follow(id string) error {
 		}
 		return err
 	}
+	job = c.awaitOutcomes(job)
 	if c.json {
 		if err := operate.PrintJSON(c.out, job.Body); err != nil {
 			return err
 		}
 		return operate.Verdict(job.Value)
 	}
-	fmt.Fprintf(c.out, "job %s is over (%s): %s %s, %s refused\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Number(job.Value.Replayed), operate.Done(job.Value.Kind), operate.Number(job.Value.RefusedCount))
+	fmt.Fprintf(c.out, "job %s is over (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Counts(job.Value))
+	if job.Value.FailedAgainTotal > 0 {
+		c.note("jetmesh jobs failed %s lists those that failed again.", id)
+	}
 	if err := c.printRefused(job.Value.Refused); err != nil {
 		return err
 	}

@@ -186,6 +186,12 @@ func (b *bench) requestKinds(ctx context.Context, api *adminClient, r *Admin) ([
 	list("aggregateId", func() url.Values { return fixed("aggregateId", any().AggregateID)() })
 	list("traceId", func() url.Values { return fixed("traceId", any().TraceID)() })
 	list("idempotencyKey", func() url.Values { return fixed("idempotencyKey", any().IdempotencyKey)() })
+	search := func(name, path string) { // beside the figures: a search reads every failure
+		kinds = append(kinds, request{"search " + name, func(int) string { return path }, new(float64)})
+	}
+	search("events, no match", "/events?errorText=no+such+error")
+	search("events, no match, latest failures", "/events?errorText=no+such+error&sort=failed")
+	search("failure groups, all match", "/failure-groups?errorText=LEDGER")
 	commands := func(name string, query func() url.Values) {
 		kinds = append(kinds, request{"commands " + name, func(int) string { return "/compensation-commands?" + query().Encode() }, &r.CommandList})
 	}

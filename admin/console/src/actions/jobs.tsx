@@ -6,6 +6,7 @@ import { useLive } from '../api/live';
 import { say } from '../frame/toast';
 import { newKey } from '../key';
 import { Icon } from '../parts/icon';
+import { At } from '../parts/when';
 import { link } from '../router';
 import { may } from '../session';
 import { now, second, span } from '../time';
@@ -43,6 +44,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
   const [, did] = deeds[job.kind];
   const running = job.state === 'running';
   const replayed = job.finishedAt ? job.replayed : job.done - job.refusedCount; // the server counts them at the end
+  const again = job.failedAgainTotal ?? job.failedAgain ?? 0;
   const elapsed = now.value - Date.parse(job.createdAt);
   const left = running && job.done > 0 && elapsed > second ? (elapsed / job.done) * (job.total - job.done) : 0;
   const control = async (to: 'pause' | 'resume' | 'cancel') => {
@@ -67,13 +69,16 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
           </>
         )}
       </div>
-      <progress class={job.finishedAt ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
+      <p class="dim job-facts">
+        <At at={job.createdAt} />{job.by && ` by ${job.by}`}{job.selection && `: ${job.selection}`}{job.reason && <> <q>{job.reason}</q></>}
+      </p>
+      <progress class={job.finishedAt && again === 0 ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
       <p class="faint">
         {number(replayed)} {did}
-        {job.failedAgain !== undefined && job.failedAgain > 0 && replayed > 0 && <>, of which <b class="is-failed">{number(job.failedAgain)} failed again</b></>}
+        {again > 0 && <>, of which <a class="link" href={link('jobs', job.id)}><b class="is-failed">{number(again)} failed again</b></a></>}
+        {job.pending ? `; ${number(job.pending)} pending` : null}
         {job.refusedCount > 0 && <>; <a class="link" href={link('jobs', job.id)}>{number(job.refusedCount)} refused</a></>}.
         {namesOutbox && job.outbox && ` Outbox ${job.outbox}.`}
-        {job.reason && <> <q>{job.reason}</q></>}
       </p>
     </div>
   );

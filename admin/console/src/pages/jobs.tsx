@@ -13,6 +13,7 @@ import { may } from '../session';
 import { second } from '../time';
 import { count } from '../words';
 import { AuditLog, useAuditLog } from './audit';
+import { FailedAgain } from './failed-again';
 
 /** What is at work, and who did what. */
 export function Jobs({ id }: { id: string | undefined }): JSX.Element {
@@ -72,6 +73,7 @@ function OneJob({ id }: { id: string }): JSX.Element {
             {job.finishedAt && <><dt>Ended</dt><dd><At at={job.finishedAt} /></dd></>}
             {job.perSecond ? <><dt>Pace</dt><dd>{job.perSecond} a second</dd></> : null}
           </dl>
+          {job.failedAgainTotal ? <FailedAgain job={job.id} total={job.failedAgainTotal} /> : null}
           {job.refused && job.refused.length > 0 && (
             <section class="sec" aria-labelledby="refused">
               <div class="sec-head"><h2 id="refused">Refused</h2>{job.refusedCount > job.refused.length && <span class="faint">the first {job.refused.length}</span>}</div>

@@ -15,15 +15,39 @@ func Done(kind client.JobKind) string {
 	return "replayed"
 }
 
-// State is a job's state for people. The state succeeded only means that a job ran to its end, so refusals take its place.
+// State is a job's state for people. The state succeeded only means that a job ran to its end, so refusals, new failures
+// and missing outcomes take its place.
 func State(job client.Job) string {
 	switch {
-	case job.State != client.JobStateSucceeded || job.RefusedCount == 0:
+	case job.State != client.JobStateSucceeded:
 		return string(job.State)
-	case job.Replayed == 0:
+	case job.RefusedCount > 0 && job.Replayed == 0:
 		return "all refused"
+	case job.RefusedCount > 0:
+		return "partly refused"
+	case FailedAgain(job) > 0 && FailedAgain(job) >= job.Replayed:
+		return "all failed again"
+	case FailedAgain(job) > 0:
+		return "some failed again"
+	case job.Pending > 0:
+		return "outcomes pending"
 	}
-	return "partly refused"
+	return string(job.State)
+}
+
+// FailedAgain is how many failed after a job replayed them. An admin server of an earlier release counts only those that still fail.
+func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.FailedAgain) }
+
+// Counts is "300 replayed, 0 refused, 20 failed again".
+func Counts(job client.Job) string {
+	text := Number(job.Replayed) + " " + Done(job.Kind) + ", " + Number(job.RefusedCount) + " refused"
+	if n := FailedAgain(job); n > 0 {
+		text += ", " + Number(n) + " failed again"
+	}
+	if job.Pending > 0 {
+		text += ", " + Number(job.Pending) + " pending"
+	}
+	return text
 }
 
 // Verdict is the error of a job that has ended, nil if everything was done.

@@ -1,0 +1,150 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/saga/command"
+)
+
+// replayStates reads each view at most once for a request.
+type replayStates struct {
+	events, commands func() (map[string]*mesh.Replays, mesh.Freshness)
+}
+
+func (s *service) replayStates() replayStates {
+	return replayStates{sync.OnceValues(s.Failures.Replays), sync.OnceValues(s.CommandView.Replays)}
+}
+
+// outcomeOf returns the targets that have failed since a job replayed them, and how many have no outcome yet.
+func (s *service) outcomeOf(ctx context.Context, doc job, states replayStates) (failed []string, pending int) {
+	if !doc.replays() {
+		return nil, 0
+	}
+	read := states.events
+	if doc.Kind == string(client.ReplayCommands) {
+		read = states.commands
+	}
+	jobs, fresh := read()
+	now := cmp.Or(jobs[doc.ID], &mesh.Replays{})
+	pending = now.Pending
+	if viewedAt := s.Mesh.Now().Add(-time.Since(fresh.AsOf)); !doc.finished() || viewedAt.Before(doc.FinishedAt) {
+		pending += max(doc.Replayed-now.Seen, 0) // the view may lack their records
+	}
+	failed, err := s.Jobs.again.of(ctx, doc, now.Failed)
+	if err != nil {
+		s.Jobs.log.Debug().Err(err).Str("job", doc.ID).Msg("cannot store which targets failed again")
+	}
+	return failed, pending
+}
+
+// jobsOf converts jobs for responses.
+func (s *service) jobsOf(ctx context.Context, docs []job) []client.Job {
+	list, states := make([]client.Job, len(docs)), s.replayStates()
+	commandsFailing := sync.OnceValue(s.CommandView.FailedAgain)
+	_ = each(len(docs), func(i int) error {
+		failed, pending := s.outcomeOf(ctx, docs[i], states)
+		if list[i] = s.jobOf(docs[i]); docs[i].Kind == string(client.ReplayCommands) {
+			list[i].FailedAgain = commandsFailing()[docs[i].ID]
+		}
+		list[i].FailedAgainTotal, list[i].Pending = len(failed), pending
+		if !docs[i].finished() { // its stored progress lags behind the outcomes
+			list[i].Done = min(max(list[i].Done, len(failed)+pending+docs[i].Refused), docs[i].Total)
+		}
+		return nil
+	})
+	return list
+}
+
+// listFailedAgain answers the operation.
+func (s *service) listFailedAgain(ctx context.Context, r in[client.ListFailedAgainParams, none]) (out, error) {
+	doc, _, err := s.Jobs.load(ctx, r.Id)
+	if err != nil {
+		return out{}, err
+	}
+	keys, _ := s.outcomeOf(ctx, doc, s.replayStates())
+	from, err := strconv.Atoi(cmp.Or(r.Params.Cursor, "0"))
+	if err != nil || from < 0 || from > len(keys) {
+		return out{}, errCursor
+	}
+	to := min(from+cmp.Or(r.Params.Limit, 50), len(keys))
+	page := client.FailedAgainPage{Items: make([]client.FailedAgain, to-from)}
+	if to < len(keys) {
+		page.NextCursor = strconv.Itoa(to)
+	}
+	err = each(to-from, func(i int) (err error) {
+		page.Items[i], err = s.failedAgainItem(ctx, keys[from+i])
+		return err
+	})
+	return out{Body: page}, err
+}
+
+// failedAgainItem adds a target's present state, if that is still kept and the token may view it.
+func (s *service) failedAgainItem(ctx context.Context, key string) (client.FailedAgain, error) {
+	actor := actorOf(ctx)
+	subscription, id, isEvent := strings.Cut(key, ".")
+	if !isEvent {
+		item := client.FailedAgain{CommandId: key}
+		if !actor.may(viewCommands) {
+			return item, nil
+		}
+		c, _, err := s.Commands.Get(ctx, key)
+		if errors.Is(err, command.ErrNotFound) {
+			return item, nil
+		}
+		item.Type, item.AggregateId, item.Status, item.Exhausted = c.Type, c.AggregateID, c.Status, c.Exhausted
+		item.ErrorMessage, _ = apart(c.ErrorMessage)
+		return item, err
+	}
+	item := client.FailedAgain{EventId: id, Subscription: subscription}
+	records, _ := s.Failures.Of(id)
+	for i := range records {
+		if r := &records[i]; r.Subscription == subscription && actor.hidden(viewEvents, r.Consumer) == "" {
+			item.Type, item.AggregateId, item.Status, item.Exhausted = r.EventType, r.AggregateID, r.Status, r.Exhausted
+			item.ErrorMessage, _ = apart(r.ErrorMessage)
+		}
+	}
+	return item, nil
+}
+
+// filterWords names the fields of bulk filters, in the order in which they are told.
+var filterWords = [][2]string{
+	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
+	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
+	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
+	{"fingerprint", "group"},
+}
+
+// describeFilter is a bulk filter in words: "type payout.send, variant 503, exhausted".
+func describeFilter(filter any) string {
+	var fields map[string]any
+	if data, err := json.Marshal(filter); err != nil || json.Unmarshal(data, &fields) != nil {
+		return ""
+	}
+	var parts []string
+	for _, field := range filterWords {
+		switch value := fields[field[0]].(type) {
+		case string:
+			parts = append(parts, field[1]+" "+value)
+		case []any:
+			texts := make([]string, len(value))
+			for i, v := range value {
+				texts[i] = fmt.Sprint(v)
+			}
+			parts = append(parts, field[1]+" "+strings.Join(texts, " or "))
+		}
+	}
+	if exhausted, given := fields["exhausted"].(bool); given {
+		parts = append(parts, map[bool]string{true: "exhausted", false: "retrying"}[exhausted])
+	}
+	return clip(strings.Join(parts, ", "), 512)
+}

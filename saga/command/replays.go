@@ -1,0 +1,28 @@
+package command
+
+import "jetmesh/mesh"
+
+// Replays tallies the commands by their [Command].DecisionID.
+func (v *View) Replays() (map[string]*mesh.Replays, mesh.Freshness) {
+	v.rlock()
+	defer v.mu.RUnlock()
+	jobs := map[string]*mesh.Replays{}
+	for _, c := range v.order {
+		if c.DecisionID == "" {
+			continue
+		}
+		job := jobs[c.DecisionID]
+		if job == nil {
+			job = &mesh.Replays{}
+			jobs[c.DecisionID] = job
+		}
+		job.Seen++
+		switch {
+		case c.Status == StatusFailed && !c.Marked:
+			job.Failed = append(job.Failed, c.ID)
+		case c.Status == StatusPending, c.Status == StatusRunning:
+			job.Pending++
+		}
+	}
+	return jobs, v.freshness()
+}
