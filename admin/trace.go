@@ -93,6 +93,10 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 	if err := t.events(ctx, rows); err != nil {
 		return out{}, err
 	}
+	scheduled, err := t.scheduled(ctx)
+	if err != nil {
+		return out{}, err
+	}
 	commands, sagas := 0, 0
 	if t.may(ctx, viewCommands, "commands") {
 		if commands, err = t.commands(ctx); err != nil {
@@ -104,7 +108,7 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 			return out{}, err
 		}
 	}
-	if len(rows) == 0 && commands == 0 && sagas == 0 {
+	if len(rows) == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
 		if len(t.incomplete) > 0 {
 			return out{}, fmt.Errorf("%w: nothing was found, and %s could not be asked", errUnavailable, strings.Join(t.incomplete, ", "))
 		}
@@ -147,6 +151,9 @@ func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
 		if err := t.deliveries(ctx, rows); err != nil {
 			return err
 		}
+	}
+	if err := t.states(ctx, rows); err != nil {
+		return err
 	}
 	if t.may(ctx, viewRules, "notifications") {
 		return t.notifications(ctx)

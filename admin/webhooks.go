@@ -102,6 +102,7 @@ func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebh
 		items[i] = endpointOf(e, new(states[e.ID]))
 		items[i].Waiting = waiting[items[i].Subscription]
 	}
+	s.countEndpoints(ctx, items)
 	return out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
 }
 

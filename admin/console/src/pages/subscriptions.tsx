@@ -102,7 +102,7 @@ function columns(hrefOf: (r: Row) => string): Column<Row>[] {
     { head: 'Name', class: 'main-cell c1', cell: (r) => <><OpenLink href={hrefOf(r)}>{r.name}</OpenLink>{r.endpoint && <Icon name="webhooks" />}<BlockedNames row={r} /></> },
     { head: 'Handles', class: 'dim', cell: (r) => types(r) },
     { head: 'Processes', class: 'num dim', width: 'w-n', cell: (r) => number(r.sub.processes ?? 0) },
-    { head: 'Waiting', class: 'num c2', width: 'w-n', cell: (r) => (r.counts.waiting > 0 ? <OpenLink href={hrefOf(r)}>{number(r.counts.waiting)}</OpenLink> : <span class="faint">0</span>) },
+    { head: 'Waiting', class: 'num c2', width: 'w-n', cell: (r) => (r.counts.waiting > 0 ? <OpenLink href={hrefOf(r)}>{number(r.counts.waiting)}<span class="unit"> waiting</span></OpenLink> : <span class="zero faint">0</span>) },
     { head: 'Failing', class: 'c5', width: 'w-failing', cell: (r) => <Failing counts={r.counts} subscription={r.sub.name} /> },
   ];
 }

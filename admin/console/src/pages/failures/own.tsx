@@ -45,7 +45,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   // A trial says something about its own variant only.
   const largest = isMixed(g) && g.variants?.[0] ? variantOf(g, g.variants[0]) : g;
   const replayRest = largest === g ? replayAll : () => replayEvents(largest, waits, again);
-  const one = () => tryOne({ ...filterOf(largest), paused: sub?.paused ?? false, replayAll: largest.total > 1 ? replayRest : undefined, pause: stop, othersWork: others, after: again });
+  const one = () => tryOne({ ...filterOf(largest), paused: sub?.paused ?? false, replayAll: largest.total > 1 ? replayRest : undefined, pause: g.retryable > 0 ? stop : undefined, othersWork: others, after: again });
   const gone = away().map((s) => s.name);
   const not = gone.length > 0 && `${list(gone)} ${gone.length > 1 ? 'do' : 'does'} not answer.`;
   const can = (permission: string) => !not && may(permission);
@@ -53,7 +53,8 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
     ...(can('outbox:event:replay') ? { r: replayAll } : {}), ...(can('outbox:event:skip') && g.status === 'failed' ? { s: skipAll } : {}),
   });
 
-  const best = sub?.paused ? 'resume' : trial?.succeeded ? 'all' : trial && fails && stop && !others && g.retryable > 0 ? 'pause' : g.status === 'failed' ? 'one' : '';
+  // A pause saves retries, so it is no help if only the event that was tried has any.
+  const best = sub?.paused ? 'resume' : trial?.succeeded ? 'all' : trial && fails && stop && !others && g.retryable > 1 ? 'pause' : g.status === 'failed' ? 'one' : '';
   const [shape, advice] = adviceOn(g, sub, trial, fails, others);
   return (
     <>

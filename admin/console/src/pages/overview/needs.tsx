@@ -24,7 +24,7 @@ export function needsOf(causes: readonly Cause[], endpoints: ReadonlyMap<string,
   return [...Map.groupBy(causes, keyOf).values()].map((all) => {
     const [c] = all as [Cause];
     const endpoint = c.endpointId || endpointOf(c.subscription) ? endpoints.get(c.subscription ?? '') : undefined;
-    const who = endpoint?.name ?? (c.code === 'events-failing' ? (c.subscription ?? c.consumer) : (c.consumer ?? c.subscription)) ?? '';
+    const who = endpoint?.name ?? (endpointOf(c.subscription) && 'a webhook endpoint') ?? (c.code === 'events-failing' ? (c.subscription ?? c.consumer) : (c.consumer ?? c.subscription)) ?? '';
     if (!c.ofType) return { ...c, who };
     return { ...c, who, count: c.ofType.count, exhausted: c.ofType.exhausted, since: all.flatMap((one) => one.since ?? []).sort()[0] };
   });

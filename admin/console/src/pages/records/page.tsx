@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 
 import { ActButton } from '../../actions/act';
 import { api, ask, Problem, type Schemas } from '../../api/client';
@@ -7,13 +7,14 @@ import { useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
 import { useKeys } from '../../keys';
 import { copy } from '../../parts/copy';
+import { recordsOf } from '../../parts/found';
 import { Head } from '../../parts/head';
-import { Icon } from '../../parts/icon';
+import { Icon, type Shape } from '../../parts/icon';
 import { Payload } from '../../parts/json';
 import { Bar, Failed, Part } from '../../parts/states';
 import { shapeOf, wordOf } from '../../parts/status';
 import { useSubscriptions } from '../../parts/subscriptions';
-import { go } from '../../router';
+import { go, link } from '../../router';
 import { may } from '../../session';
 import { now, second, span } from '../../time';
 import { list } from '../../words';
@@ -42,7 +43,12 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
       }),
     ]);
     return { record: value, etag, trace };
-  }, { every: ({ record }) => pace(kind, record) });
+  }, { every: (read) => pace(kind, read) });
+  const missing = kind.noun === 'event' && !live.value && live.error?.status === 404;
+  const scheduled = useLive(`scheduled ${id} ${String(missing)}`, async (signal) => missing && (await ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query: { id } }, signal }))).items.length > 0, { every: 0 });
+  useEffect(() => {
+    if (scheduled.value) go(link('scheduled', id), 'replace');
+  }, [scheduled.value, id]);
   const beside = around(kind, id);
   useKeys({ ...(beside.below ? { j: () => go(beside.below ?? '', 'replace') } : {}), ...(beside.above ? { k: () => go(beside.above ?? '', 'replace') } : {}) });
   if (!live.value) {
@@ -57,10 +63,16 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
 }
 
 /** A record is read until nothing changes any more; taps may answer a little later than the owner. */
-function pace(kind: Kind, r: Detail): number {
+function pace(kind: Kind, { record: r, trace }: Pick<Read, 'record' | 'trace'>): number {
   const state = stands(kind, r);
-  if (state === 'waits') return 10 * second;
+  if (state === 'waits' || (state === 'ended' && shapeAtTaps(r, trace))) return 10 * second;
   return state === 'ended' && now.peek() - Date.parse(r.updatedAt) > 30 * second ? 0 : 2 * second;
+}
+
+/** Of an event that its owner has handled and a tap has not. */
+function shapeAtTaps(r: Detail, trace: Read['trace']): Shape | undefined {
+  const found = r.status === 'dispatched' && !(trace instanceof Problem) ? recordsOf(trace).find((f) => f.id === r.id) : undefined;
+  return found && found.rank < 2 ? found.shape : undefined;
 }
 
 function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind: Kind; read: Read; live: ReturnType<typeof useLive<Read>>; beside: { above?: string; below?: string } }): JSX.Element {
@@ -92,7 +104,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   return (
     <>
       <Head
-        tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeOf(r)} live={pace(kind, r) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, trace instanceof Problem ? undefined : trace)}</span>}
+        tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeAtTaps(r, trace) ?? shapeOf(r)} live={pace(kind, { record: r, trace }) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, trace instanceof Problem ? undefined : trace)}</span>}
         title={<>{r.type} {r.aggregateId && <span class="faint">of {r.aggregateType} {r.aggregateId}</span>}</>}
       >
         {beside.above && <a class="btn btn-quiet btn-icon" href={beside.above} aria-label="The one above in the list" title="The one above, k"><Icon name="left" /></a>}
