@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -57,6 +58,8 @@ type Config struct {
 	// ConsoleURL is where people reach this server, such as https://mesh.example.com: notifications lead there, and consoles of other
 	// databases. TraceURL and RunbookURL are patterns of addresses that a console links to: {traceId}; {consumer} and {eventType}.
 	ConsoleURL, TraceURL, RunbookURL string
+	// Environment names this installation in the console's header, such as "production". At most 32 characters.
+	Environment string
 	// HiddenFields names the JSON fields whose values are hidden in all payloads.
 	HiddenFields []string
 	// ProxyUserHeader is the header that names the user for the audit log, in requests from TrustedProxies. Such requests still need a
@@ -91,7 +94,9 @@ type Admin struct {
 	metrics    *metrics
 
 	working  chan struct{} // one slot per request in progress
-	refusals *refusals     // of unauthenticated callers
+	logins   *logins
+	charts   *chartRecorder
+	refusals *refusals // of unauthenticated callers
 	maxBody  int
 	bodies   *semaphore.Weighted // see bodyBudget
 	hider    textHider
@@ -144,6 +149,9 @@ func New(cfg Config) (*Admin, error) {
 	if u, err := url.Parse(cfg.ConsoleURL); cfg.ConsoleURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		wrong("consoleURL", "must look like https://mesh.example.com")
 	}
+	if utf8.RuneCountInString(cfg.Environment) > 32 {
+		wrong("consoleEnvironment", "must have at most 32 characters")
+	}
 	cfg.ConsoleURL = strings.TrimSuffix(cfg.ConsoleURL, "/")
 	spec, err := loadSpec()
 	errs = append(errs, err)
@@ -174,9 +182,10 @@ func New(cfg Config) (*Admin, error) {
 	}
 	a.refusals = newRefusals(a.Service.Audit)
 	a.proxies, a.Service.Tokens.Backup = proxies, copies
-	a.service = &service{Service: a.Service, console: consoleSettings{cfg.ConsoleURL, cfg.TraceURL, cfg.RunbookURL, cfg.HiddenFields}, bucket: newBucket(cfg.Mesh)}
+	a.service = &service{Service: a.Service, console: consoleSettings{cfg.ConsoleURL, cfg.TraceURL, cfg.RunbookURL, cfg.HiddenFields, cfg.Environment}, bucket: newBucket(cfg.Mesh)}
 	a.service.lookout, a.service.rates = newLookout(a.service, log), &rates{s: a.service, log: log, minutes: map[int64]minute{}, lastSeq: map[int64]map[string]int64{}}
-	a.service.lookout.note = []func(context.Context, *sight){a.service.lookout.register, a.service.rates.take}
+	a.logins, a.charts, a.service.checkup = &logins{audit: a.Service.Audit, backup: copies, log: log}, newChartRecorder(a.service, log), newCheckup(a.Service)
+	a.service.lookout.note = []func(context.Context, *sight){a.service.lookout.register, a.service.rates.take, a.charts.take}
 	a.operations = a.service.operations()
 	for _, op := range spec.operations {
 		if a.operations[op.id] == nil {
@@ -222,6 +231,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	taps := endpointTaps{a.service, a.log}
 	parts := []func(context.Context) error{
 		a.Service.Tokens.Run, a.Service.Failures.Run, a.Service.CommandView.Run, a.Service.Jobs.Run, a.Service.Jobs.again.run, a.Service.Notifier.Run, deaths.run, taps.run, taps.refillQueues, a.reconcile, a.service.lookout.run, a.service.rates.run, a.Service.Backup.Run, a.refusals.run,
+		a.logins.run, a.charts.run, a.service.checkup.run,
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

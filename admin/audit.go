@@ -52,7 +52,9 @@ func actorToken(name string) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (a *Audit) write(ctx context.Context, e client.AuditEntry) error {
+func (a *Audit) write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
+
+func (a *Audit) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
 	e.Target, e.Reason, e.Remote = clip(e.Target, 256), clip(e.Reason, 1024), clip(e.Remote, 64)
 	data, err := json.Marshal(e)
 	if err != nil {
@@ -62,7 +64,7 @@ func (a *Audit) write(ctx context.Context, e client.AuditEntry) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), auditTimeout)
 	defer cancel()
 	msg := &nats.Msg{Subject: a.m.Names.AuditSubject(actorToken(e.Actor), string(e.Outcome)), Data: data}
-	if _, err := a.m.JetStream().PublishMsg(ctx, msg, jetstream.WithRetryAttempts(0)); err != nil {
+	if _, err := a.m.JetStream().PublishMsg(ctx, msg, append(opts, jetstream.WithRetryAttempts(0))...); err != nil {
 		return fmt.Errorf("admin: write audit entry: %w", err)
 	}
 	return nil
@@ -151,7 +153,7 @@ func (a *Audit) about(ctx context.Context, since time.Time, matches func(*client
 			return nil, false, err
 		}
 		for _, e := range slices.Backward(found) {
-			if e.At.Before(since) {
+			if e.At.Before(since) && !e.Late {
 				return list, true, nil
 			}
 			if at, known := places[e.RequestId]; known && e.Outcome == outcomeBegun {
@@ -254,4 +256,4 @@ func (s *service) listAudit(ctx context.Context, r in[client.ListAuditParams, no
 	return out{Body: client.AuditPage{Items: items, NextCursor: next}}, nil
 }
 
-var errAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable, or the stream is missing")
+var errAuditAway = errors.New("admin: the audit log cannot be written, so the action is refused: NATS is unreachable or slow, or the stream is missing")

@@ -27,6 +27,7 @@ func (a *Audit) narrow(ctx context.Context, f AuditFilter, state jetstream.Strea
 		if _, before, err = a.bisect(ctx, at, first, before); err != nil {
 			return 0, 0, err
 		}
+		before = min(before+auditWindow, end) // the logins of an outage are stored right after it
 	}
 	if at := f.From.Add(-auditStoredEarly); at.After(state.FirstTime) {
 		first, _, err = a.bisect(ctx, at, first, before)

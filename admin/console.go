@@ -17,7 +17,7 @@ const (
 
 // register tells the admin servers of other databases, about once a minute, which outbox this one reads and where its console is.
 func (l *lookout) register(ctx context.Context, seen *sight) {
-	if seen.relay.Source == "" || len(seen.away) > 0 {
+	if seen.relay.Source == "" || !seen.current(postgresServer, natsServer) {
 		return
 	}
 	for _, o := range seen.outboxes {
@@ -59,7 +59,7 @@ func (s *service) outboxes(ctx context.Context) ([]client.Outbox, error) {
 // getMe answers the operation.
 func (s *service) getMe(ctx context.Context, _ in[none, none]) (out, error) {
 	who := actorOf(ctx)
-	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version,
+	me := client.Me{Name: who.Name, Permissions: []string{"*"}, Mesh: s.Mesh.Names.Prefix(), Version: version.Read().Version, Environment: s.console.Environment,
 		ConsoleUrl: s.console.URL, HiddenFields: s.console.HiddenFields, TraceUrl: s.console.TraceURL, RunbookUrl: s.console.RunbookURL}
 	if who.token != nil {
 		me.Permissions, me.ExpiresAt = who.token.Permissions, who.token.ExpiresAt

@@ -97,7 +97,14 @@ func (s *service) getEvent(ctx context.Context, r in[none, none]) (out, error) {
 
 // event is all that is known of one event, and its ETag.
 func (s *service) event(ctx context.Context, id string) (client.EventDetail, string, error) {
-	row, attempts, rec, err := s.Operator.Get(ctx, id)
+	optional, cancel := s.optionalNATS(ctx)
+	defer cancel()
+	var incomplete []string
+	row, attempts, rec, err := s.Operator.Get(optional, id)
+	if err != nil && away(err) != nil {
+		incomplete = append(incomplete, "the latest failure records")
+		row, attempts, err = s.Schema.Get(ctx, s.DB, id)
+	}
 	if err != nil {
 		return client.EventDetail{}, "", err
 	}
@@ -105,9 +112,12 @@ func (s *service) event(ctx context.Context, id string) (client.EventDetail, str
 	d.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
 	d.Attempts = deliveryLog(&row, attempts)
 	d.Records = s.records(id, rec)
-	dead, err := s.Failures.DeadLettersOf(ctx, id)
-	if err != nil {
+	dead, err := s.Failures.DeadLettersOf(optional, id)
+	if err != nil && away(err) == nil {
 		return d, "", err
+	}
+	if d.Incomplete = incomplete; err != nil || incomplete != nil && s.Failures.Freshness().Stale {
+		d.Incomplete = append(incomplete, "dead letters")
 	}
 	for _, l := range dead {
 		d.DeadLetters = append(d.DeadLetters, int64(l.Seq))

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -30,6 +29,9 @@ type lookout struct {
 	log  zerolog.Logger
 	note []func(context.Context, *sight) // called after each look
 
+	probes  map[string]*probe
+	probing sync.WaitGroup
+
 	mu    sync.Mutex
 	seen  sight
 	asked time.Time
@@ -41,6 +43,8 @@ type lookout struct {
 type sight struct {
 	at   time.Time
 	away map[string]time.Time // servers that did not answer, since when
+	slow map[string]time.Time // servers that answer too late, since when
+	asOf map[string]time.Time // when each server last answered all questions
 
 	relay    client.Relay
 	own      []string                 // source ids of this outbox
@@ -63,11 +67,12 @@ const (
 )
 
 func newLookout(s *service, log zerolog.Logger) *lookout {
-	return &lookout{s: s, log: log, next: make(chan struct{}), wake: make(chan struct{}, 1)}
+	return &lookout{s: s, log: log, probes: newProbes(s), next: make(chan struct{}), wake: make(chan struct{}, 1)}
 }
 
 // run looks until ctx ends.
 func (l *lookout) run(ctx context.Context) error {
+	defer l.probing.Wait()
 	for {
 		l.look(ctx)
 		l.mu.Lock()
@@ -125,27 +130,25 @@ func (l *lookout) look(ctx context.Context) {
 	l.mu.Lock()
 	seen := l.seen
 	l.mu.Unlock()
-	away := map[string]time.Time{}
+	results := map[string]error{}
 	var both sync.WaitGroup
 	var mu sync.Mutex
 	for server, questions := range map[string][]question{postgresServer: l.s.postgresQuestions(&seen), natsServer: l.s.natsQuestions(&seen)} {
 		both.Go(func() {
-			if err := askEach(ctx, questions); err != nil {
+			err := askEach(ctx, questions)
+			if err != nil {
 				l.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
-				mu.Lock()
-				defer mu.Unlock()
-				away[server] = time.Now().UTC()
 			}
+			mu.Lock()
+			defer mu.Unlock()
+			results[server] = err
 		})
 	}
 	both.Wait()
 	if ctx.Err() != nil {
 		return
 	}
-	for server, since := range away {
-		away[server] = cmp.Or(seen.away[server], since)
-	}
-	seen.at, seen.away = time.Now().UTC(), away
+	l.judge(ctx, &seen, results)
 	for _, note := range l.note {
 		note(ctx, &seen)
 	}
@@ -181,38 +184,32 @@ func (s *service) postgresQuestions(seen *sight) []question {
 			}
 			return err
 		},
-		func(ctx context.Context) (err error) {
-			seen.own, err = s.ownSources(ctx)
-			return err
+		func(ctx context.Context) error {
+			return keep(&seen.own)(s.ownSources(ctx))
 		},
-		func(ctx context.Context) (err error) {
-			seen.waiting, err = s.Schema.WaitingConsumers(ctx, s.DB)
-			return err
+		func(ctx context.Context) error {
+			return keep(&seen.waiting)(s.Schema.WaitingConsumers(ctx, s.DB))
 		},
 		func(ctx context.Context) error { return s.readFailures(ctx, seen) },
-		func(ctx context.Context) (err error) {
-			seen.overdue, err = s.overdueEvents(ctx)
-			return err
+		func(ctx context.Context) error {
+			return keep(&seen.overdue)(s.overdueEvents(ctx))
 		},
-		func(ctx context.Context) (err error) {
-			seen.dead, err = s.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, "")
-			return err
+		func(ctx context.Context) error {
+			return keep(&seen.dead)(s.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},
 	}
 }
 
 func (s *service) natsQuestions(seen *sight) []question {
 	return []question{
-		func(ctx context.Context) (err error) {
+		func(ctx context.Context) error {
 			if !s.Mesh.Conn().IsConnected() {
 				return errUnavailable
 			}
-			seen.subscriptions, err = s.Mesh.Subscriptions(ctx)
-			return err
+			return keep(&seen.subscriptions)(s.Mesh.Subscriptions(ctx))
 		},
-		func(ctx context.Context) (err error) {
-			seen.processes, err = upkeep.Processes(ctx, s.Mesh)
-			return err
+		func(ctx context.Context) error {
+			return keep(&seen.processes)(upkeep.Processes(ctx, s.Mesh))
 		},
 		func(ctx context.Context) error {
 			list, err := s.listWebhookEndpoints(ctx, in[client.ListWebhookEndpointsParams, none]{})
@@ -221,9 +218,8 @@ func (s *service) natsQuestions(seen *sight) []question {
 			}
 			return err
 		},
-		func(ctx context.Context) (err error) {
-			seen.outboxes, err = s.outboxes(ctx)
-			return err
+		func(ctx context.Context) error {
+			return keep(&seen.outboxes)(s.outboxes(ctx))
 		},
 		func(ctx context.Context) error { return s.readBlocked(ctx, seen) },
 	}

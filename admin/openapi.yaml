@@ -1076,6 +1076,37 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/charts:
+    get:
+      operationId: getCharts
+      tags: [overview]
+      summary: "Failing events and latency over an hour, a day or a week, with marks for replays and pauses"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/ChartRange'}
+      responses:
+        '200':
+          description: "A point for each step in which an admin server ran"
+          content: {application/json: {schema: {$ref: '#/components/schemas/Charts'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/doctor:
+    get:
+      operationId: getDoctorReport
+      tags: [overview]
+      summary: "Run the checks of `jetmesh doctor` with this server's Postgres and NATS users"
+      description: "Readers share a report for 5 seconds. If the checks take long, the response has the previous report and running is true."
+      x-permission: outbox:doctor:view
+      responses:
+        '200':
+          description: "The findings, in the order of the checks"
+          content: {application/json: {schema: {$ref: '#/components/schemas/DoctorReport'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/me:
     get:
       operationId: getMe
@@ -1873,6 +1904,7 @@ components:
     CreatedFrom: {name: createdFrom, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     CreatedTo: {name: createdTo, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     SubscriptionName: {name: subscription, in: query, schema: {type: string, minLength: 1, maxLength: 64}}
+    ChartRange: {name: range, in: query, description: 'in steps of 1 minute, 10 minutes or 1 hour', schema: {type: string, enum: [1h, 24h, 7d], x-enum-varnames: [ChartRangeHour, ChartRangeDay, ChartRangeWeek], default: 1h}}
     Minutes: {name: minutes, in: query, description: 'how many of the last ones', schema: {type: integer, minimum: 1, maximum: 360, default: 60}}
     Actor: {name: actor, in: query, description: the token's name, schema: {type: string, minLength: 1, maxLength: 128}}
     Target: {name: target, in: query, description: id of what was acted on, schema: {type: string, minLength: 1, maxLength: 256}}
@@ -2003,6 +2035,7 @@ components:
             attempts: {type: array, items: {$ref: '#/components/schemas/Attempt'}}
             records: {type: array, description: 'what failed, by subscription: the owner and the taps', items: {$ref: '#/components/schemas/FailureRecord'}}
             deadLetters: {type: array, items: {type: integer, format: int64}}
+            incomplete: {type: array, description: 'the parts that NATS could not supply; the rest comes from Postgres', items: {type: string}}
     EventPage:
       type: object
       required: [items]
@@ -2652,7 +2685,9 @@ components:
       properties:
         name: {type: string, enum: [Postgres, NATS]}
         answers: {type: boolean}
-        since: {type: string, format: date-time, description: 'when it was first found away'}
+        slow: {type: boolean, description: 'it answers, but not in time for the overview'}
+        since: {type: string, format: date-time, description: 'when it was first found down or slow'}
+        asOf: {type: string, format: date-time, description: 'when the figures from this server were read; absent: never'}
     Outbox:
       type: object
       required: [source, seenAt, own]
@@ -2662,6 +2697,51 @@ components:
         consoleUrl: {type: string, description: of the admin server that opens its events}
         own: {type: boolean, description: this server's}
         seenAt: {type: string, format: date-time}
+    Charts:
+      type: object
+      required: [from, to, stepSeconds, points, marks]
+      properties:
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+        stepSeconds: {type: integer}
+        points: {type: array, description: 'the oldest first; a missing step is a gap', items: {$ref: '#/components/schemas/ChartPoint'}}
+        marks: {type: array, description: 'the latest 200, the oldest first', items: {$ref: '#/components/schemas/ChartMark'}}
+    ChartPoint:
+      type: object
+      required: [at]
+      properties:
+        at: {type: string, format: date-time, description: the step's start}
+        retrying: {type: integer, x-go-type-skip-optional-pointer: false, description: 'the step''s peak; absent: unknown, since NATS was down'}
+        exhausted: {type: integer, x-go-type-skip-optional-pointer: false, description: likewise}
+        latencyP50Ms: {type: number, description: 'from written to handled by the owner, estimated from a sample of this outbox''s events; absent: none was handled'}
+        latencyP95Ms: {type: number}
+    ChartMark:
+      type: object
+      required: [at, kind]
+      properties:
+        at: {type: string, format: date-time, description: of the step's first such action}
+        kind: {type: string, description: 'replay, pause or resume'}
+        subscription: {type: string, description: 'of a pause or resume, if the token may view subscriptions'}
+    DoctorReport:
+      type: object
+      required: [findings, errors, warnings]
+      properties:
+        asOf: {type: string, format: date-time, description: 'when the checks ended; absent: the first run has not ended'}
+        running: {type: boolean, description: 'a newer report is being made: ask again'}
+        findings: {type: array, items: {$ref: '#/components/schemas/DoctorFinding'}}
+        errors: {type: integer}
+        warnings: {type: integer}
+    DoctorFinding:
+      type: object
+      required: [check, level, found]
+      properties:
+        check: {type: string}
+        subject: {type: string, description: 'the stream or subscription, where a check has several'}
+        level: {type: string, enum: [ok, warning, error], x-enum-varnames: [DoctorOK, DoctorWarning, DoctorError]}
+        found: {type: string}
+        advice: {type: string}
+        facts: {type: object, additionalProperties: true}
+        runbook: {type: string, description: 'a path of the manual on this server'}
     RateList:
       type: object
       required: [items]
@@ -2684,6 +2764,7 @@ components:
         expiresAt: {type: string, format: date-time, description: 'absent: never'}
         tenant: {type: string, description: 'of a token that manages this tenant''s webhook endpoints and nothing else'}
         mesh: {type: string, description: its prefix}
+        environment: {type: string, description: 'as --console-environment names it'}
         version: {type: string}
         consoleUrl: {type: string}
         hiddenFields: {type: array, description: of payloads, items: {type: string}}
@@ -2821,6 +2902,7 @@ components:
         eventTypes: {type: array, items: {type: string}}
         owner: {type: string, description: 'the consumer whose handler it is'}
         subscription: {type: string, description: 'under which failures, dead letters and lag of it are found'}
+        fromCopy: {type: boolean, description: 'NATS is down, and this comes from the copy in Postgres: waiting and the details of secrets are unknown'}
         configured: {type: boolean, description: 'it stands in the settings of a process, and can be enabled and disabled here alone'}
         enabled: {type: boolean}
         enabledChangedAt: {type: string, format: date-time, description: 'when it was enabled or disabled last'}
@@ -2961,6 +3043,7 @@ components:
       properties:
         seq: {type: integer, format: int64}
         at: {type: string, format: date-time}
+        late: {type: boolean, description: 'a login or logout that was stored after an outage: at is out of order'}
         actor: {type: string, description: 'the token''s name; empty when nobody was known'}
         tokenId: {type: string}
         remote: {type: string}

@@ -26,7 +26,7 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 	}
 	for _, name := range []string{postgresServer, natsServer} {
 		since, away := seen.away[name]
-		o.Servers = append(o.Servers, client.ServerState{Name: client.ServerStateName(name), Answers: !away && !seen.at.IsZero(), Since: since})
+		o.Servers = append(o.Servers, seen.serverState(name))
 		if away {
 			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " does not answer.", NeedsPerson: true, Since: since, Command: "doctor"})
 		}
@@ -45,6 +45,7 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 		}
 	}
 	o.State, o.Verdict = verdict(&o, len(seen.away) > 0 || seen.at.IsZero())
+	noteSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
 		return cmp.Or(rank(a)-rank(b), b.Count-a.Count)
 	})

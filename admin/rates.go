@@ -54,7 +54,7 @@ type counters [3]int64
 // take writes the minute that has ended, unless another server was faster.
 func (r *rates) take(ctx context.Context, seen *sight) {
 	at := seen.at.Unix() / 60
-	if at == r.written || len(seen.away) > 0 {
+	if at == r.written || !seen.current(postgresServer, natsServer) {
 		return
 	}
 	m := minute{Outbox: seen.relay.Source, Subs: map[string]counters{}}

@@ -114,6 +114,9 @@ func (x *exchange) run(ctx context.Context) error {
 	if x.op.method == fiber.MethodGet {
 		return x.perform(ctx)
 	}
+	if isSession(x.op.id) {
+		return x.session(ctx)
+	}
 	return x.act(ctx)
 }
 

@@ -47,10 +47,12 @@ type service struct {
 	bucket  bucket
 	lookout *lookout
 	rates   *rates
+	checkup *checkup
 }
 
 // consoleSettings are the server's settings that the console needs.
 type consoleSettings struct {
 	URL, TraceURL, RunbookURL string
 	HiddenFields              []string
+	Environment               string
 }

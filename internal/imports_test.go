@@ -16,7 +16,7 @@ var allowed = map[string][]string{
 	"outbox":  {"mesh", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted", "internal/hookqueue", "internal/upkeep"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
 	"webhook": {"mesh", "outbox", "internal/read", "internal/hookqueue"},
-	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl", "internal/overdue", "internal/hookqueue", "internal/upkeep"},
+	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl", "internal/doctor", "internal/overdue", "internal/hookqueue", "internal/upkeep"},
 }
 
 // shared lists packages that every package of the product may import.

@@ -155,6 +155,27 @@ func (e CommandStatus) Valid() bool {
 	}
 }
 
+// Defines values for DoctorFindingLevel.
+const (
+	DoctorError   DoctorFindingLevel = "error"
+	DoctorOK      DoctorFindingLevel = "ok"
+	DoctorWarning DoctorFindingLevel = "warning"
+)
+
+// Valid indicates whether the value is a known member of the DoctorFindingLevel enum.
+func (e DoctorFindingLevel) Valid() bool {
+	switch e {
+	case DoctorError:
+		return true
+	case DoctorOK:
+		return true
+	case DoctorWarning:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for EventStatus.
 const (
 	EventStatusDispatched  EventStatus = "dispatched"
@@ -572,6 +593,27 @@ func (e WebhookEndpointInputSignatureScheme) Valid() bool {
 	}
 }
 
+// Defines values for ChartRange.
+const (
+	ChartRangeChartRangeDay  ChartRange = "24h"
+	ChartRangeChartRangeHour ChartRange = "1h"
+	ChartRangeChartRangeWeek ChartRange = "7d"
+)
+
+// Valid indicates whether the value is a known member of the ChartRange enum.
+func (e ChartRange) Valid() bool {
+	switch e {
+	case ChartRangeChartRangeDay:
+		return true
+	case ChartRangeChartRangeHour:
+		return true
+	case ChartRangeChartRangeWeek:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for Outcome.
 const (
 	OutcomeFailed  Outcome = "failed"
@@ -626,6 +668,27 @@ func (e ListAuditParamsOutcome) Valid() bool {
 	case ListAuditParamsOutcomeOk:
 		return true
 	case ListAuditParamsOutcomeRefused:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for GetChartsParamsRange.
+const (
+	GetChartsParamsRangeChartRangeDay  GetChartsParamsRange = "24h"
+	GetChartsParamsRangeChartRangeHour GetChartsParamsRange = "1h"
+	GetChartsParamsRangeChartRangeWeek GetChartsParamsRange = "7d"
+)
+
+// Valid indicates whether the value is a known member of the GetChartsParamsRange enum.
+func (e GetChartsParamsRange) Valid() bool {
+	switch e {
+	case GetChartsParamsRangeChartRangeDay:
+		return true
+	case GetChartsParamsRangeChartRangeHour:
+		return true
+	case GetChartsParamsRangeChartRangeWeek:
 		return true
 	default:
 		return false
@@ -691,6 +754,9 @@ type AuditEntry struct {
 
 	// EventId of the event that was replayed or sent again, where target is another thing
 	EventId string `json:"eventId,omitempty,omitzero"`
+
+	// Late a login or logout that was stored after an outage: at is out of order
+	Late bool `json:"late,omitempty,omitzero"`
 
 	// Outbox database and schema of the admin server or command that acted
 	Outbox     string            `json:"outbox,omitempty,omitzero"`
@@ -831,6 +897,47 @@ type CauseTotal struct {
 
 	// Ongoing the other causes
 	Ongoing int `json:"ongoing"`
+}
+
+// ChartMark defines model for ChartMark.
+type ChartMark struct {
+	// At of the step's first such action
+	At time.Time `json:"at"`
+
+	// Kind replay, pause or resume
+	Kind string `json:"kind"`
+
+	// Subscription of a pause or resume, if the token may view subscriptions
+	Subscription string `json:"subscription,omitempty,omitzero"`
+}
+
+// ChartPoint defines model for ChartPoint.
+type ChartPoint struct {
+	// At the step's start
+	At time.Time `json:"at"`
+
+	// Exhausted likewise
+	Exhausted *int `json:"exhausted,omitempty"`
+
+	// LatencyP50Ms from written to handled by the owner, estimated from a sample of this outbox's events; absent: none was handled
+	LatencyP50Ms float32 `json:"latencyP50Ms,omitempty,omitzero"`
+	LatencyP95Ms float32 `json:"latencyP95Ms,omitempty,omitzero"`
+
+	// Retrying the step's peak; absent: unknown, since NATS was down
+	Retrying *int `json:"retrying,omitempty"`
+}
+
+// Charts defines model for Charts.
+type Charts struct {
+	From time.Time `json:"from"`
+
+	// Marks the latest 200, the oldest first
+	Marks []ChartMark `json:"marks"`
+
+	// Points the oldest first; a missing step is a gap
+	Points      []ChartPoint `json:"points"`
+	StepSeconds int          `json:"stepSeconds"`
+	To          time.Time    `json:"to"`
 }
 
 // Command defines model for Command.
@@ -1119,6 +1226,36 @@ type DeadLetterReplayBatch struct {
 	Seqs         []int64 `json:"seqs,omitempty,omitzero"`
 }
 
+// DoctorFinding defines model for DoctorFinding.
+type DoctorFinding struct {
+	Advice string                 `json:"advice,omitempty,omitzero"`
+	Check  string                 `json:"check"`
+	Facts  map[string]interface{} `json:"facts,omitempty,omitzero"`
+	Found  string                 `json:"found"`
+	Level  DoctorFindingLevel     `json:"level"`
+
+	// Runbook a path of the manual on this server
+	Runbook string `json:"runbook,omitempty,omitzero"`
+
+	// Subject the stream or subscription, where a check has several
+	Subject string `json:"subject,omitempty,omitzero"`
+}
+
+// DoctorFindingLevel defines model for DoctorFinding.Level.
+type DoctorFindingLevel string
+
+// DoctorReport defines model for DoctorReport.
+type DoctorReport struct {
+	// AsOf when the checks ended; absent: the first run has not ended
+	AsOf     time.Time       `json:"asOf,omitempty,omitzero"`
+	Errors   int             `json:"errors"`
+	Findings []DoctorFinding `json:"findings"`
+
+	// Running a newer report is being made: ask again
+	Running  bool `json:"running,omitempty,omitzero"`
+	Warnings int  `json:"warnings"`
+}
+
 // Event defines model for Event.
 type Event struct {
 	AggregateId    string    `json:"aggregateId,omitempty,omitzero"`
@@ -1181,10 +1318,13 @@ type EventDetail struct {
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	Id             string            `json:"id"`
 	IdempotencyKey string            `json:"idempotencyKey,omitempty,omitzero"`
-	LockedAt       time.Time         `json:"lockedAt,omitempty,omitzero"`
-	LockedBy       string            `json:"lockedBy,omitempty,omitzero"`
-	MaxRetries     int               `json:"maxRetries"`
-	NextRetryAt    time.Time         `json:"nextRetryAt,omitempty,omitzero"`
+
+	// Incomplete the parts that NATS could not supply; the rest comes from Postgres
+	Incomplete  []string  `json:"incomplete,omitempty,omitzero"`
+	LockedAt    time.Time `json:"lockedAt,omitempty,omitzero"`
+	LockedBy    string    `json:"lockedBy,omitempty,omitzero"`
+	MaxRetries  int       `json:"maxRetries"`
+	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
 	// NotBefore only of an event that waits in /scheduled-events
 	NotBefore time.Time `json:"notBefore,omitempty,omitzero"`
@@ -1565,6 +1705,9 @@ type JobPage struct {
 type Me struct {
 	ConsoleUrl string `json:"consoleUrl,omitempty,omitzero"`
 
+	// Environment as --console-environment names it
+	Environment string `json:"environment,omitempty,omitzero"`
+
 	// ExpiresAt absent: never
 	ExpiresAt time.Time `json:"expiresAt,omitempty,omitzero"`
 
@@ -1934,11 +2077,17 @@ type SagaStepState string
 
 // ServerState defines model for ServerState.
 type ServerState struct {
-	Answers bool            `json:"answers"`
-	Name    ServerStateName `json:"name"`
+	Answers bool `json:"answers"`
 
-	// Since when it was first found away
+	// AsOf when the figures from this server were read; absent: never
+	AsOf time.Time       `json:"asOf,omitempty,omitzero"`
+	Name ServerStateName `json:"name"`
+
+	// Since when it was first found down or slow
 	Since time.Time `json:"since,omitempty,omitzero"`
+
+	// Slow it answers, but not in time for the overview
+	Slow bool `json:"slow,omitempty,omitzero"`
 }
 
 // ServerStateName defines model for ServerState.Name.
@@ -2098,13 +2247,16 @@ type WebhookEndpoint struct {
 	EventTypes       []string `json:"eventTypes"`
 
 	// FailingSince nothing but failures since then
-	FailingSince time.Time         `json:"failingSince,omitempty,omitzero"`
-	Headers      map[string]string `json:"headers,omitempty,omitzero"`
-	Id           string            `json:"id"`
-	Match        map[string]string `json:"match,omitempty,omitzero"`
-	MaxRetries   int               `json:"maxRetries,omitempty,omitzero"`
-	Method       string            `json:"method,omitempty,omitzero"`
-	Name         string            `json:"name"`
+	FailingSince time.Time `json:"failingSince,omitempty,omitzero"`
+
+	// FromCopy NATS is down, and this comes from the copy in Postgres: waiting and the details of secrets are unknown
+	FromCopy   bool              `json:"fromCopy,omitempty,omitzero"`
+	Headers    map[string]string `json:"headers,omitempty,omitzero"`
+	Id         string            `json:"id"`
+	Match      map[string]string `json:"match,omitempty,omitzero"`
+	MaxRetries int               `json:"maxRetries,omitempty,omitzero"`
+	Method     string            `json:"method,omitempty,omitzero"`
+	Name       string            `json:"name"`
 
 	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
 	Oauth   *WebhookOAuth `json:"oauth,omitempty"`
@@ -2372,6 +2524,9 @@ type AuditFrom = time.Time
 // AuditTo defines model for AuditTo.
 type AuditTo = time.Time
 
+// ChartRange defines model for ChartRange.
+type ChartRange string
+
 // CommandType defines model for CommandType.
 type CommandType = string
 
@@ -2521,6 +2676,15 @@ type ListAuditParams struct {
 
 // ListAuditParamsOutcome defines parameters for ListAudit.
 type ListAuditParamsOutcome string
+
+// GetChartsParams defines parameters for GetCharts.
+type GetChartsParams struct {
+	// Range in steps of 1 minute, 10 minutes or 1 hour
+	Range GetChartsParamsRange `form:"range,omitempty" json:"range,omitempty,omitzero"`
+}
+
+// GetChartsParamsRange defines parameters for GetCharts.
+type GetChartsParamsRange string
 
 // ListCommandsParams defines parameters for ListCommands.
 type ListCommandsParams struct {

@@ -27,6 +27,7 @@ type adminSettings struct {
 
 	consoleURL, traceURL, runbookURL string
 	hidden                           []string
+	environment                      string
 	userHeader                       string
 	proxies                          []string
 	backupKey                        string
@@ -37,6 +38,7 @@ func (a *adminSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
 	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names that the admin API accepts besides localhost and IP addresses (default: none)")
 	flags.StringVar(&a.consoleURL, "console-url", "", "public URL of this server for links in notifications, such as https://mesh.example.com (default: links are paths)")
+	flags.StringVar(&a.environment, "console-environment", "", "name shown in the console's header and browser tab, such as production (default: none)")
 	flags.StringVar(&a.traceURL, "console-trace-url", "", "URL of a trace in your tracing tool, with the placeholder {traceId} (default: none)")
 	flags.StringVar(&a.runbookURL, "console-runbook-url", "", "URL of your runbook for a failure, with the placeholders {consumer} and {eventType} (default: none)")
 	flags.StringSliceVar(&a.hidden, "admin-hide-fields", nil, "names of JSON fields whose values are hidden in all payloads that the admin API shows (default: none)")
@@ -54,7 +56,7 @@ func registerBackupKey(flags *pflag.FlagSet, to *string) {
 // config is that of the API without its servers.
 func (a *adminSettings) config() admin.Config {
 	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hidden, ProxyUserHeader: a.userHeader, TrustedProxies: a.proxies,
-		BackupKey: a.backupKey, CommandRetention: a.commandRetention}
+		Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
 }
 
 // administer runs the role admin on a connection of its own, over its losses.

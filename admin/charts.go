@@ -1,0 +1,159 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/charts"
+	"jetmesh/internal/logging"
+	"jetmesh/internal/readcommitted"
+)
+
+var chartRanges = map[string]struct{ length, step time.Duration }{
+	"1h": {time.Hour, time.Minute}, "24h": {24 * time.Hour, 10 * time.Minute}, "7d": {charts.Retention, time.Hour},
+}
+
+func (s *service) chartStore() charts.Store {
+	return charts.Store{DB: readcommitted.DB{Pool: s.DB}, Schema: s.Schema}
+}
+
+// getCharts answers the operation.
+func (s *service) getCharts(ctx context.Context, r in[client.GetChartsParams, none]) (out, error) {
+	span, now := chartRanges[cmp.Or(string(r.Params.Range), "1h")], s.Now().UTC()
+	from := now.Add(-span.length).Truncate(span.step).Add(span.step)
+	points, err := s.chartStore().Points(ctx, from, span.step)
+	if err != nil {
+		return out{}, err
+	}
+	marks, err := s.chartStore().Marks(ctx, from, span.step)
+	if err != nil {
+		return out{}, err
+	}
+	answer := client.Charts{From: from, To: now, StepSeconds: int(span.step.Seconds()), Points: []client.ChartPoint{}, Marks: []client.ChartMark{}}
+	for _, p := range points {
+		point := client.ChartPoint{At: p.At}
+		if f := p.Failures; f != nil {
+			point.Retrying, point.Exhausted = &f.Retrying, &f.Exhausted
+		}
+		if p.Latency.Count() > 0 {
+			point.LatencyP50Ms, point.LatencyP95Ms = millis(p.Latency.Percentile(0.5)), millis(p.Latency.Percentile(0.95))
+		}
+		answer.Points = append(answer.Points, point)
+	}
+	for _, m := range marks {
+		mark := client.ChartMark{At: m.At.UTC(), Kind: m.Kind}
+		if actorOf(ctx).may("outbox:subscription:view") {
+			mark.Subscription = m.Subscription
+		}
+		answer.Marks = append(answer.Marks, mark)
+	}
+	return out{Body: answer}, nil
+}
+
+// A chartRecorder stores what the lookout sees, and turns audit entries into marks.
+type chartRecorder struct {
+	s   *service
+	log zerolog.Logger
+
+	sights    chan sight
+	recorder  charts.Recorder
+	nextEntry uint64 // of the audit log
+}
+
+func newChartRecorder(s *service, log zerolog.Logger) *chartRecorder {
+	return &chartRecorder{s: s, log: log, sights: make(chan sight, 1), recorder: charts.Recorder{Store: s.chartStore()}}
+}
+
+// take never waits, so that recording cannot delay the overview.
+func (c *chartRecorder) take(_ context.Context, seen *sight) {
+	select {
+	case c.sights <- *seen:
+	default:
+	}
+}
+
+func (c *chartRecorder) run(ctx context.Context) error {
+	failing := false
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case seen := <-c.sights:
+			if !seen.current(postgresServer) {
+				continue
+			}
+			err := c.record(ctx, &seen)
+			if err != nil && !failing && ctx.Err() == nil {
+				logging.Retry(c.log, err).Msg("cannot record the console's charts; retrying")
+			}
+			failing = err != nil
+		}
+	}
+}
+
+func (c *chartRecorder) record(ctx context.Context, seen *sight) error {
+	ctx, cancel := context.WithTimeout(ctx, lookRare)
+	defer cancel()
+	if err := c.recorder.Record(ctx, seen.at, c.s.failing(seen)); err != nil || !seen.current(natsServer) {
+		return err
+	}
+	marks, next, err := c.newMarks(ctx)
+	if err != nil {
+		c.log.Debug().Err(err).Msg("cannot read the audit log for the charts' marks")
+		return nil
+	}
+	if err := c.recorder.Store.AddMarks(ctx, marks); err != nil {
+		return err
+	}
+	c.nextEntry = next
+	return nil
+}
+
+// failing counts the overview's failing events. It returns nil while the failures at taps, which only NATS holds, are unknown.
+func (s *service) failing(seen *sight) *charts.Failures {
+	if _, away := seen.away[natsServer]; away || s.Failures.Freshness().Stale {
+		return nil
+	}
+	all := s.tally(seen).totals(seen).All
+	return &charts.Failures{Retrying: all.Retrying, Exhausted: all.Exhausted}
+}
+
+// newMarks reads the audit log, which also has the actions of other servers and of older versions.
+func (c *chartRecorder) newMarks(ctx context.Context) (marks []charts.Mark, next uint64, err error) {
+	stream, err := c.s.Mesh.JetStream().Stream(ctx, c.s.Mesh.Names.AuditStream())
+	if err != nil {
+		return nil, 0, fmt.Errorf("admin: open the audit log: %w", err)
+	}
+	state := stream.CachedInfo().State
+	next = state.LastSeq + 1
+	from := max(c.nextEntry, state.FirstSeq, next-min(next, auditMost), 1)
+	if from >= next {
+		return nil, next, nil
+	}
+	err = c.s.Audit.read(ctx, from, next, func(e client.AuditEntry) {
+		if mark, ok := markOf(&e); ok && time.Since(e.At) < charts.Retention {
+			marks = append(marks, mark)
+		}
+	})
+	return marks, next, err
+}
+
+func markOf(e *client.AuditEntry) (charts.Mark, bool) {
+	if e.Outcome != outcomeOK || e.Code != "" || e.DryRun {
+		return charts.Mark{}, false
+	}
+	switch e.Action {
+	case "pauseSubscription":
+		return charts.Mark{At: e.At, Kind: "pause", Subscription: e.Target}, true
+	case "resumeSubscription":
+		return charts.Mark{At: e.At, Kind: "resume", Subscription: e.Target}, true
+	case "replayEvent", "replayEvents", "replaceEvent", "replayDeadLetter", "replayDeadLetters", "replayToWebhookEndpoint":
+		return charts.Mark{At: e.At, Kind: "replay"}, true
+	}
+	return charts.Mark{}, false
+}

@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/doctor"
+)
+
+// reportFresh is how long readers share a report.
+const reportFresh = 5 * time.Second
+
+// A checkup runs doctor's checks on request, one run at a time. Slow servers make a run outlast its request, so it has a goroutine of
+// its own.
+type checkup struct {
+	cfg  doctor.Config
+	wake chan struct{}
+
+	mu     sync.Mutex
+	report client.DoctorReport
+	done   chan struct{} // closed when the present run ends; nil while none is requested
+}
+
+func newCheckup(s *Service) *checkup {
+	return &checkup{
+		cfg:    doctor.Config{Pool: s.DB.Config(), Conn: s.Mesh.Conn(), Schema: s.Schema, Prefix: s.Mesh.Names.Prefix()},
+		wake:   make(chan struct{}, 1),
+		report: client.DoctorReport{Findings: []client.DoctorFinding{}},
+	}
+}
+
+func (c *checkup) run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.wake:
+		}
+		found := doctor.Run(ctx, c.cfg)
+		if ctx.Err() != nil {
+			return nil
+		}
+		report := client.DoctorReport{AsOf: time.Now().UTC(), Errors: found.Errors, Warnings: found.Warnings}
+		for _, f := range found.Findings {
+			report.Findings = append(report.Findings, client.DoctorFinding{
+				Check: f.Check, Subject: f.Subject, Level: client.DoctorFindingLevel(f.Level), Found: f.Found, Advice: f.Advice, Facts: f.Facts, Runbook: f.Runbook,
+			})
+		}
+		c.mu.Lock()
+		close(c.done)
+		c.report, c.done = report, nil
+		c.mu.Unlock()
+	}
+}
+
+// latest returns a fresh report, or the previous one if ctx ends first.
+func (c *checkup) latest(ctx context.Context) client.DoctorReport {
+	c.mu.Lock()
+	if c.done == nil && time.Since(c.report.AsOf) > reportFresh {
+		c.done = make(chan struct{})
+		c.wake <- struct{}{}
+	}
+	done := c.done
+	c.mu.Unlock()
+	if done != nil {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	report := c.report
+	report.Running = c.done != nil
+	return report
+}
+
+// getDoctorReport answers the operation.
+func (s *service) getDoctorReport(ctx context.Context, _ in[none, none]) (out, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2)
+	defer cancel()
+	return out{Body: s.checkup.latest(ctx)}, nil
+}

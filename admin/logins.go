@@ -1,0 +1,131 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+
+	"jetmesh/admin/backup"
+	"jetmesh/admin/client"
+	"jetmesh/internal/retry"
+)
+
+const (
+	loginsEvery     = 2 * time.Second
+	loginsOfOthers  = 30 * time.Second // between looks for entries that another server left in Postgres
+	maxMemoryLogins = 1000
+)
+
+// isSession reports whether an operation only sets or removes the cookie. It changes nothing else, so it works without the audit log.
+func isSession(operation string) bool {
+	return operation == "createSession" || operation == "deleteSession"
+}
+
+// session logs in or out.
+func (x *exchange) session(ctx context.Context) error {
+	if err := x.perform(ctx); err != nil {
+		return err
+	}
+	if state := x.a.logins.record(ctx, x.entry(outcomeOK, x.c.Response().StatusCode(), "")); state != "" {
+		x.c.Set(headerAudit, state)
+	}
+	return nil
+}
+
+// logins writes the audit entries of sessions. An entry that NATS does not take waits in Postgres, or else in memory.
+type logins struct {
+	audit  *Audit
+	backup *backup.Backup
+	log    zerolog.Logger
+
+	mu       sync.Mutex
+	inMemory []client.AuditEntry
+	nextLook time.Time // into Postgres
+}
+
+// record returns the value of the header Jetmesh-Audit, "" if the entry is stored.
+func (l *logins) record(ctx context.Context, e client.AuditEntry) string {
+	err := l.write(ctx, e)
+	if err == nil {
+		return ""
+	}
+	l.log.Warn().Err(err).Str("action", e.Action).Str("actor", e.Actor).Str("token", e.TokenId).Str("remote", e.Remote).Str("request_id", e.RequestId).
+		Msg("a login or logout waits for the audit log")
+	e.Late = true
+	data, err := json.Marshal(e)
+	if err == nil {
+		err = l.backup.HoldAudit(context.WithoutCancel(ctx), e.RequestId, data)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case err == nil:
+		l.nextLook = time.Time{}
+	case len(l.inMemory) < maxMemoryLogins:
+		l.inMemory = append(l.inMemory, e)
+	default:
+		return "missing"
+	}
+	return "deferred"
+}
+
+// write sets a message id, because a slow NATS may store an entry whose request timed out.
+func (l *logins) write(ctx context.Context, e client.AuditEntry) error {
+	if !l.audit.m.Conn().IsConnected() {
+		return errAuditAway
+	}
+	return l.audit.publish(ctx, e, jetstream.WithMsgID(e.RequestId))
+}
+
+// run moves waiting entries to the audit log until ctx ends.
+func (l *logins) run(ctx context.Context) error {
+	for range retry.NowAndEvery(ctx, loginsEvery) {
+		if !l.audit.m.Conn().IsConnected() {
+			continue
+		}
+		if err := l.flush(ctx); err != nil && ctx.Err() == nil {
+			l.log.Debug().Err(err).Msg("cannot move waiting logins to the audit log")
+		}
+	}
+	return nil
+}
+
+func (l *logins) flush(ctx context.Context) error {
+	l.mu.Lock()
+	waiting := l.inMemory // others only append
+	l.mu.Unlock()
+	for _, e := range waiting {
+		if err := l.write(ctx, e); err != nil {
+			return err
+		}
+		l.mu.Lock()
+		l.inMemory = l.inMemory[1:]
+		l.mu.Unlock()
+	}
+	l.mu.Lock()
+	due := time.Now().After(l.nextLook)
+	if due {
+		l.nextLook = time.Now().Add(loginsOfOthers)
+	}
+	l.mu.Unlock()
+	if !due {
+		return nil
+	}
+	return l.backup.ReleaseAudit(ctx, func(data []byte) error {
+		var e client.AuditEntry
+		if json.Unmarshal(data, &e) != nil {
+			return nil // it must not block the others
+		}
+		err := l.write(ctx, e)
+		if err != nil {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.nextLook = time.Time{}
+		}
+		return err
+	})
+}

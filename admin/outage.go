@@ -1,0 +1,46 @@
+package admin
+
+import (
+	"context"
+	"time"
+)
+
+// slowNATSWait bounds the optional parts of a response while NATS is known to be slow.
+const slowNATSWait = time.Second
+
+// current reports whether the servers answered all questions of the latest look.
+func (s *sight) current(servers ...string) bool {
+	for _, server := range servers {
+		if !s.away[server].IsZero() || !s.slow[server].IsZero() {
+			return false
+		}
+	}
+	return true
+}
+
+// optionalNATS bounds the NATS requests of an operation that can answer from Postgres alone, and leaves time for Postgres.
+func (s *service) optionalNATS(ctx context.Context) (context.Context, context.CancelFunc) {
+	wait := timeLeft(ctx) * 2 / 3
+	switch {
+	case !s.Mesh.Conn().IsConnected():
+		wait = 0
+	case s.lookout != nil && !s.lookout.answered(natsServer):
+		wait = min(wait, slowNATSWait)
+	}
+	return context.WithTimeout(ctx, wait)
+}
+
+// answered reports whether a server answered the latest look.
+func (l *lookout) answered(server string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.seen.current(server)
+}
+
+// timeLeft is the time until a request's deadline. An operation that is called without HTTP may have none.
+func timeLeft(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline)
+	}
+	return time.Minute
+}

@@ -1,0 +1,104 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/admin/client"
+)
+
+// probeTimeout is how long a server must answer nothing to count as down, not slow.
+const probeTimeout = 10 * time.Second
+
+// A probe tells a slow server from one that hangs. It asks one cheap question, and waits much longer than the lookout does.
+type probe struct {
+	ask             question
+	running, silent atomic.Bool
+}
+
+func newProbes(s *service) map[string]*probe {
+	return map[string]*probe{postgresServer: {ask: s.DB.Ping}, natsServer: {ask: s.pingJetStream}}
+}
+
+// pingJetStream goes around the JetStream client, whose requests time out before probeTimeout.
+func (s *service) pingJetStream(ctx context.Context) error {
+	msg, err := s.Mesh.Conn().RequestWithContext(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+	if err != nil {
+		return err
+	}
+	var answer struct{ Error *jetstream.APIError }
+	if err := json.Unmarshal(msg.Data, &answer); err != nil || answer.Error == nil {
+		return err
+	}
+	return answer.Error
+}
+
+// slow reports whether a look that ended with err shows a slow server. After a timeout it starts the probe, for later looks.
+func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
+	if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, nats.ErrTimeout) && !pgconn.Timeout(err) {
+		p.silent.Store(err != nil)
+		return false
+	}
+	if p.running.CompareAndSwap(false, true) {
+		wg.Go(func() {
+			defer p.running.Store(false)
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			defer cancel()
+			p.silent.Store(p.ask(ctx) != nil)
+		})
+	}
+	return !p.silent.Load()
+}
+
+// judge notes in a sight how each server's questions ended.
+func (l *lookout) judge(ctx context.Context, seen *sight, results map[string]error) {
+	before := *seen
+	seen.at = time.Now().UTC()
+	seen.away, seen.slow, seen.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
+	for server, err := range results {
+		since := cmp.Or(before.away[server], before.slow[server], seen.at)
+		seen.asOf[server] = before.asOf[server]
+		switch {
+		case l.probes[server].slow(ctx, &l.probing, err):
+			seen.slow[server] = since
+		case err != nil:
+			seen.away[server] = since
+		default:
+			seen.asOf[server] = seen.at
+		}
+	}
+}
+
+func (s *sight) serverState(name string) client.ServerState {
+	since, away := s.away[name]
+	slowSince, slow := s.slow[name]
+	return client.ServerState{Name: client.ServerStateName(name), Answers: !away && !s.at.IsZero(), Slow: slow, Since: cmp.Or(since, slowSince), AsOf: s.asOf[name]}
+}
+
+// noteSlow replaces a verdict that nothing needs an operator: old figures cannot show that.
+func noteSlow(o *client.Overview) {
+	for _, server := range o.Servers {
+		if server.Slow && (o.State == "ok" || o.State == "retrying") {
+			o.State, o.Verdict = "retrying", string(server.Name)+" is slow. Events may be delayed, and figures may be out of date."
+		}
+	}
+}
+
+// keep returns a function that stores a question's result unless it failed, so that the last known data stays.
+func keep[T any](to *T) func(T, error) error {
+	return func(value T, err error) error {
+		if err == nil {
+			*to = value
+		}
+		return err
+	}
+}

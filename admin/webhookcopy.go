@@ -1,0 +1,82 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"jetmesh/admin/backup"
+	"jetmesh/admin/client"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// orCopy answers a read from the copy in Postgres while NATS is disconnected. If the copy cannot answer, the error is that of NATS.
+func orCopy[P any](s *service, read, readCopy func(context.Context, in[P, none]) (out, error)) func(context.Context, in[P, none]) (out, error) {
+	return func(ctx context.Context, r in[P, none]) (out, error) {
+		if s.Mesh.Conn().IsConnected() {
+			return read(ctx, r)
+		}
+		if done, err := readCopy(ctx, r); err == nil {
+			return done, nil
+		}
+		return read(ctx, r)
+	}
+}
+
+// copiedEndpoints reads the endpoints that the caller may see, the oldest first.
+func (s *service) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint, error) {
+	documents, err := s.Backup.Documents(ctx, backup.Endpoint)
+	if err != nil {
+		return nil, err
+	}
+	states, err := s.Backup.Documents(ctx, backup.State)
+	if err != nil {
+		return nil, err
+	}
+	list := []client.WebhookEndpoint{}
+	for id, data := range documents {
+		var e endpoints.Endpoint
+		var st webhook.State
+		if err := json.Unmarshal(data, &e); err != nil {
+			return nil, err
+		}
+		if data := states[endpoints.SubscriptionOf(id)+"."+endpoints.StateKey]; data != nil {
+			if err := json.Unmarshal(data, &st); err != nil {
+				return nil, err
+			}
+		}
+		if tenantOf(ctx).sees(&e) {
+			shown := endpointOf(&e, &st)
+			shown.FromCopy = true
+			list = append(list, shown)
+		}
+	}
+	slices.SortFunc(list, func(a, b client.WebhookEndpoint) int {
+		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.Id, b.Id))
+	})
+	return list, nil
+}
+
+var errNoCopy = errors.New("admin: the copy has no such endpoint")
+
+// listCopiedEndpoints fails for an empty list, which could not say that it is a copy.
+func (s *service) listCopiedEndpoints(ctx context.Context, r in[client.ListWebhookEndpointsParams, none]) (out, error) {
+	list, err := s.copiedEndpoints(ctx)
+	list = slices.DeleteFunc(list, func(e client.WebhookEndpoint) bool { return r.Params.Tenant != "" && e.Tenant != r.Params.Tenant })
+	if len(list) == 0 {
+		return out{}, cmp.Or(err, errNoCopy)
+	}
+	return out{Body: client.WebhookEndpointList{Items: list}}, nil
+}
+
+func (s *service) getCopiedEndpoint(ctx context.Context, r in[none, none]) (out, error) {
+	list, err := s.copiedEndpoints(ctx)
+	i := slices.IndexFunc(list, func(e client.WebhookEndpoint) bool { return e.Id == r.Id })
+	if i < 0 {
+		return out{}, cmp.Or(err, errNoCopy)
+	}
+	return out{Body: list[i]}, nil
+}
