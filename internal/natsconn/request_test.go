@@ -3,6 +3,7 @@ package natsconn_test
 import (
 	"context"
 	"errors"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/leaktest"
 	"jetmesh/internal/natsconn"
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
@@ -17,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
-	m.Run()
+	os.Exit(leaktest.Run(m.Run))
 }
 
 func TestRequestsEndBeforeALongContextWhenTheServerIsSilent(t *testing.T) {
