@@ -117,5 +117,5 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 	if errors.Is(err, errRefilledEnough) || errors.Is(err, hookqueue.ErrFull) {
 		err = nil
 	}
-	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, whole))
+	return done, errors.Join(err, hookqueue.Of(o.Mesh).AdvanceGap(ctx, queue, gap, done.Published+done.Missing, whole))
 }

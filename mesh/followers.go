@@ -35,6 +35,9 @@ func (o *order) admitLocked(h *held) *lane {
 			h.putDown()
 		}
 	}
+	if h.loaded && o.crowdedLocked(h.size) {
+		h.putDown()
+	}
 	ln = o.lanes.add(h)
 	if longest := o.lanes.longest; longest == nil || len(ln.queue) > len(longest.queue) {
 		o.lanes.longest = ln
@@ -76,7 +79,7 @@ func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
 		if h.loaded {
 			continue
 		}
-		if bytes += h.size; bytes > readAheadBytes || !o.r.m.readingAhead.TryAcquire(1) {
+		if bytes += h.size; bytes > readAheadBytes || o.crowdedLocked(bytes) || !o.r.m.readingAhead.TryAcquire(1) {
 			break
 		}
 		reading.Go(func() {

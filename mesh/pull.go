@@ -35,6 +35,8 @@ type puller struct {
 	subject, inbox    string
 	expiry, heartbeat time.Duration
 	requests          int
+	batch             int           // of the current request
+	oversized         bool          // the next message is larger than the last request allowed
 	silence           time.Duration // two heartbeats of the current request
 
 	sub       *nats.Subscription
@@ -167,12 +169,14 @@ func (p *puller) request(batch int) (reply string) {
 	}
 	p.requests++
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
-	p.due.Store(int64(batch))
-	p.hear()
 	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
 	if batch > p.r.sub.nearWindow() { // later events may be slower or larger than those that it was sized for
 		expiry, heartbeat, maxBytes = largePull, largePull/2, prefetchBytes/2
 	}
+	batch, maxBytes = p.withinBudget(batch, maxBytes)
+	p.batch, p.oversized = batch, false
+	p.due.Store(int64(batch))
+	p.hear()
 	p.silence = 2 * heartbeat
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
 	if err := p.r.m.nc.PublishRequest(p.subject, reply, body); err != nil {
@@ -219,7 +223,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	case status == "408", strings.EqualFold(why, "leadership change"):
 		return nil
 	case strings.EqualFold(why, "batch completed"), strings.EqualFold(why, "message size exceeds maxbytes"):
-		p.due.Store(0) // it is filled
+		p.oversized = p.due.Swap(0) == int64(p.batch) // either way it is filled
 		return nil
 	case strings.EqualFold(why, "consumer deleted"):
 		return fmt.Errorf("mesh: durable %s was deleted", name)

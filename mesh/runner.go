@@ -48,6 +48,8 @@ type runner struct {
 	waiting   []*delivery // of those, the ones for which no slot is free
 	busy      int         // slots that are taken, of Concurrency
 	storing   int         // deliveries that have left their slot and store their record
+	charged   int         // bytes of the active deliveries, if the subscription has a budget
+	charging  bool        // the runner has joined its subscription's budget
 	workers   workers
 	abandoned int                    // handlers that ignored their timeout and still run, without a slot
 	hung      map[*delivery]struct{} // those, and the ones that keep their slot
@@ -88,6 +90,9 @@ func (r *runner) run(ctx context.Context) {
 	handlers, cutOff := context.WithCancel(sibling.WithPaused(context.WithoutCancel(ctx), r.gate.closed))
 	defer cutOff()
 	r.stopping = ctx.Done()
+	if r.sub.budget != nil {
+		defer r.joinBudget()()
+	}
 	watching, stopWatching := context.WithCancel(handlers)
 	var watch sync.WaitGroup
 	watch.Go(func() { r.heartbeat(watching, handlers) })

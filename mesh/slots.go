@@ -48,6 +48,7 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 func (r *runner) watchLocked(d *delivery) {
 	r.active = append(r.active, d)
 	d.place = len(r.active)
+	r.chargeLocked(d, 1)
 }
 
 // startLocked starts handlers in the order of their messages, as far as there are slots.
@@ -77,7 +78,7 @@ func (r *runner) fillSlotsLocked(handlers context.Context) {
 
 // hasSlotLocked reports whether a delivery that waits may take a slot now.
 func (r *runner) hasSlotLocked() bool {
-	return r.busy < r.sub.Concurrency && !r.stopped && r.gate.open()
+	return r.busy < r.sub.Concurrency && !r.stopped && r.gate.open() && r.mayLoadLocked()
 }
 
 // leaveSlot frees the slot of a delivery whose handler has returned, while its record is stored. The message still counts as taken,
@@ -174,6 +175,7 @@ func (r *runner) forget(d *delivery) {
 		last := r.active[n]
 		r.active[d.place-1], last.place = last, d.place
 		r.active[n], r.active, d.place = nil, r.active[:n], 0
+		r.chargeLocked(d, -1)
 	}
 	if r.suspect == d {
 		r.suspect = nil

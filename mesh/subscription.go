@@ -92,7 +92,8 @@ type Subscription struct {
 	tap    bool
 	passer *passer // nil unless it is a tap that passes over event types
 	until  time.Time
-	typed  bool // its handler decodes by Payloads
+	budget *sibling.Budget // nil: only counts bound the messages that it holds
+	typed  bool            // its handler decodes by Payloads
 	routes map[route]Handler
 	errs   []error
 	atEnd  []func()
@@ -242,7 +243,7 @@ func (s *Subscription) take(other Subscription) error {
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
 		errs = append(errs, fieldErrorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
-	s.Title, s.until = cmp.Or(s.Title, other.Title), cmp.Or(s.until, other.until)
+	s.Title, s.until, s.budget = cmp.Or(s.Title, other.Title), cmp.Or(s.until, other.until), cmp.Or(s.budget, other.budget)
 	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
 	agree(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
 	agree(&errs, s.Name, "limit", &s.Limit, other.Limit)

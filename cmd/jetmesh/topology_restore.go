@@ -3,15 +3,19 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/natsconn"
 	"jetmesh/internal/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -25,6 +29,7 @@ func newTopologyRestore(s *settings) *cobra.Command {
 
 The admin server keeps a copy of them in its database. Entries that exist or were deleted in NATS are left alone, so the
 command can be repeated. A token that was revoked comes back revoked, an endpoint that was disabled stays so.
+Webhooks that were waiting are lost with the store: it prints the commands that send them again.
 
 It needs the streams (jetmesh topology apply), the admin user of nats.conf, the owner of the schema in Postgres, and the
 admin server's --backup-key, which has encrypted the secrets.`,
@@ -40,9 +45,10 @@ admin server's --backup-key, which has encrypted the secrets.`,
 				if err != nil {
 					return s.explain(err)
 				}
-				all, failed := 0, 0
+				all, failed, restored := 0, 0, map[string]bool{}
 				err = copies.Restore(ctx, partial, func(r backup.Restored) {
 					all++
+					restored[r.ID] = r.Err == nil
 					what := fmt.Sprintf("%-8s %s (%s)", r.Kind, r.ID, operate.Printable(r.Name))
 					switch {
 					case r.Err != nil:
@@ -56,6 +62,9 @@ admin server's --backup-key, which has encrypted the secrets.`,
 				})
 				if err == nil {
 					err = restoreQueues(ctx, m)
+				}
+				if err == nil {
+					err = adviseReplays(ctx, cmd.OutOrStdout(), m, restored)
 				}
 				switch {
 				case err != nil:
@@ -86,4 +95,43 @@ func restoreQueues(ctx context.Context, m *mesh.Mesh) error {
 		return fmt.Errorf("webhook endpoints need the stream %s, which `jetmesh topology apply --webhook-queues` makes: %s", states[0].Stream, states[0].Note)
 	}
 	return err
+}
+
+// retrySpan is about how long a webhook is retried by default, and so how old a waiting one can be.
+const retrySpan = 24 * time.Hour
+
+// adviseReplays prints the commands that send the lost webhooks of the restored endpoints again. An owner needs none: the relay
+// publishes its unsettled events again.
+func adviseReplays(ctx context.Context, out io.Writer, m *mesh.Mesh, restored map[string]bool) error {
+	list, err := endpoints.NewRegistry(m).Current(ctx)
+	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return e.Owner || !restored[e.ID] })
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	events, err := m.Events(ctx)
+	if err != nil {
+		return err
+	}
+	until := natsconn.Began(events.CachedInfo())
+	fmt.Fprint(out, `
+The webhooks that were waiting are lost. To send them again from the rows, run these commands
+against the admin server of each outbox. They also repeat what was delivered in that time: set
+--since to when the endpoint last had no backlog, if you know it.
+
+`)
+	for _, e := range list {
+		st, err := webhook.NewStates(m).Get(ctx, endpoints.SubscriptionOf(e.ID), endpoints.StateKey)
+		if err != nil {
+			return err
+		}
+		since := until
+		if st.Disabled && st.ChangedAt.Before(since) {
+			since = st.ChangedAt
+		}
+		if since = since.Add(-retrySpan); since.Before(e.CreatedAt) {
+			since = e.CreatedAt
+		}
+		fmt.Fprintf(out, "jetmesh webhooks replay %s --since %s --until %s\n", e.ID, since.UTC().Format(time.RFC3339), until.Add(time.Second).UTC().Format(time.RFC3339))
+	}
+	return nil
 }

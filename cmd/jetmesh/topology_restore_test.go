@@ -146,6 +146,10 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	}
 	m.expect(exitOK, "", "", "webhooks rm "+m.idOf("gone", "webhooks ls"))
 	m.expect(exitOK, "", "", "webhooks disable "+m.idOf("paused", "webhooks ls"))
+	_, stopRelay := m.Relay(outbox.RelayConfig{})
+	waiting := m.Write(meshtest.Event("orders"))[0].Row.ID
+	m.AwaitStatus(waiting, outbox.StatusDispatched) // only the endpoint's durable knows that it still waits
+	stopRelay()
 	before := m.configured()
 	m.expect(exitOK, "nothing to restore", "", "topology restore")
 
@@ -171,7 +175,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	t.Setenv("JETMESH_BACKUP_KEY", otherBackupKey)
 	m.expect(exitFailure, "encrypted with another key", "were not restored", "topology restore")
 	t.Setenv("JETMESH_BACKUP_KEY", backupKey)
-	m.expect(exitOK, "(acme)", "", "topology restore")
+	said = m.expect(exitOK, "(acme)", "", "topology restore")
 
 	meshtest.Await(t, "the old token to be good", func() bool { return m.status(good) == 200 })
 	if status := m.status(revoked); status != 401 {
@@ -196,6 +200,14 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	m.Run("runner of endpoints", runner.Run)
 	id := m.Write(meshtest.Event("orders"))[0].Row.ID
 	meshtest.Await(t, "the endpoint to have a signed event", func() bool { return signed.has(id) })
+
+	replay := "webhooks replay " + m.idOf("acme", "webhooks ls")
+	_, times, found := strings.Cut(said, "\njetmesh "+replay)
+	if times, _, _ = strings.Cut(times, "\n"); !found || !strings.Contains(said, "were waiting are lost") {
+		t.Fatalf("restore said:\n%s", said)
+	}
+	m.expect(exitOK, "", "", replay+times+" --yes")
+	meshtest.Await(t, "the webhook that was waiting", func() bool { return signed.has(waiting) })
 }
 
 const receiverSecret = "s3cr3t of the receiver"

@@ -15,7 +15,7 @@ import (
 // namedEndpoints is how many endpoints get a line of their own, for their state and for their queue.
 const namedEndpoints = 20
 
-// checkWebhooks names the endpoints whose events wait: disabled, failing, paused, or behind a full queue.
+// checkWebhooks names the endpoints whose events wait: disabled, failing, paused, or in a queue that is full or late.
 var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) ([]Finding, error) {
 	states, err := webhook.NewStates(e.m).All(ctx)
 	if err != nil {
@@ -35,9 +35,10 @@ var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) 
 			findings = append(findings, f)
 		}
 	}
-	queues, err := webhookQueues(ctx, e)
+	well := ok("no endpoint is disabled or failing")
+	queues, err := webhookQueues(ctx, e, &well)
 	if findings = append(fewEndpoints(findings), fewEndpoints(queues)...); len(findings) == 0 && err == nil {
-		findings = []Finding{ok("no endpoint is disabled or failing")}
+		findings = []Finding{well}
 	}
 	return findings, err
 }}
@@ -72,7 +73,8 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 	return f, false
 }
 
-func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err error) {
+// webhookQueues sets well to the line for a mesh without trouble.
+func webhookQueues(ctx context.Context, e *examination, well *Finding) (findings []Finding, err error) {
 	queues, err := hookqueue.Of(e.m).List(ctx)
 	if err != nil || len(queues) == 0 {
 		return nil, err
@@ -91,21 +93,15 @@ func webhookQueues(ctx context.Context, e *examination) (findings []Finding, err
 	if len(runners) == 0 {
 		findings = append(findings, ok("no process delivers to %d endpoints", len(queues)).level(Warning, "start `jetmesh serve` with the role webhook"))
 	}
-	gaps, err := hookqueue.Of(e.m).Gaps(ctx)
+	paused := func(name string) bool { return queues[name].PausedUntil.After(time.Now()) }
+	backlogs, summary, err := queueBacklogs(ctx, e, paused)
+	findings, *well = append(findings, backlogs...), summary
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		var f Finding
-		switch until := queues[name].PausedUntil; {
-		case len(gaps[name]) > 0:
-			g := gaps[name][0]
-			f = ok("its queue was full; events since %s wait in outbox %s", g.Since.UTC().Format(time.RFC3339), g.Source).fact("since", g.Since).
-				level(Warning, "fix the endpoint before --retention purges the events; an admin server on that outbox refills the queue")
-		case until.After(time.Now()):
-			f = ok("paused until %s", until.Format(time.RFC3339)).level(Warning, "`jetmesh subs resume %s` ends the pause", name)
-		default:
-			continue
+		if paused(name) {
+			f := ok("paused until %s", queues[name].PausedUntil.Format(time.RFC3339)).level(Warning, "`jetmesh subs resume %s` ends the pause", name)
+			f.Subject, _ = endpoints.IDOf(name)
+			findings = append(findings, f)
 		}
-		f.Subject, _ = endpoints.IDOf(name)
-		findings = append(findings, f)
 	}
 	return findings, err
 }

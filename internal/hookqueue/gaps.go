@@ -17,6 +17,7 @@ type Gap struct {
 	Until    time.Time `json:"until"`
 	After    int64     `json:"after,omitempty"`    // rows up to this number were refilled
 	Refusals int       `json:"refusals,omitempty"` // of refills, by a full queue
+	Events   int       `json:"events,omitempty"`   // that wait in it; an estimate, and too low if another release has written the gap
 }
 
 func (g Gap) sameOrigin(o Gap) bool {
@@ -69,19 +70,40 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 	return err
 }
 
-// AdvanceGap notes that a gap was refilled up to the row g.After, or wholly. Events added to the gap meanwhile remain to be refilled.
-func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, done bool) error {
+// countInGap adds events to the latest gap of their origin, unless it has been refilled.
+func (s Store) countInGap(ctx context.Context, o origin, events int) error {
+	_, err := kv.Change(ctx, s.floors, gapsKey(o.queue), func(gaps *[]Gap, _ bool) bool {
+		for i, g := range slices.Backward(*gaps) {
+			if g.Consumer == o.consumer && g.Source == o.source {
+				(*gaps)[i].Events += events
+				return true
+			}
+		}
+		return false
+	})
+	return err
+}
+
+// AdvanceGap notes that a gap was refilled with some events, up to the row g.After or wholly. Events added to the gap meanwhile
+// remain to be refilled.
+func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int, done bool) error {
 	_, err := kv.Change(ctx, s.floors, gapsKey(name), func(gaps *[]Gap, _ bool) bool {
 		i := slices.IndexFunc(*gaps, func(old Gap) bool { return old.covers(g) && old.Since.Equal(g.Since) })
 		if i < 0 {
 			return false
 		}
+		rest, added := g, (*gaps)[i]
+		extended := added.Until.After(g.Until)
+		if !extended {
+			rest.Events = added.Events
+		}
+		rest.Events = max(rest.Events-refilled, 0)
 		var left []Gap
 		if !done {
-			left = append(left, g)
+			left = append(left, rest)
 		}
-		if added := (*gaps)[i]; added.Until.After(g.Until) {
-			added.Since, added.After = g.Until, 0
+		if extended {
+			added.Since, added.After, added.Events = g.Until, 0, max(added.Events-g.Events, 0)
 			left = append(left, added)
 		}
 		*gaps = slices.Replace(*gaps, i, i+1, left...)

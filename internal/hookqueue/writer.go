@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -17,13 +18,19 @@ type Writer struct {
 	store  Store
 	noting sync.Mutex // one gap is stored at a time, which then covers the events that waited
 
-	mu       sync.Mutex
-	full     map[string][]Gap // queues that take nothing until they are half empty, with the gaps stored last
-	measured time.Time
+	mu        sync.Mutex
+	full      map[string][]Gap // queues that take nothing until they are half empty, with the gaps stored last
+	measured  time.Time
+	uncounted map[origin]int // events that gaps cover and do not count yet
 }
 
+// An origin is the events of one consumer and outbox in one queue.
+type origin struct{ queue, consumer, source string }
+
 // NewWriter needs a connection of the webhook role.
-func NewWriter(m *mesh.Mesh) *Writer { return &Writer{store: Of(m), full: map[string][]Gap{}} }
+func NewWriter(m *mesh.Mesh) *Writer {
+	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[origin]int{}}
+}
 
 const (
 	measureEvery = 2 * time.Second
@@ -39,13 +46,39 @@ func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, un
 			return err
 		}
 	}
+	if err := w.cover(ctx, name, g); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.uncounted[origin{name, g.Consumer, g.Source}]++
+	return nil
+}
+
+// Run adds the events that found a queue full to the counts of their gaps, until ctx ends.
+func (w *Writer) Run(ctx context.Context) {
+	for range retry.Every(ctx, measureEvery) {
+		w.mu.Lock()
+		uncounted := w.uncounted
+		w.uncounted = map[origin]int{}
+		w.mu.Unlock()
+		for o, events := range uncounted {
+			if err := w.store.countInGap(ctx, o, events); err != nil { // not repeated, since it may have taken effect
+				w.store.m.Logger().Debug().Err(err).Str("subscription", o.queue).Msg("cannot count the events beyond a full webhook queue")
+			}
+		}
+	}
+}
+
+// cover stores a gap, unless one that was stored lately covers it.
+func (w *Writer) cover(ctx context.Context, name string, g Gap) error {
 	w.noting.Lock()
 	defer w.noting.Unlock()
 	stored, _ := w.gapsOf(name)
 	if slices.ContainsFunc(stored, func(old Gap) bool { return old.covers(g) }) {
 		return nil
 	}
-	g.Since, g.Until = since.Add(-gapAhead/10), until.Add(gapAhead) // events are routed side by side, so a slightly older one may follow
+	g.Since, g.Until = g.Since.Add(-gapAhead/10), g.Until.Add(gapAhead) // events are routed side by side, so a slightly older one may follow
 	if err := w.store.addGap(ctx, name, g, slices.ContainsFunc(stored, g.sameOrigin)); err != nil {
 		return err
 	}

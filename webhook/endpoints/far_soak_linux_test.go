@@ -14,14 +14,36 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/delay"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
 	"jetmesh/mesh"
+	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
+// runFar is run with a distant NATS server.
+func (f *fixture) runFar(roundTrip time.Duration) (stop func()) {
+	f.t.Helper()
+	proxy, url, err := delay.NATS(f.roles.URL(mesh.RoleWebhook), roundTrip)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(proxy.Close)
+	nc, err := mesh.Connect(url)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(nc.Close)
+	r, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: mesh.Config{Logger: f.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return f.Run("distant runner of endpoints", r.Run)
+}
+
 // drainRate is the events per second at which an endpoint with a durable, or with a queue, sends its backlog from 30 ms away.
-// The time runs from the end of a pause.
+// The time runs from the first request to the last.
 func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) float64 {
 	const events = 900
 	f := newFixture(t)

@@ -41,7 +41,8 @@ type Runner struct {
 	client   *webhook.Client // of all queues
 	queues   *hookqueue.Runner
 	writer   *hookqueue.Writer
-	rarely   rate.Sometimes // logs a fault that every event meets
+	budget   *sibling.Budget // of all endpoints with a durable
+	rarely   rate.Sometimes  // logs a fault that every event meets
 
 	hasQueues, logsFailures atomic.Bool // the optional streams can be used
 
@@ -56,6 +57,9 @@ const (
 	restartAfter  = 10 * time.Second      // an endpoint that could not run
 	gatherChanges = 20 * time.Millisecond // a look goes through all endpoints, so changes share one
 )
+
+// durableMemory is for the messages that endpoints with a durable hold. The garbage collector needs as much again.
+const durableMemory = 64 << 20
 
 // NewRunner validates the settings and returns a runner. It starts nothing and never closes the connection.
 func NewRunner(cfg RunnerConfig) (*Runner, error) {
@@ -73,7 +77,7 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	}
 	r := &Runner{
 		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: hookqueue.NewWriter(m), rarely: rate.Sometimes{Interval: time.Minute},
-		running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
+		budget: &sibling.Budget{Bytes: durableMemory}, running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
 	}
 	r.queues = hookqueue.NewRunner(m, cfg.Mesh.DrainTimeout, r.handlerOf)
 	r.registry.directory.changed = func(id string) {
@@ -134,7 +138,10 @@ func (r *Runner) Run(ctx context.Context) error {
 			}
 		}, sync.OnceFunc(func() { statesRead.Store(true); tell() }))
 	})
-	startQueues := sync.OnceFunc(func() { all.Go(func() { r.runQueues(ctx) }) })
+	startQueues := sync.OnceFunc(func() {
+		all.Go(func() { r.runQueues(ctx) })
+		all.Go(func() { r.writer.Run(ctx) })
+	})
 	works := map[string]*work{}
 	for ctx.Err() == nil {
 		next := lookAgain
@@ -247,12 +254,16 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	if err != nil {
 		return nil, err
 	}
+	var subs []mesh.Subscription
+	engine := r.m.Engine(sibling.Only)
 	if e.Owner {
-		return webhook.Owner(cfg), nil
+		subs = webhook.Owner(cfg)
+	} else {
+		cfg.Match, cfg.Start.Since = e.Wants, e.CreatedAt
+		subs = webhook.Tap(cfg)
+		subs[0] = engine.Until(subs[0], e.QueuedAt)
 	}
-	cfg.Match, cfg.Start.Since = e.Wants, e.CreatedAt
-	subs := webhook.Tap(cfg)
-	subs[0] = r.m.Engine(sibling.Only).Until(subs[0], e.QueuedAt)
+	subs[0] = engine.Within(subs[0], r.budget)
 	return subs, nil
 }
 
