@@ -110,7 +110,9 @@ func (r *runner) roomLocked() int {
 	return r.windowLocked() - r.busy - r.storing - len(r.waiting)
 }
 
-func (r *runner) hasRoomLocked() bool { return 4*r.roomLocked() >= r.windowLocked() && r.mayPullLocked() }
+func (r *runner) hasRoomLocked() bool {
+	return 4*r.roomLocked() >= r.windowLocked() && r.mayPullLocked()
+}
 
 func (r *runner) tellFreed() {
 	trySend(r.freed, struct{}{})

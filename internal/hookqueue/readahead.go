@@ -59,6 +59,9 @@ func (a *readAhead) depth() int { return min(1+int(2*a.pace()), maxAhead) }
 
 func (a *readAhead) pace() float64 { return a.recent * math.Exp(-2*time.Since(a.takenAt).Seconds()) }
 
+// expect raises the pace as if some events had just been taken, so that a backlog starts at speed.
+func (a *readAhead) expect(events int) { a.recent, a.takenAt = a.pace()+float64(events), time.Now() }
+
 // prepare makes sure that a sequence is being read, with those that upcoming expects after it. It returns a channel to wait for,
 // or nil if [readAhead.take] can be called.
 func (a *readAhead) prepare(ctx context.Context, from uint64, upcoming func(depth int) []position) <-chan struct{} {
@@ -113,7 +116,7 @@ func (a *readAhead) add(p position) *reading {
 
 // take returns nil if the worker has to read the event itself.
 func (a *readAhead) take(from uint64) *eventCopy {
-	a.recent, a.takenAt = a.pace()+1, time.Now()
+	a.expect(1)
 	a.taken++
 	e := a.entries[from]
 	if e == nil || e.pending() {

@@ -12,7 +12,7 @@ import (
 // follower supplies those of new events. For an older backlog the worker skims the stream.
 const (
 	maxHints   = 10_000
-	skimAfter  = 8    // events that were found without a hint
+	skimAfter  = 3    // events that were found without a hint
 	skimRetry  = 1000 // further such events after a skim has failed
 	skimmers   = 8    // at once in a process: each has a consumer on the server
 	skimWindow = 32   // sequences that must be left for a skim to pay
@@ -90,4 +90,5 @@ func (w *worker) skim(ctx context.Context, last uint64) {
 	later := w.hints
 	w.hints = found
 	w.addHints(later)
+	w.ahead.expect(min(len(found), skimWindow))
 }
