@@ -44,7 +44,7 @@ func (x *exchange) entry(outcome string, status int, code string) client.AuditEn
 		Reason string `json:"reason"`
 		DryRun bool   `json:"dryRun"`
 	}
-	if x.known && len(x.body) <= maxActionBody && len(x.op.raw) == 0 && json.Unmarshal(x.body, &said) == nil {
+	if x.known && (len(x.body) <= maxActionBody || len(x.op.raw) > 0) && json.Unmarshal(x.body, &said) == nil {
 		e.Reason, e.DryRun = said.Reason, said.DryRun && x.op.body != nil && x.op.body.Properties["dryRun"] != nil
 	}
 	return e

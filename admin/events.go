@@ -202,12 +202,17 @@ func (s *service) skipEvent(ctx context.Context, r in[client.SkipEventParams, cl
 
 func eventOf(r *outbox.Row) client.Event {
 	message, _ := apart(r.ErrorMessage) // the attempt has the stack
-	return client.Event{
+	e := client.Event{
 		Id: r.ID, Consumer: r.Consumer, EventType: r.Type, AggregateType: r.AggregateType, AggregateId: r.AggregateID, IdempotencyKey: r.IdempotencyKey,
 		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: timeOf(r.NextRetryAt),
 		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: timeOf(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
 		PublishedAt: timeOf(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: timeOf(r.SettledAt), NotBefore: r.NotBefore.UTC(),
+		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(),
 	}
+	if e.ReplacedBy != "" {
+		e.DuplicateOf = "" // one column holds both
+	}
+	return e
 }
 
 func eventDetailOf(r *outbox.Row) client.EventDetail {
@@ -217,6 +222,7 @@ func eventDetailOf(r *outbox.Row) client.EventDetail {
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
+		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces,
 	}
 	d.Payload, d.PayloadBase64 = showPayload(r.Payload, r.ContentType)
 	return d

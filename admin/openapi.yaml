@@ -75,6 +75,38 @@ paths:
         '409': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/events/export:
+    get:
+      operationId: exportEvents
+      tags: [events]
+      summary: "All events that match, as a file"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/FormatOfExport'}
+        - {$ref: '#/components/parameters/WithPayloads'}
+        - {$ref: '#/components/parameters/Statuses'}
+        - {$ref: '#/components/parameters/Consumers'}
+        - {$ref: '#/components/parameters/EventTypes'}
+        - {$ref: '#/components/parameters/AggregateTypes'}
+        - {$ref: '#/components/parameters/AggregateId'}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/TraceId'}
+        - {$ref: '#/components/parameters/CreatedFrom'}
+        - {$ref: '#/components/parameters/CreatedTo'}
+        - {$ref: '#/components/parameters/ErrorCodes'}
+        - {$ref: '#/components/parameters/Fingerprints'}
+        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/ErrorText'}
+        - {$ref: '#/components/parameters/Exhausted'}
+        - {$ref: '#/components/parameters/FailedFrom'}
+        - {$ref: '#/components/parameters/SortOfEvents'}
+      responses:
+        '200': {$ref: '#/components/responses/Export'}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/events/failure-summary:
     get:
       operationId: summarizeEvents
@@ -115,6 +147,25 @@ paths:
         '401': {$ref: '#/components/responses/Problem'}
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/failure-groups/export:
+    get:
+      operationId: exportFailureGroups
+      tags: [events]
+      summary: "The failure groups as a file; refused above 1,000 groups"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/FormatOfExport'}
+        - {$ref: '#/components/parameters/Consumer'}
+        - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/AggregateType'}
+        - {$ref: '#/components/parameters/ErrorText'}
+      responses:
+        '200': {$ref: '#/components/responses/Export'}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/events/replay-batch:
     post:
@@ -304,6 +355,36 @@ paths:
       responses:
         '200':
           description: "The record afterwards"
+          headers: {ETag: {$ref: '#/components/headers/ETag'}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/EventDetail'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '412': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/events/{id}/replace:
+    post:
+      operationId: replaceEvent
+      tags: [events]
+      summary: "Edit and replay: skip a failed or skipped event, and write an edited copy"
+      description: >-
+        Also needs outbox:event:skip. The copy keeps the original's consumer, type, aggregate, headers and trace id. An event is replaced at
+        most once, and cannot be replayed afterwards. After a 5xx the original may be skipped without a copy: repeat the request.
+      x-permission: outbox:event:create
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IfMatch'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/EventEdit'}}}
+      responses:
+        '201':
+          description: "The replacement"
           headers: {ETag: {$ref: '#/components/headers/ETag'}}
           content: {application/json: {schema: {$ref: '#/components/schemas/EventDetail'}}}
         '401': {$ref: '#/components/responses/Problem'}
@@ -916,6 +997,27 @@ paths:
         '404': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/dead-letters/export:
+    get:
+      operationId: exportDeadLetters
+      tags: [dead]
+      summary: "All dead letters that match, as a file, without payloads"
+      x-permission: outbox:dead-letter:view
+      parameters:
+        - {$ref: '#/components/parameters/FormatOfExport'}
+        - {$ref: '#/components/parameters/SubscriptionName'}
+        - {$ref: '#/components/parameters/Consumer'}
+        - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/Fingerprints'}
+        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/ErrorText'}
+      responses:
+        '200': {$ref: '#/components/responses/Export'}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/dead-letters/replay-batch:
     post:
       operationId: replayDeadLetters
@@ -1833,6 +1935,26 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/audit/export:
+    get:
+      operationId: exportAudit
+      tags: [audit]
+      summary: "All audit entries that match, as a file"
+      x-permission: outbox:audit:view
+      parameters:
+        - {$ref: '#/components/parameters/FormatOfExport'}
+        - {$ref: '#/components/parameters/Actor'}
+        - {$ref: '#/components/parameters/Target'}
+        - {$ref: '#/components/parameters/Outcome'}
+        - {$ref: '#/components/parameters/AuditFrom'}
+        - {$ref: '#/components/parameters/AuditTo'}
+      responses:
+        '200': {$ref: '#/components/responses/Export'}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '429': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/trace/{id}:
     get:
       operationId: trace
@@ -1856,6 +1978,9 @@ components:
   headers:
     ETag: {description: The record's version, schema: {type: string}}
   responses:
+    Export:
+      description: The file, streamed. If a later part cannot be read, the connection is dropped before the last chunk
+      content: {text/csv: {schema: {type: string}}, application/jsonl: {schema: {type: string}}}
     Problem:
       description: What went wrong and what to do
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
@@ -1890,6 +2015,8 @@ components:
     AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     Exhausted: {name: exhausted, in: query, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
+    FormatOfExport: {name: format, in: query, required: true, schema: {$ref: '#/components/schemas/ExportFormat'}}
+    WithPayloads: {name: payloads, in: query, description: include payloads and headers, schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     SortOfEvents: {name: sort, in: query, description: 'created: the newest event first; failed: the latest failure first', schema: {type: string, enum: [created, failed], default: created}}
     StatusOfCommand: {name: status, in: query, schema: {$ref: '#/components/schemas/CommandStatus'}}
     OutcomeOfSaga: {name: outcome, in: query, schema: {$ref: '#/components/schemas/SagaOutcome'}}
@@ -1925,6 +2052,10 @@ components:
             permission_denied, cross_site, not_found, no_such_path, method_not_allowed, illegal_transition, conflict, precondition_failed,
             idempotency_key_reused, idempotency_key_in_use, unavailable, timeout, too_many_requests, internal
         currentStatus: {type: string, description: 'with illegal_transition: the status that was found'}
+        lastAction:
+          $ref: '#/components/schemas/AuditEntry'
+          description: 'with precondition_failed and illegal_transition: the last operator''s action on the record within a day, if the token may know it'
+          x-go-type-skip-optional-pointer: false
         requestId: {type: string}
         errors:
           type: array
@@ -2020,6 +2151,8 @@ components:
         updatedAt: {type: string, format: date-time}
         publishedAt: {type: string, format: date-time}
         duplicateOf: {type: string}
+        replacedBy: {type: string, description: id of the edited copy that was written in its place}
+        replaces: {type: string, description: id of the event that it is an edited copy of}
         unowned: {type: boolean, description: 'dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
     EventDetail:
@@ -2060,6 +2193,17 @@ components:
         headers: {type: object, additionalProperties: {type: string, maxLength: 4096}, maxProperties: 64}
         payload: {x-go-type: json.RawMessage, description: 'any JSON, kept byte for byte; it or payloadBase64 is required unless contentType is another than JSON'}
         payloadBase64: {type: string, description: instead of payload}
+    EventEdit:
+      type: object
+      additionalProperties: false
+      required: [reason]
+      properties:
+        reason: {type: string, minLength: 1, maxLength: 1024}
+        payload: {x-go-type: json.RawMessage, description: 'any JSON, kept byte for byte; a hidden field that is left as "…" keeps its value'}
+        payloadBase64: {type: string, description: instead of payload}
+        contentType: {type: string, maxLength: 128, description: 'default: the original''s'}
+        idempotencyKey: {type: string, minLength: 1, maxLength: 128, description: 'must be new; default: the original''s key, if it has one, with a suffix'}
+    ExportFormat: {type: string, enum: [csv, jsonl], x-enum-varnames: [ExportCSV, ExportJSONL]}
     EventEnqueued:
       type: object
       required: [record, existing]
@@ -2294,6 +2438,7 @@ components:
         outcome: {$ref: '#/components/schemas/SagaOutcome'}
         traceId: {type: string}
         cause: {type: string, description: what failed at first}
+        undoError: {type: string, description: 'of a dead saga: the last error of the step that could not be undone'}
         attempts: {type: integer, description: passes of relays since it began or was replayed}
         owner: {type: string, description: who works on it}
         stepCount: {type: integer}

@@ -50,7 +50,8 @@ func on[P, B any](do func(context.Context, in[P, B]) (out, error)) handler {
 				return out{}, fmt.Errorf("admin: the body of %s: %w", x.op.id, err)
 			}
 		}
-		return do(ctx, r)
+		done, err := do(ctx, r)
+		return done, x.explainConflict(ctx, err)
 	}
 }
 
@@ -86,6 +87,9 @@ func (x *exchange) parameters() ([]byte, error) {
 // write sends the answer.
 func (x *exchange) write(o out) error {
 	c := x.c
+	if e, ok := o.Body.(*export); ok {
+		return e.send(c)
+	}
 	if o.Cookie != nil {
 		x.setCookie(o.Cookie)
 	}
@@ -110,7 +114,7 @@ func (x *exchange) write(o out) error {
 
 // operations are the methods of openapi.yaml's operations, by their id.
 func (s *service) operations() map[string]handler {
-	return map[string]handler{
+	return s.withExports(map[string]handler{
 		"cancelJob":                  on(s.cancelJob),
 		"cancelScheduledEvent":       on(s.cancelScheduledEvent),
 		"createNotificationRule":     on(s.createNotificationRule),
@@ -168,6 +172,7 @@ func (s *service) operations() map[string]handler {
 		"pingWebhookEndpoint":        on(s.pingWebhookEndpoint),
 		"putWebhookEventType":        on(s.putWebhookEventType),
 		"redeliverToWebhookEndpoint": on(s.redeliverToWebhookEndpoint),
+		"replaceEvent":               on(s.replaceEvent),
 		"replayCommand":              on(s.replayCommand),
 		"replayCommands":             on(s.replayCommands),
 		"replayDeadLetter":           on(s.replayDeadLetter),
@@ -194,5 +199,5 @@ func (s *service) operations() map[string]handler {
 		"trace":                      on(s.traceAnyForm),
 		"updateNotificationRule":     on(s.updateNotificationRule),
 		"updateWebhookEndpoint":      on(s.updateWebhookEndpoint),
-	}
+	})
 }

@@ -95,7 +95,7 @@ func (a Actor) shown(body any) any {
 		return b
 	case client.SagaDetail:
 		if b.Withheld = a.hidden(viewSagas, ""); b.Withheld != "" {
-			b.Cause = ""
+			b.Cause, b.UndoError = "", ""
 			for i := range b.Steps {
 				b.Steps[i].Error = ""
 			}

@@ -72,14 +72,14 @@ func (s *service) skipSagaStep(ctx context.Context, r in[client.SkipSagaStepPara
 
 func sagaOf(s *saga.Saga) client.Saga {
 	return client.Saga{
-		Id: s.ID, Name: s.Name, Outcome: client.SagaOutcome(s.Outcome), TraceId: s.TraceID, Cause: s.Cause, Attempts: s.Attempts, Owner: s.Owner, StepCount: s.Steps,
+		Id: s.ID, Name: s.Name, Outcome: client.SagaOutcome(s.Outcome), TraceId: s.TraceID, Cause: s.Cause, UndoError: s.UndoError, Attempts: s.Attempts, Owner: s.Owner, StepCount: s.Steps,
 		CreatedAt: utc(s.CreatedAt), UpdatedAt: utc(s.UpdatedAt), SettledAt: utc(s.SettledAt), DueAt: utc(s.DueAt),
 	}
 }
 
 func sagaDetailOf(d *saga.Detail) client.SagaDetail {
 	to := client.SagaDetail{
-		Id: d.ID, Name: d.Name, Outcome: client.SagaOutcome(d.Outcome), TraceId: d.TraceID, Cause: d.Cause, Attempts: d.Attempts, Owner: d.Owner, StepCount: d.Saga.Steps,
+		Id: d.ID, Name: d.Name, Outcome: client.SagaOutcome(d.Outcome), TraceId: d.TraceID, Cause: d.Cause, UndoError: d.UndoError, Attempts: d.Attempts, Owner: d.Owner, StepCount: d.Saga.Steps,
 		CreatedAt: utc(d.CreatedAt), UpdatedAt: utc(d.UpdatedAt), SettledAt: utc(d.SettledAt), DueAt: utc(d.DueAt), Epoch: d.Epoch,
 		Steps: make([]client.SagaStep, len(d.StepList)),
 	}

@@ -298,7 +298,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		if rec.DecidedBy != "" || rec.Reason != "" {
 			it.Details["decidedBy"], it.Details["reason"] = rec.DecidedBy, rec.Reason
 		}
-		if rec.DecisionID != "" {
+		if rec.DecisionID != "" && rec.DecisionID != outbox.OpReplace {
 			it.Details["jobId"] = rec.DecisionID
 		}
 		add(chain, [3]int{rec.Generation, stepRecord}, rec.UpdatedAt, it)

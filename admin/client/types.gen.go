@@ -203,6 +203,24 @@ func (e EventStatus) Valid() bool {
 	}
 }
 
+// Defines values for ExportFormat.
+const (
+	ExportCSV   ExportFormat = "csv"
+	ExportJSONL ExportFormat = "jsonl"
+)
+
+// Valid indicates whether the value is a known member of the ExportFormat enum.
+func (e ExportFormat) Valid() bool {
+	switch e {
+	case ExportCSV:
+		return true
+	case ExportJSONL:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for FailureGroupStatus.
 const (
 	FailureGroupStatusFailed  FailureGroupStatus = "failed"
@@ -674,6 +692,27 @@ func (e ListAuditParamsOutcome) Valid() bool {
 	}
 }
 
+// Defines values for ExportAuditParamsOutcome.
+const (
+	ExportAuditParamsOutcomeFailed  ExportAuditParamsOutcome = "failed"
+	ExportAuditParamsOutcomeOk      ExportAuditParamsOutcome = "ok"
+	ExportAuditParamsOutcomeRefused ExportAuditParamsOutcome = "refused"
+)
+
+// Valid indicates whether the value is a known member of the ExportAuditParamsOutcome enum.
+func (e ExportAuditParamsOutcome) Valid() bool {
+	switch e {
+	case ExportAuditParamsOutcomeFailed:
+		return true
+	case ExportAuditParamsOutcomeOk:
+		return true
+	case ExportAuditParamsOutcomeRefused:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for GetChartsParamsRange.
 const (
 	GetChartsParamsRangeChartRangeDay  GetChartsParamsRange = "24h"
@@ -707,6 +746,24 @@ func (e ListEventsParamsSort) Valid() bool {
 	case ListEventsParamsSortCreated:
 		return true
 	case ListEventsParamsSortFailed:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ExportEventsParamsSort.
+const (
+	ExportEventsParamsSortCreated ExportEventsParamsSort = "created"
+	ExportEventsParamsSortFailed  ExportEventsParamsSort = "failed"
+)
+
+// Valid indicates whether the value is a known member of the ExportEventsParamsSort enum.
+func (e ExportEventsParamsSort) Valid() bool {
+	switch e {
+	case ExportEventsParamsSortCreated:
+		return true
+	case ExportEventsParamsSortFailed:
 		return true
 	default:
 		return false
@@ -1274,12 +1331,18 @@ type Event struct {
 	NextRetryAt    time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
 	// NotBefore only of an event that waits in /scheduled-events
-	NotBefore   time.Time   `json:"notBefore,omitempty,omitzero"`
-	PublishedAt time.Time   `json:"publishedAt,omitempty,omitzero"`
-	RetryCount  int         `json:"retryCount"`
-	SettledAt   time.Time   `json:"settledAt,omitempty,omitzero"`
-	Status      EventStatus `json:"status"`
-	TraceId     string      `json:"traceId,omitempty,omitzero"`
+	NotBefore   time.Time `json:"notBefore,omitempty,omitzero"`
+	PublishedAt time.Time `json:"publishedAt,omitempty,omitzero"`
+
+	// ReplacedBy id of the edited copy that was written in its place
+	ReplacedBy string `json:"replacedBy,omitempty,omitzero"`
+
+	// Replaces id of the event that it is an edited copy of
+	Replaces   string      `json:"replaces,omitempty,omitzero"`
+	RetryCount int         `json:"retryCount"`
+	SettledAt  time.Time   `json:"settledAt,omitempty,omitzero"`
+	Status     EventStatus `json:"status"`
+	TraceId    string      `json:"traceId,omitempty,omitzero"`
 
 	// Unowned dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
@@ -1337,11 +1400,17 @@ type EventDetail struct {
 	PublishedAt   time.Time `json:"publishedAt,omitempty,omitzero"`
 
 	// Records what failed, by subscription: the owner and the taps
-	Records    []FailureRecord `json:"records,omitempty,omitzero"`
-	RetryCount int             `json:"retryCount"`
-	SettledAt  time.Time       `json:"settledAt,omitempty,omitzero"`
-	Status     EventStatus     `json:"status"`
-	TraceId    string          `json:"traceId,omitempty,omitzero"`
+	Records []FailureRecord `json:"records,omitempty,omitzero"`
+
+	// ReplacedBy id of the edited copy that was written in its place
+	ReplacedBy string `json:"replacedBy,omitempty,omitzero"`
+
+	// Replaces id of the event that it is an edited copy of
+	Replaces   string      `json:"replaces,omitempty,omitzero"`
+	RetryCount int         `json:"retryCount"`
+	SettledAt  time.Time   `json:"settledAt,omitempty,omitzero"`
+	Status     EventStatus `json:"status"`
+	TraceId    string      `json:"traceId,omitempty,omitzero"`
 
 	// Unowned dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
@@ -1349,6 +1418,22 @@ type EventDetail struct {
 
 	// Withheld the permission without which payload, headers, errors and attempts are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`
+}
+
+// EventEdit defines model for EventEdit.
+type EventEdit struct {
+	// ContentType default: the original's
+	ContentType string `json:"contentType,omitempty,omitzero"`
+
+	// IdempotencyKey must be new; default: the original's key, if it has one, with a suffix
+	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
+
+	// Payload any JSON, kept byte for byte; a hidden field that is left as "…" keeps its value
+	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
+
+	// PayloadBase64 instead of payload
+	PayloadBase64 string `json:"payloadBase64,omitempty,omitzero"`
+	Reason        string `json:"reason"`
 }
 
 // EventEnqueued defines model for EventEnqueued.
@@ -1495,6 +1580,9 @@ type EventSummary struct {
 	Freshness Freshness    `json:"freshness"`
 	Groups    []EventGroup `json:"groups"`
 }
+
+// ExportFormat defines model for ExportFormat.
+type ExportFormat string
 
 // FailAction defines model for FailAction.
 type FailAction struct {
@@ -1901,10 +1989,13 @@ type Problem struct {
 		Detail string `json:"detail"`
 		Field  string `json:"field"`
 	} `json:"errors,omitempty,omitzero"`
-	RequestId string `json:"requestId,omitempty,omitzero"`
-	Status    int    `json:"status"`
-	Title     string `json:"title"`
-	Type      string `json:"type"`
+
+	// LastAction with precondition_failed and illegal_transition: the last operator's action on the record within a day, if the token may know it
+	LastAction *AuditEntry `json:"lastAction,omitempty"`
+	RequestId  string      `json:"requestId,omitempty,omitzero"`
+	Status     int         `json:"status"`
+	Title      string      `json:"title"`
+	Type       string      `json:"type"`
 }
 
 // Rate defines model for Rate.
@@ -1997,6 +2088,9 @@ type Saga struct {
 	SettledAt time.Time `json:"settledAt,omitempty,omitzero"`
 	StepCount int       `json:"stepCount"`
 	TraceId   string    `json:"traceId,omitempty,omitzero"`
+
+	// UndoError of a dead saga: the last error of the step that could not be undone
+	UndoError string    `json:"undoError,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 }
 
@@ -2026,7 +2120,10 @@ type SagaDetail struct {
 	StepCount int        `json:"stepCount"`
 	Steps     []SagaStep `json:"steps"`
 	TraceId   string     `json:"traceId,omitempty,omitzero"`
-	UpdatedAt time.Time  `json:"updatedAt"`
+
+	// UndoError of a dead saga: the last error of the step that could not be undone
+	UndoError string    `json:"undoError,omitempty,omitzero"`
+	UpdatedAt time.Time `json:"updatedAt"`
 
 	// Withheld the permission without which cause and errors are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`
@@ -2587,6 +2684,9 @@ type FailedFrom = time.Time
 // Fingerprints defines model for Fingerprints.
 type Fingerprints = []string
 
+// FormatOfExport defines model for FormatOfExport.
+type FormatOfExport = ExportFormat
+
 // Id defines model for Id.
 type Id = string
 
@@ -2653,6 +2753,9 @@ type TraceKey = string
 // Variants defines model for Variants.
 type Variants = []string
 
+// WithPayloads defines model for WithPayloads.
+type WithPayloads = bool
+
 // ListAuditParams defines parameters for ListAudit.
 type ListAuditParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -2676,6 +2779,27 @@ type ListAuditParams struct {
 
 // ListAuditParamsOutcome defines parameters for ListAudit.
 type ListAuditParamsOutcome string
+
+// ExportAuditParams defines parameters for ExportAudit.
+type ExportAuditParams struct {
+	Format FormatOfExport `form:"format" json:"format"`
+
+	// Actor the token's name
+	Actor Actor `form:"actor,omitempty" json:"actor,omitempty,omitzero"`
+
+	// Target id of what was acted on
+	Target  Target                   `form:"target,omitempty" json:"target,omitempty,omitzero"`
+	Outcome ExportAuditParamsOutcome `form:"outcome,omitempty" json:"outcome,omitempty,omitzero"`
+
+	// From inclusive
+	From AuditFrom `form:"from,omitempty" json:"from,omitempty,omitzero"`
+
+	// To exclusive
+	To AuditTo `form:"to,omitempty" json:"to,omitempty,omitzero"`
+}
+
+// ExportAuditParamsOutcome defines parameters for ExportAudit.
+type ExportAuditParamsOutcome string
 
 // GetChartsParams defines parameters for GetCharts.
 type GetChartsParams struct {
@@ -2815,6 +2939,23 @@ type DiscardDeadLettersParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// ExportDeadLettersParams defines parameters for ExportDeadLetters.
+type ExportDeadLettersParams struct {
+	Format       FormatOfExport   `form:"format" json:"format"`
+	Subscription SubscriptionName `form:"subscription,omitempty" json:"subscription,omitempty,omitzero"`
+	Consumer     Consumer         `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
+	EventType    EventType        `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+
+	// Fingerprint of a failure group; may be repeated
+	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; may be repeated
+	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+}
+
 // ReplayDeadLettersParams defines parameters for ReplayDeadLetters.
 type ReplayDeadLettersParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
@@ -2898,6 +3039,59 @@ type DispatchEventsParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// ExportEventsParams defines parameters for ExportEvents.
+type ExportEventsParams struct {
+	Format FormatOfExport `form:"format" json:"format"`
+
+	// Payloads include payloads and headers
+	Payloads *WithPayloads `form:"payloads,omitempty" json:"payloads,omitempty"`
+
+	// Status may be repeated
+	Status Statuses `form:"status,omitempty" json:"status,omitempty,omitzero"`
+
+	// Consumer may be repeated
+	Consumer Consumers `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
+
+	// EventType may be repeated
+	EventType EventTypes `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+
+	// AggregateType may be repeated
+	AggregateType  AggregateTypes `form:"aggregateType,omitempty" json:"aggregateType,omitempty,omitzero"`
+	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
+	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
+	TraceId        TraceId        `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
+
+	// CreatedFrom inclusive
+	CreatedFrom CreatedFrom `form:"createdFrom,omitempty" json:"createdFrom,omitempty,omitzero"`
+
+	// CreatedTo exclusive
+	CreatedTo CreatedTo `form:"createdTo,omitempty" json:"createdTo,omitempty,omitzero"`
+
+	// ErrorCode of the last failure; may be repeated
+	ErrorCode ErrorCodes `form:"errorCode,omitempty" json:"errorCode,omitempty,omitzero"`
+
+	// Fingerprint of a failure group; may be repeated
+	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; may be repeated
+	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+
+	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
+	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
+
+	// FailedFrom of the last failure, inclusive
+	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
+
+	// Sort created: the newest event first; failed: the latest failure first
+	Sort ExportEventsParamsSort `form:"sort,omitempty" json:"sort,omitempty,omitzero"`
+}
+
+// ExportEventsParamsSort defines parameters for ExportEvents.
+type ExportEventsParamsSort string
+
 // FailEventsParams defines parameters for FailEvents.
 type FailEventsParams struct {
 	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
@@ -2941,6 +3135,15 @@ type FailEventParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// ReplaceEventParams defines parameters for ReplaceEvent.
+type ReplaceEventParams struct {
+	// IfMatch Do it only if the record still has this ETag
+	IfMatch IfMatch `json:"If-Match,omitempty,omitzero"`
+
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // ReplayEventParams defines parameters for ReplayEvent.
 type ReplayEventParams struct {
 	// IfMatch Do it only if the record still has this ETag
@@ -2964,6 +3167,17 @@ type ListFailureGroupsParams struct {
 	Consumer      Consumer      `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
 	EventType     EventType     `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 	AggregateType AggregateType `form:"aggregateType,omitempty" json:"aggregateType,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+}
+
+// ExportFailureGroupsParams defines parameters for ExportFailureGroups.
+type ExportFailureGroupsParams struct {
+	Format        FormatOfExport `form:"format" json:"format"`
+	Consumer      Consumer       `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
+	EventType     EventType      `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+	AggregateType AggregateType  `form:"aggregateType,omitempty" json:"aggregateType,omitempty,omitzero"`
 
 	// ErrorText part of the last error's message, in any case; no character is a wildcard
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
@@ -3296,6 +3510,9 @@ type DispatchEventJSONRequestBody = Action
 
 // FailEventJSONRequestBody defines body for FailEvent for application/json ContentType.
 type FailEventJSONRequestBody = FailAction
+
+// ReplaceEventJSONRequestBody defines body for ReplaceEvent for application/json ContentType.
+type ReplaceEventJSONRequestBody = EventEdit
 
 // ReplayEventJSONRequestBody defines body for ReplayEvent for application/json ContentType.
 type ReplayEventJSONRequestBody = ReplayAction

@@ -21,16 +21,22 @@ func newAudit(s *settings) *cobra.Command {
 
 func newAuditList(s *settings, use string) *cobra.Command {
 	var p paging
+	var file exportFlags
 	var actor, target, outcome string
 	var since, until operate.Moment
 	outcomes := []string{"ok", "refused", "failed"}
 	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, the newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		q := client.ListAuditParams{Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome),
+			From: since.Time, To: until.Time}
+		if file.given() {
+			return export(c, file, q, c.ExportAudit)
+		}
 		return listing[client.AuditEntry]{
 			many: "audit records",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListAudit(ctx, client.ListAuditParams{Limit: p.limit, Cursor: p.cursor, Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome),
-					From: since.Time, To: until.Time})
+				q.Limit, q.Cursor = p.limit, p.cursor
+				return c.ListAudit(ctx, q)
 			},
 			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON", "TARGET NAME"},
 			row: func(e client.AuditEntry) []any {
@@ -45,6 +51,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 		}.run(c, p)
 	})
 	p.register(cmd)
+	file.register(cmd)
 	cmd.Flags().StringVar(&actor, "actor", "", "only actions by the token with this name")
 	cmd.Flags().StringVar(&target, "target", "", "only actions on this id")
 	cmd.Flags().StringVar(&outcome, "outcome", "", "with this outcome: "+oneOf(outcomes))

@@ -53,13 +53,19 @@ func newDead(s *settings) *cobra.Command {
 func newDeadList(s *settings) *cobra.Command {
 	var f deadFilter
 	var p paging
+	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, the newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
+			Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
+		if file.given() {
+			return export(c, file, q, c.ExportDeadLetters)
+		}
 		return listing[client.DeadLetter]{
 			many: "dead letters",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListDeadLetters(ctx, client.ListDeadLettersParams{Limit: p.limit, Cursor: p.cursor, Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
-					Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)})
+				q.Limit, q.Cursor = p.limit, p.cursor
+				return c.ListDeadLetters(ctx, q)
 			},
 			header: []string{"SEQ", "SUBSCRIPTION", "DIED", "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT"},
 			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", "DIED"},
@@ -70,6 +76,7 @@ func newDeadList(s *settings) *cobra.Command {
 	})
 	f.register(cmd)
 	p.register(cmd)
+	file.register(cmd)
 	return cmd
 }
 

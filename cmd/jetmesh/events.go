@@ -19,6 +19,7 @@ func newEvents(s *settings) *cobra.Command {
 		newEventsSummary(s),
 		newEventsEnqueue(s),
 		newEventsReplay(s),
+		newEventsReplace(s),
 		newEventsSkip(s),
 		newEventsFail(s),
 		newEventsMarkDispatched(s), newEventsDispatch(s),
@@ -31,17 +32,24 @@ func newEventsList(s *settings) *cobra.Command {
 	var f eventFilter
 	var p paging
 	var sort string
+	var aggregateTypes repeated
+	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, the newest first", Args: usage(cobra.NoArgs),
-		Long: `List events, the newest first. --status, --consumer and --type take several values, with commas between them.`}
+		Long: `List events, the newest first. --status, --consumer and --type take several values, with commas between them.
+--aggregate-type may be repeated.`}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		q := f.query()
+		q.AggregateType = aggregateTypes.all
+		if sort != "created" { // the default is not said: a server of the first release does not know it
+			q.Sort = client.ListEventsParamsSort(sort)
+		}
+		if file.given() {
+			return export(c, file, q, c.ExportEvents)
+		}
 		return listing[client.Event]{
 			many: "events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				q := f.query()
 				q.Limit, q.Cursor = p.limit, p.cursor
-				if sort != "created" { // the default is not said: a server of the first release does not know it
-					q.Sort = client.ListEventsParamsSort(sort)
-				}
 				return c.ListEvents(ctx, q)
 			},
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
@@ -52,10 +60,13 @@ func newEventsList(s *settings) *cobra.Command {
 		}.run(c, p)
 	})
 	f.register(cmd, eventStatuses)
+	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
 	argument(cmd, "sort")
 	complete(cmd, "sort", "created", "failed")
 	p.register(cmd)
+	file.register(cmd)
+	file.registerPayloads(cmd)
 	return cmd
 }
 
@@ -66,7 +77,13 @@ func newEventsSummary(s *settings) *cobra.Command {
 	argument(cmd, "errors")
 	var text searchText
 	text.register(cmd)
+	var file exportFlags
+	file.register(cmd)
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		if file.given() {
+			filters := client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)}
+			return export(c, file, filters, c.ExportFailureGroups)
+		}
 		if *errors || text != "" {
 			return c.showFailureGroups(&f, text)
 		}

@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/admin/client"
+	"jetmesh/outbox"
+)
+
+const (
+	// conflictWindow is how far back the cause of a conflict is looked for.
+	conflictWindow = 24 * time.Hour
+	// conflictTimeout bounds that search: the refusal matters more than its explanation.
+	conflictTimeout = 3 * time.Second
+)
+
+// harmless are the operations that leave their target as it is.
+var harmless = map[string]bool{"pingWebhookEndpoint": true, "redeliverToWebhookEndpoint": true, "replayToWebhookEndpoint": true, "testNotificationRule": true}
+
+// explainConflict adds the last operator's action to the refusal of an action on a record that has changed.
+func (x *exchange) explainConflict(ctx context.Context, err error) error {
+	if err == nil || x.values["id"] == "" {
+		return err
+	}
+	p := problemOf(err)
+	if p.Code != codePrecondition && p.Code != codeTransition {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, conflictTimeout)
+	defer cancel()
+	if e := x.lastAction(ctx, x.values["id"]); e != nil {
+		p.LastAction = &client.AuditEntry{Seq: e.Seq, At: e.At, Actor: e.Actor, Action: e.Action, Target: e.Target, Outcome: e.Outcome, Reason: e.Reason}
+		p.Detail += fmt.Sprintf("; the last action on it was %s by %s at %s", e.Action, e.Actor, e.At.UTC().Format(time.RFC3339))
+		if e.Reason != "" {
+			p.Detail += fmt.Sprintf(" (%q)", e.Reason)
+		}
+	}
+	return p
+}
+
+// lastAction finds the latest action on a record, or the start of the job that changed it. Events and commands show who decided
+// about them to whoever may view them; for other records that takes the permission for the audit log.
+func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry {
+	s, allowed, job := x.a.Service, x.actor.may(viewAudit), ""
+	switch resource, _, _ := strings.Cut(strings.TrimPrefix(x.op.path, "/api/v1/admin/outbox/"), "/"); resource {
+	case "events":
+		row, _, rec, err := s.Operator.Get(ctx, id)
+		if err != nil || sameGeneration(x.c.Get(fiber.HeaderIfMatch), row) {
+			return nil
+		}
+		if rec != nil {
+			job = rec.DecisionID
+		}
+		allowed = allowed || x.actor.hidden(viewEvents, row.Consumer) == ""
+	case "compensation-commands":
+		cmd, _, err := s.Commands.Get(ctx, id)
+		if err != nil {
+			return nil
+		}
+		job, allowed = cmd.DecisionID, allowed || x.actor.may(viewCommands)
+	}
+	if !allowed {
+		return nil
+	}
+	entries, _, err := s.Audit.about(ctx, s.Now().Add(-conflictWindow), func(e *client.AuditEntry) bool {
+		return e.Outcome == outcomeOK && e.Code == "" && !harmless[e.Action] && (e.Target == id || job != "" && e.Target == job && !strings.HasSuffix(e.Action, "Job"))
+	})
+	if err != nil || len(entries) == 0 {
+		return nil
+	}
+	return &entries[0]
+}
+
+// sameGeneration reports whether no operator has decided about an event since an ETag was read. See [outbox.Version].
+func sameGeneration(ifMatch string, row outbox.Row) bool {
+	return strings.HasPrefix(ifMatch, `"`+strconv.Itoa(row.Generation)+".")
+}

@@ -1,0 +1,216 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"reflect"
+	"time"
+
+	"github.com/gofiber/fiber/v2"
+
+	"jetmesh/admin/client"
+	"jetmesh/outbox"
+)
+
+// An export streams all pages of a list. It holds one page at a time, and reads the next when the caller has taken the last.
+
+const (
+	maxExports = 4
+	// Pages with payloads are smaller, since each may be as large as NATS allows.
+	exportPage, exportPageWithPayloads = 200, 10
+	// exportWriteTimeout is the time a caller gets to take one page.
+	exportWriteTimeout = 30 * time.Second
+)
+
+// exports returns the export operations. They share a bound on concurrency.
+func (s *service) exports() map[string]handler {
+	slots := make(chan struct{}, maxExports)
+	events := exportOf(slots, "events", exportPage, eventColumns, s.listEvents)
+	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), s.listEventDetails)
+	return map[string]handler{
+		"exportEvents": func(ctx context.Context, x *exchange) (out, error) {
+			if x.c.Query("payloads") == "true" {
+				return withPayloads(ctx, x)
+			}
+			return events(ctx, x)
+		},
+		"exportFailureGroups": exportOf(slots, "failure-groups", 0, groupColumns, s.listAllFailureGroups),
+		"exportDeadLetters":   exportOf(slots, "dead-letters", exportPage, deadLetterColumns, s.listDeadLetters),
+		"exportAudit":         exportOf(slots, "audit", exportPage, auditColumns, s.listAudit),
+	}
+}
+
+type eventDetailPage struct {
+	Items      []client.EventDetail
+	NextCursor string
+}
+
+// listEventDetails is listEvents with payloads and headers.
+func (s *service) listEventDetails(ctx context.Context, r in[client.ListEventsParams, none]) (out, error) {
+	listed, err := s.listEvents(ctx, r)
+	if err != nil {
+		return out{}, err
+	}
+	page := listed.Body.(client.EventPage)
+	details := eventDetailPage{NextCursor: page.NextCursor}
+	for _, e := range page.Items {
+		row, _, err := s.Schema.Get(ctx, s.DB, e.Id)
+		if errors.Is(err, outbox.ErrNotFound) { // purged meanwhile
+			continue
+		}
+		if err != nil {
+			return out{}, err
+		}
+		d := eventDetailOf(&row)
+		d.MaxRetries = e.MaxRetries
+		actorOf(ctx).showEvent(&d)
+		details.Items = append(details.Items, d)
+	}
+	return out{Body: details}, nil
+}
+
+// listAllFailureGroups refuses a list that is cut, because a file cannot say so.
+func (s *service) listAllFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
+	listed, err := s.listFailureGroups(ctx, r)
+	if err != nil {
+		return out{}, err
+	}
+	list := actorOf(ctx).shown(listed.Body).(client.FailureGroupList)
+	if list.More {
+		return out{}, problemf(422, codeInvalid, fmt.Sprintf("there are more than %d groups: filter by consumer or eventType, or export the failed events", outbox.GroupsMost))
+	}
+	return out{Body: struct {
+		Items      []client.FailureGroup
+		NextCursor string
+	}{Items: list.Groups}}, nil
+}
+
+// exportOf makes the export of a list operation whose answer has Items and NextCursor. The export takes the list's filters.
+func exportOf[P any](slots chan struct{}, name string, limit int, columns []string, list func(context.Context, in[P, none]) (out, error)) handler {
+	return func(ctx context.Context, x *exchange) (out, error) {
+		filters, err := x.parameters()
+		if err != nil {
+			return out{}, err
+		}
+		select {
+		case slots <- struct{}{}:
+		default:
+			return out{}, problemf(429, codeTooMany, fmt.Sprintf("%d exports are in progress: wait, and try again", maxExports)).header(fiber.HeaderRetryAfter, "5")
+		}
+		e := &export{
+			a: x.a, actor: x.actor, requestID: x.requestID, conn: x.c.Context().Conn(), shutdown: x.c.Context().Done(), slots: slots,
+			name: name, format: exportFormats[x.c.Query("format")], columns: columns,
+			list: func(ctx context.Context, cursor string) (out, error) {
+				r := in[P, none]{Body: &none{}}
+				paging, _ := json.Marshal(map[string]any{"limit": limit, "cursor": cursor})
+				if err := errors.Join(json.Unmarshal(filters, &r.Params), json.Unmarshal(paging, &r.Params)); err != nil {
+					return out{}, fmt.Errorf("admin: the parameters of an export: %w", err)
+				}
+				return list(ctx, r)
+			},
+		}
+		e.format.begin(&e.buffer, columns)
+		if err := e.readPage(ctx); err != nil { // before the status is sent, so that a bad filter gets a problem
+			e.Close()
+			return out{}, err
+		}
+		return out{Body: e}, nil
+	}
+}
+
+// withExports adds the exports to the other operations.
+func (s *service) withExports(operations map[string]handler) map[string]handler {
+	maps.Copy(operations, s.exports())
+	return operations
+}
+
+// An export is the body of a response. It outlives its exchange.
+type export struct {
+	a         *Admin
+	actor     Actor
+	requestID string
+	conn      net.Conn
+	shutdown  <-chan struct{}
+	slots     chan struct{} // nil once closed
+
+	name    string
+	format  exportFormat
+	columns []string
+	list    func(ctx context.Context, cursor string) (out, error)
+	cursor  string // "" after the last page
+	buffer  bytes.Buffer
+}
+
+func (e *export) send(c *fiber.Ctx) error {
+	c.Set(fiber.HeaderContentType, e.format.mediaType)
+	c.Set(fiber.HeaderContentDisposition, fmt.Sprintf(`attachment; filename="%s-%s.%s"`, e.name, e.a.Service.Now().UTC().Format("20060102-150405"), e.format.extension))
+	c.Context().SetBodyStream(e, -1)
+	return nil
+}
+
+// Read fails if a later page cannot be read. The server then drops the connection, so the caller sees that the file is incomplete.
+func (e *export) Read(p []byte) (int, error) {
+	for e.buffer.Len() == 0 {
+		if e.cursor == "" {
+			return 0, io.EOF
+		}
+		if err := e.advance(); err != nil {
+			e.a.log.Warn().Err(err).Str("request_id", e.requestID).Msg("an export was interrupted")
+			return 0, err
+		}
+	}
+	return e.buffer.Read(p)
+}
+
+func (e *export) advance() error {
+	select {
+	case <-e.shutdown:
+		return errors.New("the server is stopping")
+	default:
+	}
+	ctx, cancel := context.WithTimeout(withActor(context.Background(), e.actor), e.a.cfg.RequestTimeout)
+	defer cancel()
+	if e.actor.token != nil { // a revocation ends the export
+		if _, err := e.a.Service.Tokens.authenticate(ctx, e.actor.secret); err != nil {
+			return err
+		}
+	}
+	if err := e.readPage(ctx); err != nil {
+		return err
+	}
+	return e.conn.SetWriteDeadline(time.Now().Add(exportWriteTimeout))
+}
+
+func (e *export) readPage(ctx context.Context) error {
+	listed, err := e.list(ctx, e.cursor)
+	if err != nil {
+		return err
+	}
+	page := reflect.ValueOf(e.actor.shown(listed.Body))
+	items := page.FieldByName("Items")
+	if fields := e.a.cfg.HiddenFields; len(fields) > 0 {
+		hide(items, fields)
+	}
+	for i := range items.Len() {
+		if err := e.format.write(&e.buffer, e.columns, items.Index(i)); err != nil {
+			return fmt.Errorf("admin: export %s: %w", e.name, err)
+		}
+	}
+	e.cursor = page.FieldByName("NextCursor").String()
+	return nil
+}
+
+// Close is called by the HTTP server when the response ends, for whatever reason.
+func (e *export) Close() error {
+	if e.slots != nil {
+		<-e.slots
+		e.slots = nil
+	}
+	return nil
+}

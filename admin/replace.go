@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"context"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/rawjson"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+const skipEvents = "outbox:event:skip"
+
+// replaceEvent answers the operation.
+func (s *service) replaceEvent(ctx context.Context, r in[client.ReplaceEventParams, client.EventEdit]) (out, error) {
+	actor, b := actorOf(ctx), r.Body
+	if !actor.may(skipEvents) {
+		return out{}, lacks(skipEvents)
+	}
+	payload, err := payloadOf(b.Payload, b.PayloadBase64)
+	switch {
+	case err != nil:
+		return out{}, err
+	case len(payload) == 0:
+		return out{}, &mesh.FieldError{Field: "payload", Reason: "is missing: give payload or payloadBase64"}
+	case strings.TrimSpace(b.Reason) == "":
+		return out{}, &mesh.FieldError{Field: "reason", Reason: "must say why the event is edited"}
+	}
+	original, _, err := s.Schema.Get(ctx, s.DB, r.Id)
+	if err != nil {
+		return out{}, err
+	}
+	if original.Consumer == command.BridgeConsumer {
+		return out{}, &outbox.StateError{Op: outbox.OpReplace, EventID: r.Id, Status: original.Status, Reason: "it carries a compensation command: skip it, and enqueue a new command"}
+	}
+	if payload, err = rawjson.Unmask(payload, original.Payload, s.console.HiddenFields); err != nil {
+		return out{}, &mesh.FieldError{Field: "payload", Reason: err.Error()}
+	}
+	a := outbox.Action{By: actor.Name, Reason: b.Reason, Match: func(version string) error { return checkMatch(r.Params.IfMatch, version) }}
+	row, err := s.Operator.Replace(ctx, r.Id, outbox.Edit{Payload: payload, ContentType: b.ContentType, IdempotencyKey: b.IdempotencyKey}, a)
+	if err != nil {
+		return out{}, err
+	}
+	detail := eventDetailOf(&row)
+	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
+	return out{Status: 201, ETag: etag(outbox.Version(row, nil)), Body: detail}, nil
+}
