@@ -22,6 +22,7 @@ import (
 	"jetmesh/admin/backup"
 	"jetmesh/admin/console"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/kv"
 	"jetmesh/internal/logging"
 	"jetmesh/internal/readcommitted"
@@ -192,7 +193,7 @@ func New(cfg Config) (*Admin, error) {
 			return nil, fmt.Errorf("admin: openapi.yaml: nothing does %s", op.id)
 		}
 	}
-	a.metrics = newMetrics(spec.operations, notifier.Collector(), exhausted{a.Service.CommandView})
+	a.metrics = newMetrics(spec.operations, notifier.Collector(), exhausted{a.Service.CommandView}, &hookqueue.Collector{Mesh: a.Service.Mesh})
 	// A payload in base64, and what stands around it.
 	a.Service.Jobs = newJobs(cfg.Mesh, a.Service.Operator, a.Service.Commands, a.Service.Tokens, log)
 	a.Service.Jobs.again = newFailedAgain(a.Service.Jobs, a.Service.Failures, a.Service.CommandView)

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -75,8 +76,11 @@ func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
 	}
 	foreign := writeFor(env, "globex")
 	well.await(t, 1, foreign)
-	if got := as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200); got.Waiting != 4 {
-		t.Errorf("%d events wait", got.Waiting)
+	meshtest.Await(t, "the events beyond the queue to count as waiting", func() bool {
+		return as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200).Waiting >= len(ids)
+	})
+	if got := promtest.Gather(t, s.admin.Collector())[`jetmesh_webhook_queue_waiting_events{subscription="`+e.Subscription+`"}`]; int(got) < len(ids) {
+		t.Errorf("the metric counts %v events", got)
 	}
 	if r := s.ask("POST", base+path+"/redeliver", `{"eventId":"`+ids[0]+`"}`); r.status != 503 {
 		t.Errorf("redelivery to a full queue: %s", r)

@@ -106,13 +106,13 @@ func (s *service) listWebhookEndpoints(ctx context.Context, r in[client.ListWebh
 	return out{Body: client.WebhookEndpointList{Items: append(items, configured...)}}, nil
 }
 
-// waitingIn counts the events of one queue, or of all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
+// waitingIn counts the events in and beyond one queue, or all for "*". Endpoints can be seen and mended without it; doctor reports a missing stream.
 func (s *service) waitingIn(ctx context.Context, queue string) map[string]int {
-	depths, err := hookqueue.Of(s.Mesh).Depths(ctx, queue)
+	waiting, err := hookqueue.Of(s.Mesh).Waiting(ctx, queue)
 	if err != nil {
 		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
 	}
-	return depths.Waiting
+	return waiting
 }
 
 // createWebhookEndpoint answers the operation.
