@@ -24,7 +24,7 @@ var dist embed.FS
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // pages are the first segments of their addresses, which the script tells apart. Notifications lead to /outbox.
-var pages = []string{"failures", "events", "scheduled", "dead-letters", "commands", "sagas", "subscriptions", "webhooks", "jobs", "audit", "notifications", "find", "outbox"}
+var pages = []string{"failures", "events", "scheduled", "dead-letters", "commands", "sagas", "subscriptions", "webhooks", "jobs", "audit", "notifications", "doctor", "find", "outbox"}
 
 // page loads the script from the console's root, wherever a proxy serves it.
 const page = `<!doctype html>

@@ -8,6 +8,7 @@ import { CommandPage } from './pages/command';
 import { Commands } from './pages/commands';
 import { DeadLetterPage } from './pages/dead-letter';
 import { DeadLetters } from './pages/dead-letters';
+import { Doctor } from './pages/doctor';
 import { EventPage } from './pages/event';
 import { Events } from './pages/events';
 import { Failures } from './pages/failures';
@@ -39,6 +40,7 @@ const pages: Record<string, (id: string | undefined) => JSX.Element> = {
   jobs: (id) => <Jobs id={id} />,
   audit: () => <Audit />,
   notifications: (id) => <Notifications id={id} />,
+  doctor: () => <Doctor />,
   find: () => <Find />,
   outbox: () => <Find />,
 };

@@ -3,6 +3,7 @@ import { useRef, useState } from 'preact/hooks';
 
 import { Problem } from '../api/client';
 import { close, closer, Dialog, show } from '../frame/dialog';
+import { refusal } from '../frame/status';
 import { say } from '../frame/toast';
 import { newKey } from '../key';
 import { Icon, type IconName } from '../parts/icon';
@@ -116,7 +117,7 @@ interface ButtonProps {
 
 /** A button that stays visible when it cannot work, and says why. */
 export function ActButton({ icon, main, danger, permission, not, onClick, children }: ButtonProps): JSX.Element {
-  const why = may(permission) ? not || '' : `Your token lacks ${permission}.`;
+  const why = may(permission) ? not || refusal() : `Your token lacks ${permission}.`;
   return (
     <button
       class={`btn ${main ? 'btn-main' : ''} ${danger ? 'btn-danger' : ''}`} type="button" title={why} aria-disabled={why !== '' || undefined}

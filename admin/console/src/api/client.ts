@@ -36,7 +36,8 @@ async function send(request: Request): Promise<Response> {
   for (let wait = 1000; ; wait = Math.min(wait * 2, 30_000)) {
     const response = await fetch(request.clone());
     noteServerTime(response.headers.get('Date'));
-    const busy = response.status === 429 || response.status === 503;
+    const refused = response.headers.get('Jetmesh-Audit') === 'missing'; // it must not happen a minute later
+    const busy = (response.status === 429 || response.status === 503) && !refused;
     if (!busy || !repeatable || Date.now() - begun + wait > patience) return response;
     await sleep(Math.max(wait, 1000 * Number(response.headers.get('Retry-After') ?? 0)), request.signal);
   }

@@ -10,13 +10,14 @@ import { Bar } from '../parts/states';
 import { go, link, place } from '../router';
 import { logOut, me } from '../session';
 import { changeTheme } from '../theme';
-import { clock, now, span, zone } from '../time';
-import { list, number } from '../words';
+import { now, span, zone } from '../time';
+import { number } from '../words';
 import { allowed } from './allowed';
 import { Dialogs, show } from './dialog';
 import { Keys } from './keys';
+import { OutageBars, ServerStatus } from './outage';
 import { Palette } from './palette';
-import { away, type Cause, isSilent, overview, trouble, useOverview } from './status';
+import { type Cause, isSilent, overview, trouble, useOverview } from './status';
 import { Toasts } from './toast';
 
 export interface PageLink {
@@ -42,6 +43,7 @@ export const pages: readonly PageLink[] = [
   { path: 'webhooks', word: 'Webhooks', icon: 'webhooks', key: 'w', kinds: ['webhook'], more: true },
   { path: 'jobs', word: 'Jobs and audit', icon: 'jobs', key: 'j', kinds: [], more: true },
   { path: 'notifications', word: 'Notifications', icon: 'bell', key: 'n', kinds: [], more: true },
+  { path: 'doctor', word: 'Doctor', icon: 'doctor', key: 'd', kinds: [], more: true },
 ];
 
 /** Pages that belong to another one in the navigation. */
@@ -62,7 +64,7 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
       <a class="skip-link" href="#main" onClick={(e) => { e.preventDefault(); document.getElementById('main')?.focus(); }}>To the content</a>
       <div class="app">
         <header class="side">
-          <a class="brand" href={link()}><Icon name="mesh" />jetmesh<span>{me.value?.mesh}</span></a>
+          <a class="brand" href={link()}><Icon name="mesh" />jetmesh{me.value?.environment ? <span class="environment" title={`${me.value.environment}, mesh ${me.value.mesh}`}>{me.value.environment}</span> : <span>{me.value?.mesh}</span>}</a>
           <button class="find" type="button" onClick={find}><Icon name="search" /><span class="clip">Find an id or a page</span><kbd>/</kbd></button>
           <nav class={`nav ${more ? 'open' : ''}`} aria-label="Console">
             {allowed(pages).map((p) => (
@@ -119,7 +121,7 @@ function Parts(): JSX.Element {
   return (
     <ul class="parts" aria-label="Parts of the mesh">
       {o?.relay && <li><Sign shape={holder ? 'done' : 'failed'} /><span>Relay</span><span class="clip" title={holder}>{holder?.split('/')[0] ?? (o.relay.pending > 0 ? 'none works' : 'none')}</span></li>}
-      {o?.servers.map((s) => <li key={s.name}><Sign shape={s.answers ? 'done' : 'dead'} /><span>{s.name}</span><span>{s.answers ? 'answers' : 'away'}</span></li>)}
+      {o?.servers.map((s) => <ServerStatus key={s.name} server={s} />)}
     </ul>
   );
 }
@@ -130,14 +132,5 @@ function Away(): JSX.Element | null {
   if (live && isSilent()) {
     return <Bar kind="is-bad" shape="dead" end={<button class="link" type="button" onClick={live.again}>Try again</button>}>This server has not answered for {span(now.value - live.at)}. What you see is from then.</Bar>;
   }
-  const gone = away();
-  if (gone.length === 0) return null;
-  const postgres = gone.some((s) => s.name === 'Postgres');
-  const since = gone[0]?.since;
-  return (
-    <Bar kind={postgres ? 'is-bad' : ''} shape={postgres ? 'dead' : 'failed'}>
-      {list(gone.map((s) => s.name))} {gone.length > 1 ? 'do' : 'does'} not answer{since && ` since ${clock(since)}`}.{' '}
-      {postgres ? 'Events cannot be read or changed here until Postgres does.' : 'Events are kept in Postgres and are published when NATS is back. Replay, skip and pause wait until then.'}
-    </Bar>
-  );
+  return <OutageBars />;
 }

@@ -21,6 +21,11 @@ export function isSilent(): boolean {
   return live?.value !== undefined && live.stale && live.error?.status === 0;
 }
 
+/** Why no change can be made now, or ''. */
+export function refusal(): string {
+  return away().some((s) => s.name === 'NATS') ? 'Changes are refused while NATS is down: the audit log cannot be written.' : '';
+}
+
 /** Servers that do not answer, as the last overview said. */
 export function away(): readonly Schemas['ServerState'][] {
   return overview.value?.value?.servers.filter((s) => !s.answers) ?? [];

@@ -52,6 +52,7 @@ export function sentenceOf(e: Schemas['AuditEntry']): ComponentChildren {
       {e.actor || 'somebody'} {verbOf(e)}{' '}
       {e.target && (page ? <a class="link" href={link(page, e.target)} title={e.target}>{targetOf(e)}</a> : targetOf(e))}
       {e.code === 'repeated' && <span class="who"> (repeated request, not applied again)</span>}
+      {e.late && <span class="who"> (recorded after an outage)</span>}
       {e.reason && <span class="who"> <q>{e.reason}</q></span>}
       {e.count && <span class="who"> and more, {e.count} requests</span>}
     </>

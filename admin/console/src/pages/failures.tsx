@@ -7,10 +7,11 @@ import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { overview, trouble } from '../frame/status';
 import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filters';
+import { Freshness } from '../parts/freshness';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
 import { narrow } from '../parts/narrow';
-import { Bar, Part, State } from '../parts/states';
+import { Part, State } from '../parts/states';
 import { endpointOf } from '../parts/subscriptions';
 import { link, place, refine } from '../router';
 import { count, number } from '../words';
@@ -48,7 +49,7 @@ export function Failures(): JSX.Element {
       <Part live={live} what="the failures" rows={8}>{(answer) => (
         <>
           <Choose groups={all} />
-          {!answer.freshness.complete && <Bar kind="is-info" shape="running">The failures are still being read: counts can rise.</Bar>}
+          <Freshness of={answer.freshness} what="Failures at taps and of other outboxes" />
           <div class="cols cols-pane">
             <section class="sec" aria-labelledby="groups">
               <h2 class="vh" id="groups">Groups</h2>

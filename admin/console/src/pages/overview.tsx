@@ -3,8 +3,10 @@ import type { JSX } from 'preact';
 import { JobView } from '../actions/jobs';
 import { api, ask, type Problem, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
-import { overview, type Overview as Answer } from '../frame/status';
+import { OutageEffects } from '../frame/outage';
+import { away, overview, type Overview as Answer } from '../frame/status';
 import { Chart } from '../parts/chart';
+import { staleSince } from '../parts/freshness';
 import type { Shape } from '../parts/icon';
 import { Head } from '../parts/head';
 import { endpointOf, useSubscriptions } from '../parts/subscriptions';
@@ -15,6 +17,7 @@ import { may } from '../session';
 import { clock, minute, now, second } from '../time';
 import { capital, count, number } from '../words';
 import { Flow } from './overview/flow';
+import { History } from './overview/history';
 import { headline, type Need, Needs, needsOf } from './overview/needs';
 import { useEndpointNames } from './webhooks/endpoints';
 import { sentenceOf } from './audit-words';
@@ -31,13 +34,16 @@ export function Overview(): JSX.Element {
   const o = live?.value;
   if (!live || !o) return <Nothing error={live?.error} again={live?.again} />;
   const causes = needsOf(o.causes, endpoints);
+  const flow = (list: readonly Schemas['Subscription'][] | undefined) => <Flow overview={o} subscriptions={list} rate={rates.value?.items.at(-1)} />;
   return (
     <>
       <Head tab={verdict(o, causes).replace(/\.$/, '')} shape={shapes[o.state]} title={<span role="status">{verdict(o, causes)}</span>} text={explain(o)} live={live} />
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
+      <OutageEffects />
       <Outboxes all={o.outboxes} />
       {!seen && <p class="dim">Your token may not see subscriptions: what flows, and how fast, is left out.</p>}
-      {seen && <Part live={subs} what="the subscriptions">{(list) => <Flow overview={o} subscriptions={list} rate={rates.value?.items.at(-1)} />}</Part>}
+      {seen && (away().some((s) => s.name === 'NATS') ? flow(subs.value) : <Part live={subs} what="the subscriptions">{flow}</Part>)}
+      {may('outbox:event:view') && <History />}
       {seen && <Rates live={rates} />}
       <div class="cols cols-2">
         {may('outbox:job:view') && <Jobs />}
@@ -84,24 +90,21 @@ function Outboxes({ all }: { all: Answer['outboxes'] }): JSX.Element | null {
 function Rates({ live }: { live: Live<Schemas['RateList']> }): JSX.Element {
   return (
     <section class="sec" aria-labelledby="rates">
-      <div class="sec-head"><h2 id="rates">The last hour</h2><span class="faint not-small">drag over a chart to see the events of that time</span></div>
+      <div class="sec-head"><h2 id="rates">Throughput in the last hour</h2><span class="faint not-small">drag over a chart to see the events of that time</span></div>
       <Part live={live} what="the rates">{({ items }) => {
         const last = items.at(-1);
-        if (!last) return <p class="dim">The first minute is being counted.</p>;
+        if (!last) return <p class="dim">{away().length > 0 ? 'Nothing is counted while a server is down.' : 'The first minute is being counted.'}</p>;
         const at = items.map((r) => Date.parse(r.at) / second);
-        const range = (status?: string) => (from: Date, to: Date) => go(link('events', { createdFrom: from.toISOString(), createdTo: to.toISOString(), status }));
+        const range = (from: Date, to: Date) => go(link('events', { createdFrom: from.toISOString(), createdTo: to.toISOString() }));
+        const old = staleSince(last.at);
         return (
-          <div class="cols cols-3">
+          <div class="cols cols-2">
             <Chart
-              label="Events written and handled in each minute" unit="a minute" at={at} onRange={range()} title={<><a href={link('events')}><b>{number(last.written)}</b> written</a> <a href={link('subscriptions')}><b>{number(last.handled)}</b> handled</a></>}
+              label="Events written and handled in each minute" unit={old ?? 'a minute'} at={at} onRange={range} title={<><a href={link('events')}><b>{number(last.written)}</b> written</a> <a href={link('subscriptions')}><b>{number(last.handled)}</b> handled</a></>}
               lines={[{ word: 'written', values: items.map((r) => r.written), kind: 'area', colour: '--accent' }, { word: 'handled', values: items.map((r) => r.handled), kind: 'dashed', colour: '--text-3' }]}
             />
             <Chart
-              label="Events that were failing at the end of each minute" unit="at a time" at={at} onRange={range('failed')} title={<a href={link('failures')}><b>{number(last.failing)}</b> between retries</a>}
-              lines={[{ word: 'failing', values: items.map((r) => r.failing), kind: 'bars', colour: '--failed-fill' }]}
-            />
-            <Chart
-              label="Messages that waited at the end of each minute" unit="at a time" at={at} title={<a href={link('subscriptions')}><b>{number(last.lag)}</b> waiting in the stream</a>}
+              label="Messages that waited at the end of each minute" unit={old ?? 'at a time'} at={at} title={<a href={link('subscriptions')}><b>{number(last.lag)}</b> waiting in the stream</a>}
               lines={[{ word: 'waiting', values: items.map((r) => r.lag), kind: 'area', colour: '--accent' }]}
             />
           </div>

@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks';
 
 import { held, type Live, paused } from '../api/live';
 import { useKeys } from '../keys';
+import { me } from '../session';
 import { changeZone, clock, zone } from '../time';
 import { number } from '../words';
 import { type Shape, Sign } from './icon';
@@ -21,7 +22,7 @@ interface Props {
 /** The beginning of each page: a sentence before any number. */
 export function Head({ tab, title, text, shape, live, children }: Props): JSX.Element {
   useEffect(() => {
-    document.title = `${tab} · jetmesh`;
+    document.title = [me.value?.environment, tab, 'jetmesh'].filter(Boolean).join(' · ');
   }, [tab]);
   const old = live?.stale ?? false;
   useEffect(() => void document.getElementById('main')?.toggleAttribute('data-old', old), [old]);

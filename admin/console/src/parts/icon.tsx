@@ -7,6 +7,7 @@ const icons = {
   commands: <><path d="M6 3 2.5 6.5 6 10M3 6.5h6.5a4 4 0 0 1 0 7H7"/></>,
   copy: <><rect x="5.5" y="5.5" width="8" height="8" rx="1.5"/><path d="M10.5 5.5v-2a1 1 0 0 0-1-1h-6a1 1 0 0 0-1 1v6a1 1 0 0 0 1 1h2"/></>,
   db: <><ellipse cx="8" cy="4" rx="5" ry="1.75"/><path d="M3 4v8c0 1 2.2 1.75 5 1.75S13 13 13 12V4M3 8c0 1 2.2 1.75 5 1.75S13 9 13 8"/></>,
+  doctor: <><rect x="2.5" y="2.5" width="11" height="11" rx="2.5"/><path d="M8 5.5v5M5.5 8h5"/></>,
   down: <><path d="m4.5 6.5 3.5 3.5 3.5-3.5"/></>,
   events: <><path d="M2 4h12M2 8h12M2 12h7"/></>,
   failures: <><path d="M8 2.5 14 13H2zM8 6.5v3M8 11.25v.01"/></>,

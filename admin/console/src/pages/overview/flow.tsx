@@ -3,10 +3,11 @@ import type { ComponentChildren, JSX } from 'preact';
 import type { Schemas } from '../../api/client';
 import type { Cause, Overview } from '../../frame/status';
 import { type Counts, Failing, noCounts } from '../../parts/counts';
+import { staleSince } from '../../parts/freshness';
 import { Sign } from '../../parts/icon';
 import { called } from '../../parts/subscriptions';
 import { link } from '../../router';
-import { second, span } from '../../time';
+import { clock, second, span } from '../../time';
 import { count, number } from '../../words';
 
 type Subscription = Schemas['Subscription'];
@@ -26,25 +27,28 @@ interface Lane {
 }
 
 /** Outbox, stream, a lane for each subscription: those in trouble first. */
-export function Flow({ overview: { relay, causes, counts }, subscriptions, rate }: { overview: Overview; subscriptions: readonly Subscription[]; rate: Schemas['Rate'] | undefined }): JSX.Element {
-  const shown = lanesOf(subscriptions, causes, counts?.queues ?? noCounts);
+export function Flow({ overview: { relay, causes, counts, servers }, subscriptions, rate }: { overview: Overview; subscriptions: readonly Subscription[] | undefined; rate: Schemas['Rate'] | undefined }): JSX.Element {
+  const shown = subscriptions ? lanesOf(subscriptions, causes, counts?.queues ?? noCounts) : [];
   const height = shown.length * laneHeight;
+  const nats = servers.find((s) => s.name === 'NATS');
+  const old = staleSince(rate?.at);
   return (
     <section class="sec" aria-labelledby="flow">
-      <div class="sec-head"><h2 id="flow">Pipeline</h2><span class="faint">now; every number opens its list</span></div>
+      <div class="sec-head"><h2 id="flow">Pipeline</h2><span class="faint">{nats?.since && nats.asOf ? `stream and subscriptions as of ${clock(nats.asOf)}` : 'now'}; every number opens its list</span></div>
       <div class="flow">
         <a class="stage" href={link('events', { status: 'pending' })}>
           <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>to be published</span>
           {relay && relay.pending > 0 && <span>oldest {span(relay.oldestUnpublishedSeconds * second)}</span>}
         </a>
-        <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={relay?.leaseHolder || !relay?.pending ? '' : 'off bad'} />{rate && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
-        <a class="stage" href={link('subscriptions')}><h3>Stream</h3><b>{counts ? number(counts.all.waiting) : '?'}</b><span>waiting</span></a>
+        <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={relay?.leaseHolder || !relay?.pending ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
+        <a class="stage" href={link('subscriptions')}><h3>Stream</h3><b>{counts && nats?.asOf ? number(counts.all.waiting) : '?'}</b><span>waiting</span></a>
         <svg class="fan" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => <path key={l.name} class={l.kind} d={curve(height / 2, (i + 0.5) * laneHeight)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
         <table class="lanes">
           <thead><tr><th>Subscription</th><th class="wide-lane">Processes</th><th>Waiting</th><th>Failing</th></tr></thead>
           <tbody>
+            {!subscriptions && <tr><td class="dim" colSpan={4}>Unknown while NATS is down</td></tr>}
             {shown.map((l) => (
               <tr key={l.name}>
                 <td class="clip"><a href={l.href}>{l.name}</a>{l.note && <> {l.note}</>}</td><td class="wide-lane">{l.subscription && number(l.subscription.processes ?? 0)}</td>
@@ -56,7 +60,7 @@ export function Flow({ overview: { relay, causes, counts }, subscriptions, rate 
         <svg class="fan fan-in" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => l.kind !== 'bad' && l.kind !== 'off' && <path key={l.name} class={l.kind} d={curve((i + 0.5) * laneHeight, height / 2)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
-        <a class="stage stage-last" href={link('events', { status: 'dispatched' })}><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>in the last minute</span></a>
+        <a class="stage stage-last" href={link('events', { status: 'dispatched' })}><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{old ? `a minute, ${old}` : 'in the last minute'}</span></a>
       </div>
     </section>
   );

@@ -10,6 +10,7 @@ import { Sign } from '../../parts/icon';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link } from '../../router';
 import { isBlocked, isOverdue, runbookOf } from '../../runbook';
+import { may } from '../../session';
 import { clock, now, span } from '../../time';
 import { capital, count } from '../../words';
 import type { Endpoint } from '../webhooks/endpoints';
@@ -116,6 +117,7 @@ function remedy(c: Need, sub: Subscription | undefined, again: () => void): Comp
   const pausable = sub?.exists && !sub.paused && retrying;
   const main = exhausted > 0 && !sub?.paused && !pausable;
   const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Decide' : main ? 'Review and replay' : 'Look'}</a>;
+  if (c.kind === 'server' && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor')}>Run checks</a>;
   if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Ping it</ActButton></>;
   if (sub?.paused) return <>{look}<ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
   return <>{look}{pausable && <ActButton icon="pause" main={c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;

@@ -39,7 +39,7 @@ export interface Detail extends Row, Message {
   replaces?: string;
 }
 
-export interface Page { items: Row[]; nextCursor?: string }
+export interface Page { items: Row[]; nextCursor?: string; freshness?: Schemas['Freshness'] }
 export type Query = Record<string, string | string[] | number>;
 
 /** How many failed, of all that there are. */

@@ -6,6 +6,7 @@ import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { copy } from '../../parts/copy';
 import { asked, Filters, Pager, Segments } from '../../parts/filters';
+import { Freshness } from '../../parts/freshness';
 import { Head } from '../../parts/head';
 import { Icon, Sign } from '../../parts/icon';
 import { Part, State } from '../../parts/states';
@@ -58,6 +59,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
       </section>
       <section class="sec" aria-labelledby="rows">
         <h2 class="vh" id="rows">What matches</h2>
+        <Freshness of={live.value?.freshness} what={`These ${noun}`} />
         <Part live={live} what={`the ${noun}`} rows={12}>{(page) => {
           listed(kind, page.items.map((r) => r.id));
           if (page.items.length === 0) return <Empty kind={kind} more={page.nextCursor} />;

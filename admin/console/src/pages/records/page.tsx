@@ -5,6 +5,7 @@ import { ActButton } from '../../actions/act';
 import { api, ask, Problem, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
+import { refusal } from '../../frame/status';
 import { useKeys } from '../../keys';
 import { copy } from '../../parts/copy';
 import { recordsOf } from '../../parts/found';
@@ -99,6 +100,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   const reasons = new Set(deeds.flatMap((what) => (may(permissionOf(kind, what)) ? (whyNot(kind, what, r) ?? []) : [])));
   const noCopy = whyNoCopy(r);
   if (noCopy) reasons.add(noCopy);
+  if (refusal()) reasons.add(refusal());
   if (lacking.size > 0) reasons.add(`Your token lacks ${list([...lacking])}.`);
 
   return (

@@ -6,6 +6,7 @@ import { api, ask, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
 import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
+import { staleSince } from '../../parts/freshness';
 import { CountList, failingText } from '../../parts/counts';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
@@ -114,7 +115,7 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
         if (!last) return <p class="dim">Its first minute is being counted.</p>;
         return (
           <Chart
-            label="Events handled in each minute of the last hour, and how many were not yet delivered at its end" unit="last hour" at={items.map((r) => Date.parse(r.at) / second)}
+            label="Events handled in each minute of the last hour, and how many were not yet delivered at its end" unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
             title={<><a><b>{number(last.handled)}</b> handled</a> <a><b>{number(last.lag)}</b> not yet delivered</a></>}
             lines={[{ word: 'handled', values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'not yet delivered', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
           />

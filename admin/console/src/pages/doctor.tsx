@@ -1,0 +1,64 @@
+import type { JSX } from 'preact';
+
+import { api, ask, type Schemas } from '../api/client';
+import { useLive } from '../api/live';
+import { Head } from '../parts/head';
+import { type Shape, Sign } from '../parts/icon';
+import { Part } from '../parts/states';
+import { link } from '../router';
+import { now, second, span } from '../time';
+import { capital, count, list } from '../words';
+import '../style/doctor.css';
+
+type Report = Schemas['DoctorReport'];
+type Finding = Schemas['DoctorFinding'];
+
+const levels: readonly { level: Finding['level']; title: string; shape: Shape }[] = [
+  { level: 'error', title: 'Errors', shape: 'dead' }, { level: 'warning', title: 'Warnings', shape: 'failed' }, { level: 'ok', title: 'Passed', shape: 'done' },
+];
+
+/** The findings of jetmesh doctor, the worst first. */
+export function Doctor(): JSX.Element {
+  const live = useLive('doctor', (signal) => ask(api.GET('/api/v1/admin/outbox/doctor', { signal })), { every: (r) => (r.running ? 1 : 30) * second });
+  const report = live.value;
+  const title = report?.asOf ? verdict(report) : live.error ? 'Doctor' : 'Running checks…';
+  const worst = levels.find(({ level }) => report?.findings.some((f) => f.level === level));
+  const text = report?.asOf && `Checked ${span(now.value - Date.parse(report.asOf))} ago, with this server's Postgres and NATS users.${report.running ? ' Checking again…' : ''}`;
+  return (
+    <>
+      <Head tab="Doctor" title={<span role="status">{title}</span>} text={text} shape={worst?.shape} live={live} />
+      <Part live={live} what="the findings" rows={8}>{({ findings }) => levels.map(({ level, title, shape }) => {
+        const found = findings.filter((f) => f.level === level);
+        return found.length > 0 && (
+          <section key={level} class="sec" aria-labelledby={level}>
+            <div class="sec-head"><h2 id={level}>{title}</h2></div>
+            <ul class="findings">{found.map((f, i) => <Row key={i} finding={f} shape={shape} />)}</ul>
+          </section>
+        );
+      })}</Part>
+    </>
+  );
+}
+
+function verdict({ errors, warnings }: Report): string {
+  const found = [errors > 0 && count(errors, 'error'), warnings > 0 && count(warnings, 'warning')].filter((text) => text !== false);
+  return found.length > 0 ? `Doctor found ${list(found)}.` : 'All checks passed.';
+}
+
+function Row({ finding: f, shape }: { finding: Finding; shape: Shape }): JSX.Element {
+  return (
+    <li>
+      <Sign shape={shape} />
+      <h3 class="mono">{f.check}{f.subject && <span>{f.subject}</span>}</h3>
+      <div>
+        <p>{withCode(f.found)}</p>
+        {(f.advice ?? f.runbook) && <p>{withCode(capital(f.advice ?? ''))} {f.runbook && <a class="link" href={link() + f.runbook} target="_blank" rel="noreferrer">Runbook</a>}</p>}
+      </div>
+    </li>
+  );
+}
+
+/** Findings put commands between backticks. */
+function withCode(text: string): (string | JSX.Element)[] {
+  return text.split('`').map((part, i) => (i % 2 ? <code key={i}>{part}</code> : part));
+}
