@@ -33,6 +33,8 @@ const (
 type tracer struct {
 	s  *service
 	id string
+	// nats ends before the request does, so that a slow NATS leaves time for Postgres.
+	nats context.Context
 
 	mu         sync.Mutex
 	items      []tracedItem
@@ -80,6 +82,9 @@ const (
 // trace answers the operation. It names unavailable sources, and returns the rest.
 func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, told: map[string]bool{}}
+	var cancel context.CancelFunc
+	t.nats, cancel = s.optionalNATS(ctx)
+	defer cancel()
 	rows, err := t.rows(ctx)
 	if problem := t.lacks(err, "the outbox"); problem != nil {
 		return out{}, problem
@@ -99,7 +104,7 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 	}
 	commands, sagas := 0, 0
 	if t.may(ctx, viewCommands, "commands") {
-		if commands, err = t.commands(ctx); err != nil {
+		if commands, err = t.commands(t.nats); err != nil {
 			return out{}, err
 		}
 	}
@@ -117,7 +122,7 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 		}
 		return out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", errNotFound, r.Id)
 	}
-	if err := t.around(ctx, rows); err != nil {
+	if err := t.around(t.nats, rows); err != nil {
 		return out{}, err
 	}
 	slices.SortStableFunc(t.items, func(a, b tracedItem) int { return a.after.Compare(b.after) })
@@ -215,7 +220,7 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 			t.lack(fmt.Sprintf("events beyond the latest %d", traceEvents))
 		}
 	}
-	ids, err := t.batched(ctx)
+	ids, err := t.batched(t.nats)
 	if err != nil {
 		return nil, err
 	}
@@ -310,7 +315,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 				Summary: fmt.Sprintf("attempt %d of %s %s%s", a.Number, rec.Subscription, attemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
 		}
 	}
-	dead, err := t.s.Failures.DeadLettersOf(ctx, r.ID)
+	dead, err := t.s.Failures.DeadLettersOf(t.nats, r.ID)
 	for _, d := range dead {
 		add(t.chain(d.Subscription), [3]int{d.Generation, stepDead}, d.DiedAt, traceItem{Kind: "dead-letter", Subscription: d.Subscription, Status: outbox.StatusFailed,
 			Details: map[string]any{"seq": d.Seq, "generation": d.Generation, "retryCount": d.RetryCount},
@@ -322,7 +327,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if r.StreamSeq <= 0 {
 		return nil
 	}
-	msg, generation, err := t.message(ctx, r)
+	msg, generation, err := t.message(t.nats, r)
 	if msg != nil {
 		add("", [3]int{generation, stepPublished}, msg.Time, traceItem{Kind: "message", Details: map[string]any{"seq": msg.Sequence, "subject": msg.Subject, "generation": generation},
 			Summary: fmt.Sprintf("message %d on %s", msg.Sequence, msg.Subject)})
