@@ -112,7 +112,8 @@ func TestTwoPeopleActOnOneEvent(t *testing.T) {
 	ann.confirm("Skip")
 	ann.sees("Skipped receipt.requested")
 	bob.confirm("Skip")
-	bob.sees("It has changed meanwhile")
+	bob.sees("Nothing was done, because the record has changed")
+	bob.sees("ago: anonymous skipped event")
 }
 
 func TestMarkupInPayloadsStaysText(t *testing.T) {

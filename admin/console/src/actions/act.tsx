@@ -6,8 +6,10 @@ import { close, closer, Dialog, show } from '../frame/dialog';
 import { refusal } from '../frame/status';
 import { say } from '../frame/toast';
 import { newKey } from '../key';
+import { sentenceOf } from '../pages/audit-words';
 import { Icon, type IconName } from '../parts/icon';
 import { Bar } from '../parts/states';
+import { Ago } from '../parts/when';
 import { may } from '../session';
 import { doing } from '../words';
 
@@ -95,8 +97,9 @@ export function Refused({ problem }: { problem: Problem }): JSX.Element {
   return (
     <div role="alert">
       <Bar kind="is-bad" shape="dead">
-        {problem.status === 412 ? 'It has changed meanwhile. Look at it again before you decide.' : problem.message}
+        {problem.status === 412 ? 'Nothing was done, because the record has changed.' : problem.message.replace(/; the last action on it was .*/s, '.')}
         {problem.currentStatus && ` It is ${problem.currentStatus} now.`}
+        {problem.lastAction && <> Last action, <Ago at={problem.lastAction.at} /> ago: {sentenceOf(problem.lastAction)}.</>}
         {problem.fields.map((f) => <span key={f.field}> <code>{f.field}</code>: {f.detail}.</span>)}
       </Bar>
     </div>

@@ -19,6 +19,8 @@ export class Problem extends Error {
     readonly requestId = '',
     readonly fields: readonly { field: string; detail: string }[] = [],
     readonly currentStatus = '',
+    /** Of a conflict: who changed the record, and how. */
+    readonly lastAction?: Schemas['AuditEntry'],
   ) {
     super(detail);
   }
@@ -90,7 +92,7 @@ export async function askRecord<T>(call: Promise<Answer<T>>): Promise<{ value: T
     const said = (answer.error ?? {}) as Partial<Schemas['Problem']>;
     throw new Problem(
       answer.response.status, said.code ?? '', sentence(said.detail ?? said.title ?? `The server answered ${answer.response.status}`),
-      said.requestId, said.errors, said.currentStatus,
+      said.requestId, said.errors, said.currentStatus, said.lastAction,
     );
   }
   return { value: answer.data as T, etag: answer.response.headers.get('ETag') ?? undefined };

@@ -11,6 +11,7 @@ const needs: Record<string, readonly string[]> = {
   webhooks: ['outbox:webhook-endpoint:view'],
   jobs: ['outbox:job:view', 'outbox:audit:view'],
   notifications: ['outbox:notification-rule:view'],
+  doctor: ['outbox:doctor:view'],
 };
 
 /** Leaves out the pages that the token may not see. */

@@ -6,6 +6,7 @@ import { link } from '../router';
 // A bulk request only starts a job, which may refuse every record.
 const verbs: Record<string, string> = {
   replayEvent: 'replayed event', skipEvent: 'skipped event', failEvent: 'marked as failed event', dispatchEvent: 'marked as dispatched event', enqueueEvent: 'wrote event',
+  replaceEvent: 'edited and replayed event',
   replayEvents: 'asked to replay events', skipEvents: 'asked to skip events', failEvents: 'asked to mark events as failed', dispatchEvents: 'asked to mark events as dispatched',
   replayCommand: 'replayed command', skipCommand: 'skipped command', failCommand: 'marked as failed command', succeedCommand: 'marked as succeeded command', runCommand: 'began command', enqueueCommand: 'wrote command',
   replayCommands: 'asked to replay commands', skipCommands: 'asked to skip commands', failCommands: 'asked to mark commands as failed', succeedCommands: 'asked to mark commands as succeeded',
@@ -35,6 +36,7 @@ const infinitives: Record<string, string> = {
 function verbOf(e: Schemas['AuditEntry']): string {
   const verb = verbs[e.action] ?? e.action;
   if (e.dryRun) return verb.replace(/^asked to/, e.outcome === 'ok' ? 'previewed:' : 'tried to preview:');
+  if (e.outcome !== 'ok' && e.action === 'replaceEvent') return 'tried to edit and replay event';
   if (e.outcome !== 'ok') return verb.replace(/^(asked to|\w+)/, (did) => (did === 'asked to' ? 'tried to' : `tried to ${infinitives[did] ?? did}`));
   // The name of a job begins with its count and noun.
   return e.targetName && /(Event|Command|DeadLetter)s$/.test(e.action) ? `${verb.replace(/ (events|commands|dead letters)\b/, '')}:` : verb;

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
+import { Takeaway } from '../parts/export';
 import { asked, type Filter, Filters, Pager } from '../parts/filters';
 import { Head } from '../parts/head';
 import { Part, State } from '../parts/states';
@@ -23,7 +24,7 @@ export function Audit(): JSX.Element {
   return (
     <>
       <Head tab="Audit" title="Audit" text="Every change that was asked for here, also what was refused." live={live} />
-      <Filters filters={filters} />
+      <Filters filters={filters} end={<Takeaway listings={[{ word: 'Audit log', path: 'audit', filters: asked(filters) }]} />} />
       <AuditLog live={live} />
     </>
   );

@@ -8,6 +8,7 @@ import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { discardLetter, letterName, replayLetter } from '../actions/letters';
 import { copy } from '../parts/copy';
+import { Takeaway } from '../parts/export';
 import { asked, errorTextFilter, type Filter, Filters, Pager, variantFilter } from '../parts/filters';
 import { Head } from '../parts/head';
 import { Part, State } from '../parts/states';
@@ -53,12 +54,15 @@ export function DeadLetters(): JSX.Element {
       <Head tab="Dead letters" title="Dead letters" live={live} text="Copies of events that a subscription gave up, with their attempts. Replayed, they go to that subscription alone." />
       <section class="sec" aria-labelledby="letters">
         <h2 class="vh" id="letters">The list</h2>
-        <Filters filters={filters} end={some && live.value?.items.length ? (
+        <Filters filters={filters} end={(
           <span class="btns">
-            <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, after: live.again })}>Replay all of these…</ActButton>
-            <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: gone, after: live.again })}>Discard all…</ActButton>
+            <Takeaway listings={[{ word: 'Dead letters', path: 'dead-letters', filters: filter }]} />
+            {some && !!live.value?.items.length && <>
+              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, after: live.again })}>Replay all of these…</ActButton>
+              <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: gone, after: live.again })}>Discard all…</ActButton>
+            </>}
           </span>
-        ) : undefined} />
+        )} />
         <Part live={live} what="the dead letters" rows={8}>{({ items, nextCursor }) => items.length === 0 ? <None some={some} /> : (
           <>
             <Table

@@ -6,6 +6,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { api, ask, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { overview, trouble } from '../frame/status';
+import { Takeaway } from '../parts/export';
 import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filters';
 import { Freshness } from '../parts/freshness';
 import { Head } from '../parts/head';
@@ -18,6 +19,7 @@ import { count, number } from '../words';
 import { GroupPane } from './failures/group';
 import { chosenKey, counted, first, type Group, keyOf, matches, queryOf, type Show, sorted, sorts, sum } from './failures/groups';
 import { GroupList } from './failures/list';
+import { listingsOf } from './failures/listings';
 import { useEndpointNames } from './webhooks/endpoints';
 
 type Answer = Schemas['FailureGroupList'];
@@ -129,9 +131,12 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
     <Filters
       filters={filters}
       end={(
-        <select class="btn btn-quiet" aria-label="Order" value={query.get('sort') ?? 'worst'} onChange={(e) => refine({ sort: e.currentTarget.value === 'worst' ? undefined : e.currentTarget.value })}>
-          {Object.entries(sorts).map(([value, word]) => <option key={value} value={value}>{word}</option>)}
-        </select>
+        <span class="btns">
+          <Takeaway listings={listingsOf(query)} />
+          <select class="btn btn-quiet" aria-label="Order" value={query.get('sort') ?? 'worst'} onChange={(e) => refine({ sort: e.currentTarget.value === 'worst' ? undefined : e.currentTarget.value })}>
+            {Object.entries(sorts).map(([value, word]) => <option key={value} value={value}>{word}</option>)}
+          </select>
+        </span>
       )}
     >
       <Segments

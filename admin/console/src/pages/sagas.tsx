@@ -4,6 +4,7 @@ import { useRef } from 'preact/hooks';
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { useSteps } from '../parts/beside';
+import { Takeaway } from '../parts/export';
 import { asked, type Filter, Filters, Pager, Segments } from '../parts/filters';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
@@ -51,7 +52,7 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
   return (
     <>
       <Head tab="Sagas" title="Sagas" text={sentence(live.value)} live={live} />
-      <Filters filters={filters}><Segments label="Outcome" choices={segments} /></Filters>
+      <Filters filters={filters} end={<Takeaway listings={[{ word: 'Sagas', path: 'sagas', filters: { ...query, cursor: undefined } }]} />}><Segments label="Outcome" choices={segments} /></Filters>
       <div class="cols cols-pane">
         <section class="sec" aria-label="Sagas">
           <h2 class="vh">All sagas</h2>
@@ -93,6 +94,6 @@ function summary(s: Saga): string {
     case 'committed': return 'committed';
     case 'aborting': return `is being undone${next}: ${s.cause ?? ''}`;
     case 'compensated': return `undone: ${s.cause ?? ''}`;
-    case 'dead': return `could not be undone: ${s.cause ?? ''}`;
+    case 'dead': return `undo failed: ${s.undoError ?? 'no error was recorded'}`;
   }
 }

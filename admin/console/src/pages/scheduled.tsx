@@ -8,6 +8,7 @@ import { useLive } from '../api/live';
 import { overview } from '../frame/status';
 import { OpenLink, Pane } from '../parts/beside';
 import { copy } from '../parts/copy';
+import { Takeaway } from '../parts/export';
 import { asked, type Filter, Filters } from '../parts/filters';
 import { Head } from '../parts/head';
 import { narrow } from '../parts/narrow';
@@ -49,7 +50,7 @@ export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
       <div class={`cols ${pane ? 'cols-pane-s' : ''}`}>
         <section class="sec" aria-labelledby="scheduled">
           <h2 class="vh" id="scheduled">All scheduled events</h2>
-          <Filters filters={filters} />
+          <Filters filters={filters} end={<Takeaway listings={[{ word: 'Scheduled events', path: 'scheduled-events', filters: asked(filters) }]} />} />
           <Part live={live} what="the scheduled events" rows={8}>{({ items, nextCursor }) => (
             <>
               {items.length === 0

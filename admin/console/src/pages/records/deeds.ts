@@ -25,6 +25,7 @@ export function decide(kind: Kind, what: What, row: Row, { etag, after, paused }
 /** Why something cannot be done with a record as it stands; undefined if it can. */
 export function whyNot(kind: Kind, what: What, row: Row): string | undefined {
   if (row.unowned) return 'It went to taps only. It can be replayed or skipped only after an owner has received it.';
+  if (row.replacedBy) return 'It was replaced by an edited copy.';
   if (row.status === kind.done) return `It ${kind.noun === 'event' ? 'is' : 'has'} ${kind.done}, and that is final. Write it again if it has to happen twice.`;
   if (row.status === 'running') return what === 'done' || what === 'fail' ? undefined : 'It runs: wait for it, or mark it by hand.';
   if (what === 'replay') return row.status === 'failed' || row.status === 'skipped' ? undefined : `It is ${row.status}: there is nothing to repeat yet.`;

@@ -25,6 +25,9 @@ export interface Row {
   settledAt?: string;
   /** Dispatched to taps alone. */
   unowned?: boolean;
+  /** Of an edited event and its copy: the other's id. */
+  replacedBy?: string;
+  replaces?: string;
 }
 
 export interface Detail extends Row, Message {
@@ -35,8 +38,6 @@ export interface Detail extends Row, Message {
   leaseUntil?: string;
   decidedBy?: string;
   reason?: string;
-  replacedBy?: string;
-  replaces?: string;
 }
 
 export interface Page { items: Row[]; nextCursor?: string; freshness?: Schemas['Freshness'] }

@@ -5,6 +5,7 @@ import { type Live, useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { copy } from '../../parts/copy';
+import { Takeaway } from '../../parts/export';
 import { asked, Filters, Pager, Segments } from '../../parts/filters';
 import { Freshness } from '../../parts/freshness';
 import { Head } from '../../parts/head';
@@ -39,6 +40,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const live = useLive<Page>(`${kind.path} ${key}`, (signal) => kind.list(query, signal), { newer: newerOnes });
   const troubles = useLive<Troubles>(`troubles of ${kind.path}`, kind.troubles);
   const selection = useSelection();
+  const takeaway = <Takeaway listings={[{ word: capital(kind.path), path: kind.noun === 'event' ? 'events' : 'compensation-commands', filters: { ...query, limit: undefined, cursor: undefined } }]} />;
   const noun = `${kind.noun}s`;
   const alone = (what: What) => (row: Row) => {
     const why = whyNot(kind, what, row);
@@ -54,8 +56,8 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
       </Head>
       <section class="sec" aria-label="Filters">
         {kind.noun === 'event'
-          ? <Filters filters={filters}><Segments label="Trouble" choices={ofEvents} /></Filters>
-          : <Filters filters={filters.filter((f) => f.name !== 'status')}><Segments label="Status" choices={ofCommands} /></Filters>}
+          ? <Filters filters={filters} end={takeaway}><Segments label="Trouble" choices={ofEvents} /></Filters>
+          : <Filters filters={filters.filter((f) => f.name !== 'status')} end={takeaway}><Segments label="Status" choices={ofCommands} /></Filters>}
       </section>
       <section class="sec" aria-labelledby="rows">
         <h2 class="vh" id="rows">What matches</h2>

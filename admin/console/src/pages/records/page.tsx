@@ -26,6 +26,7 @@ import type { Detail, Kind } from './kind';
 import { Life } from './life';
 import { momentsOf } from './moments';
 import { around } from './opened';
+import { ReplaceButton, Replacement } from './replace';
 import { ownerOf, sentence } from './state';
 import { Strip } from './strip';
 import { whyNoCopy, Write } from './write';
@@ -112,6 +113,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
         {beside.above && <a class="btn btn-quiet btn-icon" href={beside.above} aria-label="The one above in the list" title="The one above, k"><Icon name="left" /></a>}
         {beside.below && <a class="btn btn-quiet btn-icon" href={beside.below} aria-label="The one below in the list" title="The one below, j"><Icon name="right" /></a>}
       </Head>
+      <Replacement of={r} />
       {before && <Changed before={before} now={r} close={() => setBefore(undefined)} />}
       {moments.length > 1 && <Strip moments={moments} until={state === 'ended' ? undefined : now.value} />}
       <div class="cols cols-side">
@@ -131,6 +133,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
             {button('skip', 'Skip…', { icon: 'skip' })}
           </section>
           <section class="sec acts-more" aria-label="More that you can do">
+            {kind.noun === 'event' && <ReplaceButton event={r} etag={etag} after={after} />}
             {kind.noun === 'command' && button('running', 'Do it by hand…', { icon: 'person' })}
             {button('done', `Mark as ${kind.done}…`)}
             {button('fail', 'Mark as failed…')}

@@ -40,8 +40,8 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
     }
     case 'skipped': {
       const by = r.records?.find((x) => x.status === 'skipped');
-      const who = r.decidedBy || by?.decidedBy, why = r.reason || by?.reason;
-      return <>{who ? `${who} skipped it` : 'It was skipped'} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}. It can be replayed until its retention ends.</>;
+      const who = r.decidedBy || by?.decidedBy, why = r.reason || by?.reason, did = r.replacedBy ? 'edited and replayed' : 'skipped';
+      return <>{who ? `${who} ${did} it` : `It was ${did}`} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}.{!r.replacedBy && ' It can be replayed until its retention ends.'}</>;
     }
     case 'failed':
       if (exhausted(r)) {

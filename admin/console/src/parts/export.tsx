@@ -1,0 +1,92 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+
+import { close, Dialog, show } from '../frame/dialog';
+import { type Query, root } from '../router';
+import { me } from '../session';
+import { copy } from './copy';
+import { Code } from './json';
+
+/** A list as the API and the command line know it. */
+export interface Listing {
+  /** "Failed events". */
+  word: string;
+  path: keyof typeof commands;
+  /** By the API's names. */
+  filters: Query;
+  /** How it differs from what the page shows. */
+  note?: string | undefined;
+}
+
+const commands = {
+  events: 'events ls', 'failure-groups': 'events summary --errors', 'dead-letters': 'dead ls', audit: 'audit ls', 'compensation-commands': 'commands ls', sagas: 'sagas ls',
+  'scheduled-events': 'scheduled ls',
+};
+
+const exportable = new Set<Listing['path']>(['events', 'failure-groups', 'dead-letters', 'audit']);
+
+/** Flags that are not the parameter's name in kebab case. */
+const flags: Record<string, string> = {
+  eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', failedFrom: 'failed-since', fingerprint: 'group', from: 'since', to: 'until',
+};
+
+/** These flags take their values with commas; the others are repeated. */
+const joined = new Set(['status', 'consumer', 'eventType']);
+
+function valuesOf(value: Query[string]): string[] {
+  return (typeof value === 'object' ? value : [String(value ?? '')]).filter(Boolean);
+}
+
+function quoted(word: string): string {
+  return /^[\w.,:/@+=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+}
+
+function commandOf({ path, filters }: Listing, ...more: string[]): string {
+  const words = Object.entries(filters).flatMap(([name, value]) => {
+    const flag = '--' + (flags[name] ?? name.replace(/[A-Z]/g, (c) => '-' + c.toLowerCase()));
+    const values = valuesOf(value);
+    return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' ? '=' : ' '}${quoted(v)}`);
+  });
+  return ['jetmesh', commands[path], ...words, ...more, '--admin-url', quoted(me.value?.consoleUrl ?? location.origin + root.slice(0, -1))].join(' ');
+}
+
+/** Stands beside filters. The command is that of the first listing; the export offers all. */
+export function Takeaway({ listings }: { listings: readonly [Listing, ...Listing[]] }): JSX.Element {
+  const command = commandOf(listings[0]);
+  const copyCommand = () => {
+    if ('clipboard' in navigator) void copy(command, 'the command');
+    else show(<Dialog title="Copy as command" foot={<button class="btn" type="button" onClick={close}>Close</button>}><Code text={command} /></Dialog>); // plain HTTP
+  };
+  return (
+    <span class="btns">
+      <button class="btn btn-quiet" type="button" onClick={copyCommand}>Copy as command</button>
+      {exportable.has(listings[0].path) && <button class="btn btn-quiet" type="button" onClick={() => show(<Export listings={listings} />)}>Export…</button>}
+    </span>
+  );
+}
+
+/** The server streams the file, and the browser writes it to disk: the page never holds it. */
+function Export({ listings }: { listings: readonly [Listing, ...Listing[]] }): JSX.Element {
+  const [listing, setListing] = useState(listings[0]);
+  const [wanted, setWanted] = useState(false);
+  const payloads = wanted && listing.path === 'events';
+  const download = (format: string, word: string, main = false) => {
+    const query = new URLSearchParams(Object.entries({ ...listing.filters, format, payloads: payloads || undefined }).flatMap(([name, value]) => valuesOf(value).map((v) => [name, v])));
+    return <a class={`btn ${main ? 'btn-main' : ''}`} href={`${root}api/v1/admin/outbox/${listing.path}/export?${query.toString()}`} download onClick={() => setTimeout(close)}>{word}</a>;
+  };
+  return (
+    <Dialog
+      title={listings.length > 1 ? 'Export' : `Export ${listing.word.toLowerCase()}`} text="The file has everything that matches the filters, not only this page."
+      foot={<><button class="btn" type="button" onClick={close}>Cancel</button>{download('jsonl', 'JSON Lines')}{download('csv', 'CSV', true)}</>}
+    >
+      {listings.length > 1 && (
+        <div class="seg" role="group" aria-label="What to export">
+          {listings.map((l) => <button key={l.path} type="button" aria-pressed={l.path === listing.path} onClick={() => setListing(l)}>{l.word}</button>)}
+        </div>
+      )}
+      {listing.note && <p class="dim">{listing.note}</p>}
+      {listing.path === 'events' && <label><input class="check" type="checkbox" checked={wanted} onChange={() => setWanted(!wanted)} /> Include payloads and headers</label>}
+      <Code text={commandOf(listing, '--export csv', ...(payloads ? ['--payloads'] : []))} />
+    </Dialog>
+  );
+}
