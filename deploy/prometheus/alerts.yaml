@@ -148,6 +148,17 @@ groups:
           summary: 'Endpoint {{ $labels.endpoint }} of {{ $labels.subscription }} is disabled and its events wait. `jetmesh webhooks ls` says why; enable it when its receiver works.'
           runbook_url: docs/runbook.md#failing-webhooks
 
+      - alert: JetmeshWebhookQueueLate
+        expr: |
+          max by (cluster, namespace, subscription) (jetmesh_webhook_queue_oldest_age_seconds) > 1800
+          unless on (cluster, namespace, subscription) jetmesh_webhook_endpoint_disabled == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'An event has waited {{ $value | humanizeDuration }} in the webhook queue {{ $labels.subscription }}. Run `jetmesh doctor`.'
+          runbook_url: docs/runbook.md#failing-webhooks
+
       - alert: JetmeshOldTransaction
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_transaction_age_seconds) > 3600
         for: 5m

@@ -27,6 +27,8 @@ tests:
       - {series: 'jetmesh_durable_pending_messages{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x59 99999x59 0x120'}
       - {series: 'jetmesh_durable_ack_pending_messages{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x240'}
       - {series: 'jetmesh_webhook_endpoint_disabled{job="hooks", subscription="hook_1", endpoint="default"}', values: '0x59 1x59 0x120'}
+      - {series: 'jetmesh_webhook_queue_oldest_age_seconds{job="admin", subscription="hook_1"}', values: '0x59 9999x59 0x120'}
+      - {series: 'jetmesh_webhook_queue_oldest_age_seconds{job="admin", subscription="hook_2"}', values: '1800x59 1801x59 0x120'}
       # One endpoint of several.
       - {series: 'jetmesh_webhook_endpoint_disabled{job="hooks", subscription="slow", endpoint="billing"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_stream_fill_ratio{job="orders", schema="mesh", stream="MESH_EVENTS", discard="new"}', values: '0.9x59 0.91x59 0.8x120'}
@@ -61,6 +63,7 @@ tests:
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasOverdue", job="checkout"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshWebhookEndpointDisabled", subscription="hook_1", endpoint="default"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshWebhookEndpointDisabled", subscription="slow", endpoint="billing"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshWebhookQueueLate", subscription="hook_2"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshOldTransaction", job="orders", schema="mesh"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshNotificationsNotSent", sink="email"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshAuditIncomplete", job="admin"}'}

@@ -2,4 +2,7 @@
 //
 // A [Writer] stores copies of events, or a [Gap] when a queue is full. A [Runner] leases a share of the queues and decides which
 // event runs next. The attempt itself, with its failure record and dead letter, is the mesh's: see mesh/queuedelivery.go.
+//
+// A worker reads ahead and deletes settled copies in the background, so no delivery waits for a round trip to NATS. The order is that
+// of first successes: after a crash, an event whose copy was not deleted yet is sent again, possibly after its followers.
 package hookqueue

@@ -11,10 +11,11 @@ import (
 // Each entry is the leader's answer to the question that the worker would ask anyway: which is the queue's first message from this
 // sequence on? So a wrong guess costs time, and never changes the order. Only the worker's goroutine calls its methods.
 type readAhead struct {
-	r       *Runner
-	queue   string
-	entries map[uint64]*reading // by the sequence that was asked for
-	bytes   int64
+	r         *Runner
+	queue     string
+	entries   map[uint64]*reading // by the sequence that was asked for
+	bytes     int64
+	expiredAt time.Time
 
 	recent  float64 // events taken lately: each fades with its age
 	takenAt time.Time
@@ -159,6 +160,7 @@ func (a *readAhead) keepOnly(list []position) {
 }
 
 func (a *readAhead) expire() {
+	a.expiredAt = time.Now()
 	for seq, e := range a.entries {
 		if e.stale() {
 			a.drop(seq)

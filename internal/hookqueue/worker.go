@@ -128,6 +128,9 @@ func (w *worker) run(taking, handlers context.Context) (empty bool) {
 
 // sleep returns when something has changed, or after wait if that is positive.
 func (w *worker) sleep(taking context.Context, wait time.Duration, read <-chan struct{}) {
+	if time.Since(w.ahead.expiredAt) >= freshFor { // a queue that waits leaves the memory to others
+		w.ahead.expire()
+	}
 	if len(w.ahead.entries) > 0 && (wait <= 0 || wait > freshFor) {
 		wait = freshFor
 	}
@@ -141,7 +144,6 @@ func (w *worker) sleep(taking context.Context, wait time.Duration, read <-chan s
 	case size := <-w.removed:
 		w.settleRemoval(size)
 	case <-later:
-		w.ahead.expire()
 	case <-read:
 	case <-w.wake:
 	case <-taking.Done():
