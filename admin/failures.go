@@ -81,7 +81,9 @@ func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailure
 		answer.Groups = append(answer.Groups, s.heldGroups(p.Consumer, records)...)
 	}
 	s.nameHandlers(answer.Groups)
-	slices.SortStableFunc(answer.Groups, func(a, b client.FailureGroup) int { return cmp.Or(b.Exhausted-a.Exhausted, b.Total-a.Total) })
+	slices.SortStableFunc(answer.Groups, func(a, b client.FailureGroup) int {
+		return cmp.Or(b.Exhausted-a.Exhausted, b.Total-a.Total, strings.Compare(a.Subscription, b.Subscription), strings.Compare(a.Fingerprint, b.Fingerprint))
+	})
 	if len(answer.Groups) > outbox.GroupsMost {
 		answer.Groups, answer.More = answer.Groups[:outbox.GroupsMost], true
 	}

@@ -47,7 +47,7 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 	o.State, o.Verdict = verdict(&o, len(seen.away) > 0 || seen.at.IsZero())
 	noteSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
-		return cmp.Or(rank(a)-rank(b), b.Count-a.Count)
+		return cmp.Or(rank(a)-rank(b), b.Count-a.Count, a.Since.Compare(b.Since), strings.Compare(a.Command, b.Command))
 	})
 	s.addTotals(ctx, &o, &seen)
 	o.Causes = o.Causes[:min(len(o.Causes), mostCauses)]

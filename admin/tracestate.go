@@ -49,8 +49,9 @@ func (t *tracer) states(ctx context.Context, rows []outbox.Row) error {
 	}
 	for _, tap := range taps {
 		holds, err := t.backlogOf(ctx, &tap)
-		if problem := t.lacks(err, "webhook queues"); problem != nil || err != nil {
-			return problem
+		if err != nil { // doctor reports a missing stream
+			t.lack("webhook queues")
+			break
 		}
 		for i := range rows {
 			if r := &rows[i]; r.PublishedAt != nil && tap.wants(r) && holds(r) && !answered[[2]string{r.ID, tap.subscription}] {

@@ -235,6 +235,9 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.shows("tr", "acme", f("%d 0", orderEvents))
 	b.shows("tr", "globex", f("0 %d exhausted", orderEvents))
 
+	b.press("globex")
+	b.shows(".pane", f("Retrying 0 Exhausted %d", orderEvents))
+
 	b.open("/find?id=A-1")
 	b.sees(f("%d records: %d exhausted.", orderEvents, orderEvents))
 	b.open("/events/" + k.order)
@@ -242,6 +245,9 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.sees("It is pending at archive, which is paused.")
 	b.sees("It is pending at webhook endpoint acme, which is disabled.")
 	b.gone("Nothing is left to do")
+	if !eval[bool](b, `!!document.querySelector('.verdict > .is-dead')`) {
+		t.Error("the event is marked as handled, although it is exhausted at a tap")
+	}
 
 	prints(f("Events: %d pending, 0 in flight, %d blocked, %d retrying, %d exhausted, %d skipped.", all.Pending, all.Blocked, all.Retrying, all.Exhausted, all.Skipped), "overview")
 	prints("account/retrying is blocked in ledger", "overview")

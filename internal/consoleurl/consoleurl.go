@@ -27,6 +27,7 @@ func Page(console string, filter url.Values, path ...string) string {
 var pages = map[string]string{
 	"events": "events", "failure-groups": "failures", "compensation-commands": "commands", "sagas": "sagas", "subscriptions": "subscriptions", "webhook-endpoints": "webhooks",
 	"dead-letters": "dead-letters", "jobs": "jobs", "audit": "audit", "notification-rules": "notifications", "trace": "find", "overview": "", "relays": "",
+	"scheduled-events": "scheduled",
 }
 
 // OfAnswer is the page that shows what a GET request to the admin API answers, "" if none does.

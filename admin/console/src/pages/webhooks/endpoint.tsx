@@ -6,6 +6,7 @@ import { ping } from '../../actions/ping';
 import { api, ask, askRecord } from '../../api/client';
 import { hold, useLive } from '../../api/live';
 import { Pane } from '../../parts/beside';
+import { CountList } from '../../parts/counts';
 import { Icon } from '../../parts/icon';
 import { narrow } from '../../parts/narrow';
 import { Bar, Part, State } from '../../parts/states';
@@ -55,6 +56,7 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
         return delivery || (
           <Pane name={endpoint.name} text={<Matter endpoint={endpoint} last={cursor || outcome ? undefined : sent.value?.items[0]} />} back={{ href: link('webhooks'), word: 'Webhooks' }} live={live}>
             {actions}
+            <EventCounts subscription={endpoint.subscription} />
             {list}
             <Facts endpoint={endpoint} />
           </Pane>
@@ -66,6 +68,7 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
           {delivery || (
             <Pane name={endpoint.name} text={<Matter endpoint={endpoint} last={cursor || outcome ? undefined : sent.value?.items[0]} />} back={{ href: link('webhooks'), word: 'Webhooks' }} live={live}>
               {actions}
+              <EventCounts subscription={endpoint.subscription} />
               <Facts endpoint={endpoint} />
             </Pane>
           )}
@@ -124,6 +127,12 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
       )}
     </div>
   );
+}
+
+function EventCounts({ subscription: name }: { subscription: string }): JSX.Element | null {
+  const allowed = may('outbox:subscription:view');
+  const live = useLive(`subscription ${name}`, async (signal) => (allowed ? ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal })) : null));
+  return live.value ? <CountList sub={live.value} /> : null;
 }
 
 function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
