@@ -27,13 +27,13 @@ func TestHistoryTellsWhatHappened(t *testing.T) {
 	b.sees("No matching entries")
 
 	b.open("/failures")
-	b.press("Replay 503")
+	b.press("Replay 14 × 503")
 	b.giveReason("the bank is back")
 	b.confirm("Replay 14")
 	b.sees("14 failed again")
 	env.AwaitCount("failed", 17)
 	bank.back.Store(true)
-	b.press("Try one 503")
+	b.press("Try one with 503")
 	env.AwaitCount("dispatched", 1)
 
 	b.open("/jobs")

@@ -85,7 +85,7 @@ func TestMixedGroupIsDecidedVariantByVariant(t *testing.T) {
 
 	b.open("/failures")
 	bank.back.Store(true)
-	b.press("Skip 422")
+	b.press("Skip 3 × 422")
 	b.giveReason("invalid accounts" + kb.Tab + "skip 3")
 	b.confirm("Skip 3")
 	env.AwaitCount("skipped", 3)
@@ -116,7 +116,7 @@ func TestVariantOfATapIsReplayedAlone(t *testing.T) {
 	b.open("/failures")
 	b.sees("Mixed: 14 × 503, 3 × 422")
 	bank.back.Store(true)
-	b.press("Replay 503")
+	b.press("Replay 14 × 503")
 	b.confirm("Replay 14")
 	meshtest.Await(t, "the good payouts", func() bool { return bank.paid.Load() == 14 })
 }

@@ -17,7 +17,7 @@ export function Variants({ group: g, to, replayable, again }: { group: Group; to
       <ul class="variants">
         {variants.map((v) => (
           <li key={v.variant}>
-            <p><b>{codeOf(v.variant)}</b> <Counts variant={v} /></p>
+            <p><b>{v.variant === 'none' ? 'No code' : `Code ${codeOf(v.variant)}`}:</b> <Counts variant={v} /></p>
             {v.sampleError && <pre class="error-text soft" tabIndex={0}>{v.sampleError}</pre>}
             {g.subscription ? replayable && <TapActions variant={v} to={to} again={again} /> : <OwnActions variant={v} again={again} />}
           </li>
@@ -47,12 +47,12 @@ function OwnActions({ variant: v, again }: { variant: Group; again: () => void }
   const replay = () => replayEvents(v, undefined, again);
   const skip = () => many({ kind: 'skip events', choice: { filter: filterOf(v) }, which: whichOf(v, v.consumer), note: 'Events with other errors are not skipped.', after: again });
   const one = () => tryOne({ ...filterOf(v), replayAll: v.total > 1 ? replay : undefined, after: again });
-  const name = nameOf(v);
+  const code = codeOf(v.variant);
   return (
     <div class="btns">
-      <ActButton permission="outbox:event:replay" not={not} onClick={one}>Try one {name}</ActButton>
-      <ActButton permission="outbox:event:replay" not={not} onClick={replay}>Replay {name}…</ActButton>
-      {v.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skip}>Skip {name}…</ActButton>}
+      <ActButton permission="outbox:event:replay" not={not} onClick={one}>Try one with {code}</ActButton>
+      <ActButton permission="outbox:event:replay" not={not} onClick={replay}>Replay {number(v.exhausted || v.total)} × {code}…</ActButton>
+      {v.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skip}>Skip {number(v.total)} × {code}…</ActButton>}
     </div>
   );
 }
@@ -61,9 +61,5 @@ function TapActions({ variant: v, to, again }: { variant: Group; to: string; aga
   if (v.exhausted === 0) return null;
   const filter = { subscription: v.subscription, fingerprint: v.fingerprint, variant: v.variant, errorText: v.errorText };
   const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(v, to), after: again });
-  return <div class="btns"><ActButton permission="outbox:dead-letter:replay" onClick={replay}>Replay {nameOf(v)}…</ActButton></div>;
-}
-
-function nameOf(v: Group): string {
-  return v.variant === 'none' ? 'without code' : codeOf(v.variant);
+  return <div class="btns"><ActButton permission="outbox:dead-letter:replay" onClick={replay}>Replay {number(v.exhausted)} × {codeOf(v.variant)}…</ActButton></div>;
 }
