@@ -88,6 +88,15 @@ func unwrapOperands(tree *ast.AST) {
 		return factory.NewCall(nextID, plainFunction, e)
 	}
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() == ast.MapKind {
+			entries := slices.Clone(e.AsMap().Entries())
+			for i, entry := range entries {
+				pair := entry.AsMapEntry()
+				entries[i] = factory.NewMapEntry(entry.ID(), unwrap(pair.Key()), pair.Value(), pair.IsOptional())
+			}
+			e.SetKindCase(factory.NewMap(e.ID(), entries))
+			return
+		}
 		call := e.AsCall() // without a name for other kinds
 		args, from := slices.Clone(call.Args()), 0
 		switch call.FunctionName() {

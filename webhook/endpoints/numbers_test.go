@@ -20,6 +20,7 @@ func TestNumbersInTransformations(t *testing.T) {
 		// They are numbers like any other.
 		`[10.5 == data.half, 11 > data.half, data.half >= data.rate, 2.5 in data["in"].a, {"a": [2.5]} == data["in"], 1 != data.one]`: `[true,true,true,true,true,false]`,
 		`[optional.of(10.5) == data.?half, type(data.half) == double, ["a", "b"][data.one]]`:                                          `[true,true,"b"]`,
+		`[{data.half: 1}[data.half], data.half in {data.half: 1}, {data.one: 1} == {1: 1}]`:                                           `[1,true,true]`,
 		// Arithmetic on operands of one type.
 		`[data.price / 100, data.price % 100, data.half * 2.0, data.half * 1.0, -data.half, double(data.rate), int(data.half), string(data.half)]`: `[4,90,21,10.5,-10.5,1.2345678901234567,10,"10.5"]`,
 		`[data.name + "y", string(timestamp(0) + duration("1s") - duration("1s"))]`:                                                                `["xy","1970-01-01T00:00:00Z"]`,
