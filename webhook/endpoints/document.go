@@ -32,8 +32,10 @@ func (e Endpoint) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON reads the stored form of any release.
 func (e *Endpoint) UnmarshalJSON(data []byte) error {
-	return json.Unmarshal(data, &struct {
+	err := json.Unmarshal(data, &struct {
 		*fields
 		V2 *fields `json:"v2"`
 	}{(*fields)(e), (*fields)(e)})
+	e.setSecretSchemes() // earlier releases drop them when they save an endpoint
+	return err
 }

@@ -170,7 +170,10 @@ func (e *Endpoint) complete() error {
 	if o := e.Settings.OAuth; o != nil && strings.HasSuffix(o.TokenURL, Hidden) {
 		wrong("oauth.tokenUrl", "is a masked value: give the full URL")
 	}
-	e.chooseSchemes()
+	if e.DefaultScheme {
+		e.Settings.Scheme = schemeFor(e.Settings.Secrets)
+	}
+	e.setSecretSchemes()
 	if e.MaxRetries < 0 || e.MaxRetries > 1000 {
 		wrong("maxRetries", "must be 0 (the default, 300) to 1000, not %d", e.MaxRetries)
 	}
@@ -187,12 +190,9 @@ func (e *Endpoint) complete() error {
 	return errors.Join(append(errs, e.Settings.Validate())...)
 }
 
-// chooseSchemes applies DefaultScheme. Among mixed secrets each has its own scheme: the endpoint's stays sha256, because earlier releases
-// refuse to run an endpoint whose scheme does not suit every secret.
-func (e *Endpoint) chooseSchemes() {
-	if e.DefaultScheme {
-		e.Settings.Scheme = schemeFor(e.Settings.Secrets)
-	}
+// setSecretSchemes gives each of mixed secrets its own scheme. The endpoint's stays sha256, because earlier releases refuse to run an
+// endpoint whose scheme does not suit every secret.
+func (e *Endpoint) setSecretSchemes() {
 	secrets := slices.Clone(e.Settings.Secrets)
 	for i := range secrets {
 		if secrets[i].Scheme = ""; e.DefaultScheme && e.Settings.Scheme == "" {
