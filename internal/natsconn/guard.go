@@ -203,6 +203,10 @@ func (s *guardedStream) CreateOrUpdateConsumer(ctx context.Context, cfg jetstrea
 	})
 }
 
+func (s *guardedStream) UpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
+	return s.g.UpdateConsumer(ctx, s.name, cfg)
+}
+
 // creates is where a consumer is asked for: with its name, if it has one, and its filter, if that is single.
 func (s *guardedStream) creates(cfg jetstream.ConsumerConfig) string {
 	subject := jsAPI + "CONSUMER.CREATE." + s.name + "."

@@ -75,6 +75,7 @@ func TestRequestsEndBeforeALongContextWhenTheServerIsSilent(t *testing.T) {
 		"Stream.DeleteMsg":       func() error { return s.DeleteMsg(ctx, 1) },
 		"Stream.SecureDeleteMsg": func() error { return s.SecureDeleteMsg(ctx, 1) },
 		"Stream.CreateConsumer":  func() error { return errorOf(s.CreateConsumer(ctx, consumerConfig)) },
+		"Stream.UpdateConsumer":  func() error { return errorOf(s.UpdateConsumer(ctx, consumerConfig)) },
 		"Consumer.Info":          func() error { return errorOf(c.Info(ctx)) },
 	} {
 		requests.Go(func() {
