@@ -11,6 +11,9 @@ import (
 // recovered: an endpoint that fails half of its requests would change its state all the time.
 const failingAfter, calmFor = 3, 10 * time.Second
 
+// An endpoint that refuses maxRefused new events in a row is stored as failing too: it probably cannot verify the signature.
+const maxRefused = 10
+
 // rememberAfter is how long an endpoint with fewer failures fails before that is stored.
 var rememberAfter = time.Minute
 
@@ -53,7 +56,7 @@ func (l *lane) notePace(ctx context.Context, a *Attempt) {
 
 func (l *lane) noteSuccess(ctx context.Context) {
 	l.mu.Lock()
-	l.failing, l.failures, l.worked = time.Time{}, 0, time.Now()
+	l.failing, l.failures, l.refused, l.worked = time.Time{}, 0, 0, time.Now()
 	worked, stored := l.worked, !l.state.FailingSince.IsZero()
 	l.mu.Unlock()
 	if stored {
@@ -75,14 +78,35 @@ func (l *lane) noteFailure(ctx context.Context, a *Attempt) {
 		began := l.now().Add(-time.Since(a.StartedAt))
 		l.disable(ctx, "it answered 410 Gone", func(st *State) bool { return began.After(st.ChangedAt) }) // else somebody has enabled it since
 	case !known && (often || time.Since(failing) >= rememberAfter):
-		news := false
-		if l.change(ctx, func(st *State) bool { news = st.fail(failing, worked); return news }) && news {
-			l.log.Warn().Err(a.Err).Msg("webhook endpoint fails every request")
-		}
+		l.storeFailing(ctx, a, failing, worked)
 	case known && l.expired(&state):
 		l.disable(ctx, "nothing but failures since "+state.FailingSince.Format(time.RFC3339), l.expired)
 	case known && l.count(&state): // tried on the copy, to spare a read
 		l.change(ctx, l.count)
+	}
+}
+
+// noteRefusal counts the events that are refused at their first attempt. It takes an event's result, not a request's, so that a halved
+// batch counts once for each bad event. Refusals add no time towards disabling the endpoint.
+func (l *lane) noteRefusal(ctx context.Context, a *Attempt) {
+	if failed, _ := errors.AsType[*attemptError](a.Err); a.Number > 1 || failed == nil || !failed.event || failed.verdict {
+		return
+	}
+	l.mu.Lock()
+	if l.refused++; l.refused == 1 {
+		l.refusing = time.Now()
+	}
+	refused, refusing, worked, state := l.refused, l.refusing, l.worked, l.state
+	l.mu.Unlock()
+	if refused >= maxRefused && !state.failsSince(worked) && time.Since(state.WorkedAt) > calmFor {
+		l.storeFailing(ctx, a, refusing, worked)
+	}
+}
+
+func (l *lane) storeFailing(ctx context.Context, a *Attempt, since, worked time.Time) {
+	news := false
+	if l.change(ctx, func(st *State) bool { news = st.fail(since, worked); return news }) && news {
+		l.log.Warn().Err(a.Err).Msg("webhook endpoint fails every request")
 	}
 }
 

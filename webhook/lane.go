@@ -43,6 +43,8 @@ type lane struct {
 	failures int           // since then
 	failed   time.Time     // the latest of them
 	worked   time.Time     // its latest success
+	refused  int           // new events that it has refused since then
+	refusing time.Time     // when it refused the first of them
 	state    State
 	known    bool      // the state was read
 	looked   time.Time // when somebody began to

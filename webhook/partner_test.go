@@ -72,6 +72,48 @@ func TestAnswerAboutOneEventIsNoEvidenceAgainstTheEndpoint(t *testing.T) {
 	}
 }
 
+// Many receivers answer 400 to a signature that they cannot verify.
+func TestEndpointThatRefusesEveryNewEventIsFailingButStaysEnabled(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newReceiver(t, func(w http.ResponseWriter, r *http.Request, _ int) {
+		if r.Header.Get("Webhook-Aggregate-Id") != "good" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	})
+	e := endpoint(r.URL)
+	e.DisableAfter = 100 * time.Millisecond
+	s := newSender(t, webhook.TapConfig{Endpoint: e, Mesh: m})
+	stateAfter := func(requests, attempt int, aggregate string) webhook.State {
+		for range requests {
+			d := mesh.Delivery[[]byte]{Event: meshtest.Event("webhook"), Attempt: attempt}
+			d.AggregateID = aggregate
+			_ = s.Handle(t.Context(), d) // only the state matters
+		}
+		st, err := webhook.NewStates(m).Get(t.Context(), "partner", "default")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return st
+	}
+	stateAfter(9, 1, "bad")
+	stateAfter(1, 1, "good")
+	stateAfter(9, 1, "bad")
+	if st := stateAfter(30, 2, "bad"); !st.FailingSince.IsZero() {
+		t.Errorf("after some refused events and their retries: %+v", st)
+	}
+	if st := stateAfter(30, 1, "bad"); st.FailingSince.IsZero() || st.Disabled || st.FailedFor > 0 {
+		t.Errorf("after many refused events: %+v, want failing with no time counted", st)
+	}
+	if st := stateAfter(1, 1, "good"); !st.FailingSince.IsZero() {
+		t.Errorf("after a success: %+v", st)
+	}
+}
+
 func TestTimeWithoutRequestsDisablesNoEndpoint(t *testing.T) {
 	t.Parallel()
 	for _, after := range []time.Duration{10 * time.Minute, 120 * time.Hour} {

@@ -61,7 +61,7 @@ func (s *Sender) Idle() bool {
 	l, keep := s.route.lane, 2*time.Second
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.failing.IsZero() || s.route.OAuth != nil || s.route.TLS != nil || s.route.Rate > 0 {
+	if !l.failing.IsZero() || l.refused > 0 || s.route.OAuth != nil || s.route.TLS != nil || s.route.Rate > 0 {
 		keep = 15 * time.Minute
 	}
 	return s.running.Load() == 0 && time.Since(*s.used.Load()) > keep

@@ -241,6 +241,7 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		d.Note(a.String())
 		return nil
 	}
+	l.noteRefusal(ctx, a)
 	if a.retryAfter > 0 { // never earlier than the backoff
 		return mesh.RetryAfter(max(a.retryAfter, h.cfg.Backoff.Delay(d.Attempt)), a.Err)
 	}
