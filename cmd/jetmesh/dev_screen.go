@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
 // A screen shows one line of figures that changes, beneath everything else that is
@@ -26,8 +28,7 @@ type screen struct {
 const plainEvery = 5 * time.Second
 
 func newScreen(out io.Writer) *screen {
-	f, ok := out.(*os.File)
-	return &screen{out: out, terminal: ok && isTerminal(f)}
+	return &screen{out: out, terminal: operate.IsTerminal(out)}
 }
 
 // clearLine returns to the beginning of the row and empties it.
@@ -40,7 +41,7 @@ func (s *screen) show(line string) {
 	switch {
 	case s.terminal:
 		s.line = line
-		fmt.Fprint(s.out, clearLine, line)
+		fmt.Fprint(operate.Unescaped(s.out), clearLine, line)
 	case line != s.last && time.Since(s.at) >= plainEvery:
 		s.last, s.at = line, time.Now()
 		fmt.Fprintln(s.out, line)
@@ -66,7 +67,7 @@ func (s *screen) above(w io.Writer, p []byte) (int, error) {
 	if s.line == "" {
 		return w.Write(p)
 	}
-	fmt.Fprint(s.out, clearLine)
+	fmt.Fprint(operate.Unescaped(s.out), clearLine)
 	n, err := w.Write(p)
 	fmt.Fprint(s.out, s.line)
 	return n, err
@@ -74,12 +75,11 @@ func (s *screen) above(w io.Writer, p []byte) (int, error) {
 
 // logger is the settings' logger, but keeps clear of the line of figures.
 func (s *screen) logger(set *settings, stderr io.Writer) zerolog.Logger {
-	f, ok := stderr.(*os.File)
-	if !ok || !isTerminal(f) {
+	if !operate.IsTerminal(stderr) {
 		return set.logger(stderr)
 	}
 	return set.logger(stderr).Output(zerolog.ConsoleWriter{
-		Out: aboveLine{s, stderr}, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
+		Out: aboveLine{s, operate.Unescaped(stderr)}, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
 	})
 }
 

@@ -39,6 +39,7 @@ type usageError struct{ error }
 
 // run is main without the process: answers go to stdout, logs and errors to stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	stdout, stderr = operate.Escaped(stdout), operate.Escaped(stderr) // names, errors and answers are written by others
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetOut(stdout)

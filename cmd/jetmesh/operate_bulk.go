@@ -187,8 +187,7 @@ func (c *adminCall) ask(question string) error {
 
 // follow waits for a job, and prints its result.
 func (c *adminCall) follow(id string) error {
-	f, ok := c.errs.(*os.File)
-	onTerminal, errs := ok && isTerminal(f), c.errs
+	onTerminal, errs := operate.IsTerminal(c.errs), c.errs
 	if c.json && !onTerminal {
 		errs = io.Discard // a program reads problems there
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -58,10 +57,10 @@ func export[P any](c *adminCall, e exportFlags, filters any, start func(context.
 		return err
 	}
 	defer answer.Value.Close()
-	if f, ok := c.out.(*os.File); ok && isTerminal(f) {
-		err = printLines(f, answer.Value)
+	if operate.IsTerminal(c.out) {
+		err = printLines(c.out, answer.Value)
 	} else {
-		_, err = io.Copy(c.out, answer.Value)
+		_, err = io.Copy(operate.Unescaped(c.out), answer.Value)
 	}
 	switch {
 	case err == nil:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"os"
 	"sync"
 	"time"
 
@@ -54,7 +53,7 @@ func (r *reads) page(console string) (page string) {
 
 // link leads a person at a terminal to the console's page that shows the same.
 func (c *adminCall) link(r *reads) {
-	if f, ok := c.out.(*os.File); !ok || c.json || !isTerminal(f) {
+	if c.json || !operate.IsTerminal(c.out) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, linkWithin)

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -129,8 +130,8 @@ func flagOf(field string) string {
 
 // logger writes one line per entry: for a person on a terminal, JSON elsewhere.
 func (s *settings) logger(stderr io.Writer) zerolog.Logger {
-	if f, ok := stderr.(*os.File); ok && isTerminal(f) {
-		stderr = zerolog.ConsoleWriter{Out: stderr, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != ""}
+	if operate.IsTerminal(stderr) { // the console writer has colours, and quotes values itself
+		stderr = zerolog.ConsoleWriter{Out: operate.Unescaped(stderr), TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != ""}
 	}
 	return zerolog.New(stderr).Level(s.level).With().Timestamp().Logger()
 }

@@ -19,7 +19,7 @@ type Progress interface {
 // NewProgress is a bar on a terminal, elsewhere a line for every tenth.
 func NewProgress(w io.Writer, terminal bool) Progress {
 	if terminal {
-		return &bar{w: w}
+		return &bar{w: Unescaped(w)}
 	}
 	return &lines{w: w, tenth: -1}
 }

@@ -11,7 +11,7 @@ import (
 
 // Width is the number of columns of the terminal that w writes to, and 0 if w is no terminal.
 func Width(w io.Writer) (columns int) {
-	if f, ok := w.(*os.File); ok {
+	if f, ok := Unescaped(w).(*os.File); ok {
 		columns, _, _ = term.GetSize(int(f.Fd()))
 	}
 	return max(columns, 0)

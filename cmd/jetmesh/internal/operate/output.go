@@ -1,0 +1,61 @@
+package operate
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Escaped returns a writer that escapes whatever would control a terminal, as \u001b. JSON keeps its value. Lines and tabs pass, so a
+// value that must stay within its line still needs [Printable].
+func Escaped(w io.Writer) io.Writer { return &escaper{w: w} }
+
+// Unescaped is the writer behind [Escaped], for the program's own control sequences and for data that must keep its bytes.
+func Unescaped(w io.Writer) io.Writer {
+	if e, ok := w.(*escaper); ok {
+		return e.w
+	}
+	return w
+}
+
+// IsTerminal reports whether w writes to a terminal.
+func IsTerminal(w io.Writer) bool {
+	f, ok := Unescaped(w).(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+type escaper struct {
+	w io.Writer
+
+	mu      sync.Mutex
+	partial []byte // the beginning of a character, whose rest comes with the next write
+}
+
+// Write passes p on in one write, so that lines of several goroutines do not mix.
+func (e *escaper) Write(p []byte) (int, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	text, shown := append(e.partial, p...), make([]byte, 0, len(p))
+	for len(text) > 0 && utf8.FullRune(text) {
+		r, n := utf8.DecodeRune(text)
+		switch {
+		case r == '\n', r == '\t', r == '\r' && len(text) > 1 && text[1] == '\n', r >= ' ' && r <= '~':
+			shown = append(shown, text[0])
+		case r == utf8.RuneError && n == 1, unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp):
+			shown = fmt.Appendf(shown, `\u%04x`, r)
+		default:
+			shown = append(shown, text[:n]...)
+		}
+		text = text[n:]
+	}
+	e.partial = append([]byte(nil), text...)
+	if _, err := e.w.Write(shown); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
