@@ -113,11 +113,11 @@ func TestOverview(t *testing.T) {
 	env = meshtest.On(t, env.Pool, nc)
 	s := serve(t, env, func(c *admin.Config) { c.ConsoleURL = "https://shop.example.com" })
 	overview := func() client.Overview { return answer[client.Overview](t, s.ask("GET", base+"/overview", "")) }
-	// A server that is slow counts as away until the next look.
+	// On a busy machine a server may be slow until the next look.
 	answered := func(headers ...string) (o client.Overview) {
 		meshtest.Await(t, "both servers to answer", func() bool {
 			o = answer[client.Overview](t, s.ask("GET", base+"/overview", "", headers...))
-			return o.State != "away"
+			return o.State != "away" && !o.Servers[0].Slow && !o.Servers[1].Slow
 		})
 		return o
 	}

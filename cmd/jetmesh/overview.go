@@ -37,6 +37,16 @@ func newOverview(s *settings) *cobra.Command {
 func overviewText(o *client.Overview) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", operate.Printable(o.Verdict))
+	for _, server := range o.Servers {
+		if server.Since.IsZero() || server.AsOf.IsZero() {
+			continue
+		}
+		state := "down"
+		if server.Slow {
+			state = "slow"
+		}
+		fmt.Fprintf(&b, "Figures from %s are as of %s, because it is %s.\n", server.Name, operate.Time(server.AsOf), state)
+	}
 	if c := o.Counts; c != nil && c.All != (client.Counts{}) {
 		fmt.Fprintf(&b, "Events: %s.\n", countsText(&c.All))
 	}

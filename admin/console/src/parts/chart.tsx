@@ -21,7 +21,7 @@ interface Props {
   /** Seconds since 1970. */
   at: readonly number[];
   lines: readonly Line[];
-  /** The period shown and the distance of samples, in seconds; by default from the first sample until now, by the minute. */
+  /** The period shown and the distance of samples, in seconds; by default the last hour, by the minute. */
   from?: number;
   to?: number;
   step?: number;
@@ -36,7 +36,7 @@ interface Props {
 }
 
 /** A plot without a box, drawn anew when its numbers or the theme change. */
-export function Chart({ title, unit, at, lines, marks = [], onRange, label, format, step = 60, to = exactNow() / second, from = at[0] ?? to }: Props): JSX.Element {
+export function Chart({ title, unit, at, lines, marks = [], onRange, label, format, step = 60, to = exactNow() / second, from = to - 59 * step }: Props): JSX.Element {
   const data = fill(at, lines.map((l) => l.values), from, to, step);
   const box = useRef<HTMLDivElement>(null);
   const bars = lines.some((l) => l.kind === 'bars');
@@ -83,9 +83,6 @@ function describe(gaps: Filled['gaps'], step: number): string {
 // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- the enum has no values at run time
 const right = 1 as uPlot.Axis.Side;
 
-/** Seconds that a plot shows at least, so that a few values are not spread over it. */
-const shortest = 1800;
-
 interface Drawn { lines: readonly Line[]; marks: NonNullable<Props['marks']>; data: Filled; step: number; format: Props['format'] }
 
 function options(el: HTMLElement, { lines, marks, data, step, format }: Drawn, range: { current: Props['onRange'] }): uPlot.Options {
@@ -103,7 +100,7 @@ function options(el: HTMLElement, { lines, marks, data, step, format }: Drawn, r
   return {
     width: el.clientWidth, height: 110, legend: { show: false }, tzDate: (s) => (zone.value === 'utc' ? uPlot.tzDate(new Date(s * 1000), 'Etc/UTC') : new Date(s * 1000)),
     cursor: { x: range.current !== undefined, y: false, points: { show: false }, drag: { x: range.current !== undefined, y: false, setScale: false } },
-    scales: { x: { range: (_u, min, max) => [Math.min(min, max - shortest), max + step] }, y: { range: (_u, _min, max) => [0, Math.max(max * 1.1, 1)] } },
+    scales: { x: { range: () => [data.at[0] ?? 0, (data.at.at(-1) ?? 0) + step] }, y: { range: (_u, _min, max) => [0, Math.max(max * 1.1, 2)] } },
     axes: [
       { ...axis, size: 20, grid: { show: false }, ...(step >= 3600 ? { incrs: [86_400, 172_800, 259_200] } : {}), values: (_u, ticks) => ticks.map((s) => new Intl.DateTimeFormat('en-GB', { ...tick, ...(zone.value === 'utc' ? { timeZone: 'UTC' } : {}) }).format(s * 1000)) },
       { ...axis, side: right, size: 44, space: 28, grid: { stroke: colour('--line'), width: 1 }, ...(format ? { size: 64, values: (_u, ticks) => ticks.map((v) => (v ? format(v) : '0')) } : {}) },

@@ -29,7 +29,7 @@ export function History(): JSX.Element {
   return (
     <section class="sec history" aria-labelledby="history">
       <div class="sec-head">
-        <h2 id="history">Failures and latency</h2>
+        <h2 id="history">Failures and latency</h2><span class="faint not-small">grey: no data</span>
         <div class="seg end" role="group" aria-label="Period">
           {ranges.map((r) => <button key={r.range} type="button" aria-pressed={r.range === range} onClick={() => refine({ range: r.range })}>{r.word}</button>)}
         </div>
