@@ -112,7 +112,7 @@ func TestEverythingWrongIsReportedAtOnceWithItsSource(t *testing.T) {
 	t.Setenv("JETMESH_RETENTON", "96h")
 	want := []string{
 		path + ":1: max-lag must be a whole number", path + ":2: there is no setting maxLags; did you mean max-lag?", path + ":3: prefix has no value",
-		path + ":4: replicas takes one value", path + ":5: nats-url holds nested settings", path + ":7: prefix was given before, in line 6",
+		path + ":4: replicas takes one value", path + ":5: nats-url holds nested settings", path + ":7: prefix was given before, in line 3",
 		path + ":8: there is no setting nonsense\n", "JETMESH_CLAIM_TIMEOUT: claim-timeout must be a duration", "JETMESH_RETENTON: there is no such setting; did you mean JETMESH_RETENTION?",
 		"--log-level must be",
 	}
