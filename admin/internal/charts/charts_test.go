@@ -96,3 +96,18 @@ func TestBacklogKeepsTheCohortSmallAndItsWeight(t *testing.T) {
 		t.Errorf("%d events stand for %d", len(c.weights), total)
 	}
 }
+
+func TestMigrationLetsExistingAdminRolesRecord(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	migration, err := os.ReadFile("../../../outbox/migrations/0018_charts.up.sql")
+	must(t, err)
+	_, err = s.DB.Pool.Exec(t.Context(), `grant select, update on mesh.outbox to public; `+s.Schema.SQL(string(migration)))
+	must(t, err)
+	lacking := exec(t, s, `
+		select from unnest('{chart_minute,chart_mark}'::text[]) name, unnest('{select,insert,update,delete}'::text[]) privilege
+		where not has_table_privilege('public', 'mesh.' || name, privilege)`)
+	if lacking != 0 {
+		t.Errorf("%d grants are missing", lacking)
+	}
+}

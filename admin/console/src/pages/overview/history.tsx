@@ -54,8 +54,8 @@ function FailureChart({ charts }: { charts: Charts }): JSX.Element {
   const peak = (values: number[]) => (values.length > 0 ? number(Math.max(...values)) : '–');
   return (
     <Chart
-      {...shared(charts)} label="Exhausted and retrying events" unit="at the peak" at={known.map((p) => seconds(p.at))}
-      title={<><a class="key-exhausted"><b>{peak(exhausted)}</b> exhausted</a> <a class="key-retrying"><b>{peak(retrying)}</b> retrying</a></>}
+      {...shared(charts)} label="Exhausted and retrying events" at={known.map((p) => seconds(p.at))}
+      title={<>Peak: <a class="key-exhausted"><b>{peak(exhausted)}</b> exhausted</a> <a class="key-retrying"><b>{peak(retrying)}</b> retrying</a></>}
       lines={[{ word: 'exhausted', values: exhausted, kind: 'area', colour: '--dead-fill' }, { word: 'retrying', values: retrying, kind: 'area', colour: '--failed-fill' }]}
     />
   );
