@@ -27,6 +27,7 @@ func TestExportAndCommandCarryTheFilters(t *testing.T) {
 		{"/audit?actor=ann&from=2020-01-01T00:00:00Z", "audit ls --actor ann --since 2020-01-01T00:00:00Z"},
 		{"/dead-letters?subscription=mail", "dead ls --subscription mail"},
 		{"/sagas?outcome=dead", "sagas ls --outcome dead"},
+		{"/failures?handler=stats", "dead ls --subscription stats"},
 		{"/scheduled?idempotencyKey=k", "scheduled ls --key k"},
 		{"/commands?commandType=refund", "commands ls --type refund"},
 		{"/events?consumer=mail&consumer=sms&aggregateId=%3Dit's&errorText=no+file&exhausted=true",

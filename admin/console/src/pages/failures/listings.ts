@@ -1,16 +1,22 @@
 import type { Listing } from '../../parts/export';
+import { list } from '../../words';
 
-/** The lists behind the failures page. Taps' failures are in the groups and the dead letters, not in the events. */
+/** The lists behind the failures page. Not every filter of the page exists in each. */
 export function listingsOf(query: URLSearchParams): [Listing, ...Listing[]] {
   const get = (name: string) => query.get(name) ?? undefined;
+  const ignoring = (words: Record<string, string>) => {
+    const set = Object.entries(words).filter(([name]) => query.has(name)).map(([, word]) => word);
+    return set.length > 0 ? `This list is not filtered by ${list(set)}.` : '';
+  };
   const filters = { consumer: get('consumer'), eventType: get('eventType'), errorText: get('errorText') };
   const state = { exhausted: { exhausted: true }, retrying: { exhausted: false }, skipped: { status: 'skipped' } }[get('show') ?? ''] ?? { status: ['failed', 'skipped'] };
   const events: Listing = {
     word: 'Events', path: 'events', filters: { ...filters, errorCode: get('errorCode'), ...state },
-    note: 'Failures of taps and webhook endpoints are under Groups and Dead letters.',
+    note: `Failures of taps and webhook endpoints are under Groups and Dead letters. ${ignoring({ handler: 'subscription' })}`,
   };
-  const ignored = query.has('show') || query.has('errorCode') ? 'The filters by state and error code do not apply here.' : undefined;
-  const groups: Listing = { word: 'Groups', path: 'failure-groups', filters, note: ignored };
-  const letters: Listing = { word: 'Dead letters', path: 'dead-letters', filters, note: ignored };
-  return ignored && get('show') !== 'held' ? [events, groups, letters] : [groups, events, letters];
+  const groups: Listing = { word: 'Groups', path: 'failure-groups', filters, note: ignoring({ show: 'state', errorCode: 'error code', handler: 'subscription' }) };
+  const letters: Listing = { word: 'Dead letters', path: 'dead-letters', filters: { ...filters, subscription: get('handler') }, note: ignoring({ show: 'state', errorCode: 'error code' }) };
+  // The first is the one that keeps most of the filters.
+  if (query.has('handler')) return [letters, groups, events];
+  return groups.note && get('show') !== 'held' ? [events, groups, letters] : [groups, events, letters];
 }
