@@ -3074,7 +3074,7 @@ components:
         pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
-        waiting: {type: integer, description: 'events in its queue'}
+        waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full'}
         warnings: {type: array, items: {type: string}, description: 'in the answer to a create, update or rotation: why the endpoint may not work as expected'}
         tenant: {type: string}
         ordered: {type: boolean}

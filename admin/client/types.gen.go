@@ -2394,7 +2394,7 @@ type WebhookEndpoint struct {
 	// Url its host; empty if configured
 	Url string `json:"url"`
 
-	// Waiting events in its queue
+	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full
 	Waiting int `json:"waiting,omitempty,omitzero"`
 
 	// Warnings in the answer to a create, update or rotation: why the endpoint may not work as expected
