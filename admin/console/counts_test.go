@@ -111,11 +111,11 @@ func newKnownState(t *testing.T) knownState {
 	return state
 }
 
-// rows counts the outbox's rows for the consumers that match a pattern. Only blocked events are still dispatching.
+// rows counts the outbox's rows for the consumers that match a pattern. Only blocked events are still unsettled.
 func (k knownState) rows(t *testing.T, consumers string) (c client.Counts) {
 	t.Helper()
 	err := k.env.Pool.QueryRow(t.Context(), `
-		select count(*) filter (where status = 'dispatching'), count(*) filter (where status = 'failed' and next_retry_at is not null),
+		select count(*) filter (where status in ('pending', 'dispatching')), count(*) filter (where status = 'failed' and next_retry_at is not null),
 			count(*) filter (where status = 'failed' and next_retry_at is null), count(*) filter (where status = 'skipped')
 		from mesh.outbox where consumer ~ $1`, consumers).Scan(&c.Blocked, &c.Retrying, &c.Exhausted, &c.Skipped)
 	if err != nil {
