@@ -21,12 +21,10 @@ func (v *View) followDead(ctx context.Context) {
 			v.dead = map[string][]uint64{}
 		},
 		Take: func(msg *read.Message) {
-			if id := msg.Header.Get(hdrID); id != "" {
-				v.mu.Lock()
-				defer v.mu.Unlock()
-				id = strings.Clone(percentDecode(id))
-				v.dead[id] = append(v.dead[id], msg.Seq)
-			}
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			id := strings.Clone(percentDecode(msg.Header.Get(hdrID))) // "" of a malformed message, which a search must still find
+			v.dead[id] = append(v.dead[id], msg.Seq)
 		},
 	})
 }

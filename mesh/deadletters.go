@@ -40,10 +40,16 @@ var ErrNoDeadLetter = errors.New("mesh: no such dead letter")
 // is the one that the page before returned, "" for the first. The cursor returned is "" on the
 // last page. Of a subscription that was renamed, those under its former names are listed too.
 func (m *Mesh) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
-	return m.deadLetters(ctx, f, limit, cursor, func(*DeadLetter) bool { return true })
+	return m.deadLetters(ctx, f, limit, cursor, deadSearch{func(*DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
 }
 
-func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, keep func(*DeadLetter) bool) (page []DeadLetter, next string, err error) {
+// A deadSearch narrows a list of dead letters.
+type deadSearch struct {
+	keep func(*DeadLetter) bool
+	skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
+}
+
+func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, search deadSearch) (page []DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", fieldErrorf("limit", "must be 1 to 200, not %d", limit)
 	}
@@ -64,6 +70,11 @@ func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor 
 	}
 	// Backwards in windows that grow while they hold too little.
 	for window := uint64(256); below > state.FirstSeq && len(page) <= limit; window *= 2 {
+		if lower := search.skip(below); lower <= state.FirstSeq {
+			break
+		} else if lower < below {
+			below, window = lower, 4
+		}
 		from := state.FirstSeq
 		if below > window+from {
 			from = below - window
@@ -72,7 +83,7 @@ func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor 
 		if err != nil {
 			return nil, "", err
 		}
-		found = slices.DeleteFunc(found, func(d DeadLetter) bool { return !keep(&d) })
+		found = slices.DeleteFunc(found, func(d DeadLetter) bool { return !search.keep(&d) })
 		slices.Reverse(found)
 		page = append(page, found...)
 		below = from

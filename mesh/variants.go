@@ -29,19 +29,21 @@ type ErrorFilter struct {
 	Unsearched string
 }
 
+func (f ErrorFilter) empty() bool { return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" }
+
 // matcher returns the filter as a test of grouped records.
 func (f ErrorFilter) matcher() func(*viewed) bool {
-	text := strings.ToLower(f.Text)
+	contains := errorgroup.Search(f.Text)
 	return func(r *viewed) bool {
 		return (len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
-			(text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && strings.Contains(errorgroup.Searchable(r.ErrorMessage), text))
+			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.ErrorMessage))
 	}
 }
 
 // Matches reports whether a dead letter's error matches. The letter's record decides, since it has the whole error.
 func (v *View) Matches(d *DeadLetter, f ErrorFilter) bool {
-	if len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" {
+	if f.empty() {
 		return true
 	}
 	v.mu.Lock()
@@ -51,7 +53,45 @@ func (v *View) Matches(d *DeadLetter, f ErrorFilter) bool {
 
 // DeadLetters is [Mesh.DeadLetters] for the letters whose errors match.
 func (v *View) DeadLetters(ctx context.Context, f DeadFilter, by ErrorFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
-	return v.m.deadLetters(ctx, f, limit, cursor, func(d *DeadLetter) bool { return v.Matches(d, by) })
+	if by.empty() {
+		return v.m.DeadLetters(ctx, f, limit, cursor)
+	}
+	candidates, indexed := v.candidates(by)
+	return v.m.deadLetters(ctx, f, limit, cursor, deadSearch{
+		keep: func(d *DeadLetter) bool { return v.Matches(d, by) },
+		skip: func(below uint64) uint64 {
+			if below > indexed+1 {
+				return below
+			}
+			if i, _ := slices.BinarySearch(candidates, below); i > 0 {
+				return candidates[i-1] + 1
+			}
+			return 0
+		},
+	})
+}
+
+// candidates returns the sorted numbers of the dead letters that may match, among those up to indexed. Reading all letters would
+// take seconds for each 100,000.
+func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	matches, causes := by.matcher(), map[string]cause{}
+	matched := make(map[string]bool, len(v.records)) // by event id; absent without a record
+	for _, r := range v.records {
+		if r.Status == RecordFailed || r.Status == RecordSkipped {
+			r.group(causes)
+			matched[r.EventID] = matched[r.EventID] || matches(r)
+		}
+	}
+	for id, letters := range v.dead {
+		if match, recorded := matched[id]; match || !recorded {
+			seqs = append(seqs, letters...)
+		}
+		indexed = max(indexed, slices.Max(letters))
+	}
+	slices.Sort(seqs)
+	return seqs, indexed
 }
 
 // A variantTally counts a group's records by variant.

@@ -143,17 +143,26 @@ type GroupFilter struct {
 // GroupsMost is the number of groups that [Schema.FailureGroups] returns.
 const GroupsMost = 1000
 
+// largestVariants unpacks g.variants, only for the groups that are listed: there may be as many groups as failures.
+var largestVariants = fmt.Sprintf(`
+	select (array_agg(t.seq order by t.total desc, t.variant))[1] as seq,
+		json_agg(json_build_object('Key', t.variant, 'Total', t.total, 'Retryable', t.retryable, 'Sample', s.id, 'Error', left(s.error_message, %d))
+			order by t.total desc, t.variant) as list
+	from (
+		select g.variants[i][1] as seq, g.variants[i][2] as total, g.variants[i][3] as retryable,
+			(select variant from {{schema}}.failure where seq = g.variants[i][1]) as variant
+		from generate_subscripts(g.variants, 1) i order by total desc, variant limit %d
+	) t, lateral (select id, error_message from {{schema}}.outbox s where s.seq = t.seq offset 0) s`, errorgroup.SampleLength, errorgroup.MaxVariants)
+
 // FailureGroups groups all events that are failed or skipped now: by consumer, type, aggregate type, status and error. Those that need an
 // operator come first, then the largest. more says that there are more than [GroupsMost].
 func (s Schema) FailureGroups(ctx context.Context, db snapshots, f GroupFilter) (groups []FailureGroup, more bool, err error) {
 	groups, err = groupFailures(ctx, s, db, f, `
 		select g.fingerprint, f.consumer, f.event_type, f.aggregate_type, g.skipped, f.error_code, {{schema}}.error_pattern(coalesce(o.error_message, '')),
-			g.total, g.retryable, g.postponed, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text, g.variants, (
-				select json_agg(json_build_object('Key', g.keys[i], 'Total', g.totals[i], 'Retryable', g.retryables[i], 'Sample', s.id,
-					'Error', left(s.error_message, `+strconv.Itoa(errorgroup.SampleLength)+`)) order by i)
-				from generate_subscripts(g.keys, 1) i, lateral (select id, error_message from {{schema}}.outbox s where s.seq = g.seqs[i] offset 0) s)
+			g.total, g.retryable, g.postponed, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text, cardinality(g.variants) / 3, v.list
 		from (select * from g order by case when skipped then 0 else total - retryable end desc, total desc, fingerprint, skipped limit 1001) g,
-			{{schema}}.failure f, {{schema}}.outbox o where f.seq = g.seq and o.seq = g.seq
+			{{schema}}.failure f, lateral (`+largestVariants+`) v, lateral (select id, error_message from {{schema}}.outbox o where o.seq = v.seq offset 0) o
+		where f.seq = g.seq
 		order by case when g.skipped then 0 else total - retryable end desc, total desc, g.fingerprint, g.skipped`)
 	if len(groups) > GroupsMost {
 		return groups[:GroupsMost], true, err
@@ -180,9 +189,6 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 	}
 	var c clauses
 	q.addFailures(&c)
-	largest := func(column string) string {
-		return fmt.Sprintf("(array_agg(%s order by total desc, variant))[:%d]", column, errorgroup.MaxVariants)
-	}
 	err = pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('statement_timeout', '5s', true)`); err != nil {
 			return err
@@ -194,9 +200,8 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 				from {{schema}}.failure f where `+c.where()+` group by fingerprint, skipped, variant
 			), g as materialized (
 				select fingerprint, skipped, sum(total)::bigint as total, sum(retryable)::bigint as retryable, sum(postponed)::bigint as postponed,
-					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, count(*) as variants,
-					`+largest("variant")+` as keys, `+largest("total")+` as totals, `+largest("retryable")+` as retryables,
-					`+largest("seq")+` as seqs, (`+largest("seq")+`)[1] as seq
+					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq,
+					array_agg(array[seq, total, retryable]) as variants
 				from v group by fingerprint, skipped
 			)`+query), c.args...)
 		if err != nil {

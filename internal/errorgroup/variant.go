@@ -1,10 +1,12 @@
 package errorgroup
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // NoCode is the variant of an error without a status code.
@@ -34,7 +36,7 @@ var statusCodes = longest(`(?:` +
 // Variant tells apart the errors of one group by the codes that [Pattern] masks: "503", "23505", "UNAVAILABLE", "451/4.7.1".
 func Variant(message string) string {
 	var codes []string
-	for _, match := range statusCodes.FindAllStringSubmatch(Searchable(message), maxMatches) {
+	for _, match := range statusCodes.FindAllStringSubmatch(aroundCodes(searchable(message)), maxMatches) {
 		for _, code := range match[1:] {
 			if code != "" && !slices.Contains(codes, code) {
 				codes = append(codes, code)
@@ -47,6 +49,26 @@ func Variant(message string) string {
 	return strings.ToUpper(strings.Join(codes, "/"))
 }
 
+// aroundCodes cuts a text down to the part in which statusCodes can match, since the expression is slow.
+func aroundCodes(text string) string {
+	if strings.Contains(text, "sqlstate") || strings.Contains(text, "grpc") || strings.Contains(text, "code = ") {
+		return text
+	}
+	const context = 20 // bytes: more than a keyword before a code, or an enhanced code after it
+	from, to, digits := len(text), 0, 0
+	for i := range len(text) + 1 {
+		if i < len(text) && '0' <= text[i] && text[i] <= '9' {
+			digits++
+			continue
+		}
+		if digits == 3 {
+			from, to = min(from, max(i-digits-context, 0)), min(i+context, len(text))
+		}
+		digits = 0
+	}
+	return text[min(from, to):to]
+}
+
 var variantKey = regexp.MustCompile(`^(none|[0-9A-Z./]{1,100})$`)
 
 // CheckVariant refuses a key that no variant can have.
@@ -57,10 +79,28 @@ func CheckVariant(key string) error {
 	return nil
 }
 
-// Searchable is the text of an error that a search reads: in lower case, and without the stack of a panic.
-func Searchable(message string) string {
+// searchable is the text of an error that a search reads: in lower case, and without the stack of a panic.
+func searchable(message string) string { return strings.ToLower(withoutStack(message)) }
+
+func withoutStack(message string) string {
 	if strings.HasPrefix(message, "panic: ") {
 		message, _, _ = strings.Cut(message, "\ngoroutine ")
 	}
-	return strings.ToLower(message)
+	return message
+}
+
+// Search returns a test of whether an error contains text, in any case. The test reuses a buffer, so it is not for concurrent use.
+func Search(text string) func(message string) bool {
+	wanted, lower := []byte(strings.ToLower(text)), []byte(nil)
+	return func(message string) bool {
+		lower = append(lower[:0], withoutStack(message)...)
+		for i, c := range lower {
+			if c >= utf8.RuneSelf {
+				return bytes.Contains(bytes.ToLower(lower), wanted)
+			} else if 'A' <= c && c <= 'Z' {
+				lower[i] += 'a' - 'A'
+			}
+		}
+		return bytes.Contains(lower, wanted)
+	}
 }
