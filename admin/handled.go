@@ -32,7 +32,7 @@ func (h *handledMeter) read(m *mesh.Mesh, failures *mesh.View, minute int64, sub
 	handled, peaks := map[string]int64{}, map[string]handledPeak{}
 	for _, d := range durables {
 		peak := handledPeak{d.Created, counters[d.Subscription]}
-		if old, known := h.peaks[d.Subscription]; known && old.created.Equal(d.Created) {
+		if old, known := h.peaks[d.Subscription]; !known || old.created.Equal(d.Created) { // a new subscription counts from 0
 			peak.value = max(peak.value, old.value)
 			handled[d.Subscription] = peak.value - old.value
 		}

@@ -43,7 +43,7 @@ func TestHandledCountsPastARetryingEvent(t *testing.T) {
 		return len(durables) == 2 && !view.Freshness().Stale
 	})
 	var meter handledMeter
-	meter.read(m, view, 10, list())
+	meter.read(m, view, 10, list()[:1]) // the other one is new in the next minute
 	for _, consumer := range []string{"mail", "ledger"} {
 		for _, id := range []string{"stuck", "permanent", "flaky", "a", "b", "c"} {
 			e := meshtest.Event(consumer)

@@ -183,7 +183,7 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.shows(".lanes tr", f("audit 1 0 %d exhausted", orderEvents))
 	b.shows(".lanes tr", "mail 1 0 "+mailFailing)
 	b.shows(".lanes tr", f("6 others %d %d exhausted, %d retrying", orderEvents+ledger.Blocked, shop.Exhausted, orderEvents+ledger.Retrying))
-	b.shows(".lanes tr", f("Webhook endpoints %d %d exhausted", orderEvents, orderEvents))
+	b.shows(".lanes tr", f("Webhooks %d %d exhausted", orderEvents, orderEvents))
 	b.shows(".need", "orders.changed is failing in audit", f("%d events exhausted", orderEvents), "Review and replay")
 	b.shows(".need", "mail.changed is failing in mail", f("%d events %s", mail.Exhausted+mail.Retrying, mailFailing), "Pause mail")
 	b.press("Show more causes")

@@ -19,7 +19,7 @@ export function Failing({ counts, subscription }: { counts: Pick<Counts, 'exhaus
   const text = failingText(counts);
   if (!text) return <span class="zero faint">0</span>;
   const shape = counts.exhausted > 0 ? 'dead' : 'failed';
-  return <a class={`st is-${shape}`} href={link('failures', { handler: subscription })}><Sign shape={shape} /><span>{text}</span></a>;
+  return <a class={`st is-${shape}`} href={link('failures', { handler: subscription })}><Sign shape={shape} /><span>{text.replace(/(\d) /g, '$1\u00a0')}</span></a>;
 }
 
 /** Every state of a subscription's events. Only an owner's events carry its answer in their status, so only those can be listed by it. */

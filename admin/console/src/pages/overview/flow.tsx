@@ -79,7 +79,7 @@ function lanesOf(subscriptions: readonly Subscription[], causes: readonly Cause[
     const counts = { waiting: sum('waiting'), retrying: sum('retrying'), exhausted: sum('exhausted') };
     lanes.push({ name: `${number(rest.length)} others`, href: link('subscriptions'), counts, kind: kindOf(counts) });
   }
-  if (queues.waiting > 0 || kindOf(queues)) lanes.push({ name: 'Webhook endpoints', href: link('webhooks'), counts: queues, kind: kindOf(queues) });
+  if (queues.waiting > 0 || kindOf(queues)) lanes.push({ name: 'Webhooks', href: link('webhooks'), counts: queues, kind: kindOf(queues) });
   return lanes;
 }
 
