@@ -13,7 +13,7 @@ import (
 // order is the architecture: imports point downwards only.
 var allowed = map[string][]string{
 	"mesh":    {"internal/jsonfields", "internal/jsonscan", "internal/natsrights", "internal/errorgroup", "internal/version", "internal/read"},
-	"outbox":  {"mesh", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted", "internal/hookqueue", "internal/upkeep"},
+	"outbox":  {"mesh", "internal/errorgroup", "internal/pgrights", "internal/version", "internal/commit", "internal/read", "internal/readcommitted", "internal/hookqueue", "internal/upkeep"},
 	"saga":    {"mesh", "outbox", "internal/commit", "internal/read", "internal/readcommitted"},
 	"webhook": {"mesh", "outbox", "internal/read", "internal/hookqueue"},
 	"admin":   {"docs", "mesh", "outbox", "saga", "webhook", "internal/pgrights", "internal/readcommitted", "internal/version", "internal/read", "internal/consoleurl", "internal/doctor", "internal/overdue", "internal/hookqueue", "internal/upkeep"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -11,13 +12,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/kv"
+	"jetmesh/internal/leaktest"
 	"jetmesh/internal/natsd"
 	"jetmesh/internal/natstest"
 )
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
-	m.Run()
+	os.Exit(leaktest.Run(m.Run))
 }
 
 func TestSetKeepsItsLimitOnACluster(t *testing.T) {
