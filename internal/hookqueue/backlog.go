@@ -13,6 +13,9 @@ import (
 	"jetmesh/internal/read"
 )
 
+// Late is how long an event may wait in a queue before operators are told.
+const Late = 5 * time.Minute
+
 // A Backlog is what waits for one endpoint.
 type Backlog struct {
 	Queue  string

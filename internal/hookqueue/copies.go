@@ -91,10 +91,15 @@ type leaderState struct {
 	askedAt time.Time
 }
 
+// justRead reports whether a copy can be deleted without another look at it.
+func (r *Runner) justRead(c *eventCopy) bool {
+	return time.Since(c.readAt) < freshFor && c.reconnects == r.m.Conn().Stats().Reconnects
+}
+
 // remove deletes a copy. Unless it was read a moment ago, it is read again first: in a stream that was lost and recreated, the
 // sequence belongs to another event. That read also shows whether a request that timed out took effect.
 func (r *Runner) remove(ctx context.Context, name string, c *eventCopy) {
-	sure := time.Since(c.readAt) < freshFor && c.reconnects == r.m.Conn().Stats().Reconnects
+	sure := r.justRead(c)
 	r.persist(ctx, func() error {
 		if !sure {
 			now, err := r.first(ctx, name, c.msg.Sequence)

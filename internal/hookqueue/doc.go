@@ -4,5 +4,6 @@
 // event runs next. The attempt itself, with its failure record and dead letter, is the mesh's: see mesh/queuedelivery.go.
 //
 // A worker reads ahead and deletes settled copies in the background, so no delivery waits for a round trip to NATS. The order is that
-// of first successes: after a crash, an event whose copy was not deleted yet is sent again, possibly after its followers.
+// of first successes: after a crash, the events whose copies were not deleted yet are sent again. Deletions go out in order, so those are
+// an aggregate's latest events, unless NATS has also lost a deletion.
 package hookqueue

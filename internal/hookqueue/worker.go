@@ -208,7 +208,10 @@ func (w *worker) start(taking, handlers context.Context, h *Handler, due bool, l
 		w.r.memory.Release(memory - payload)
 		var deleting sync.WaitGroup // the worker may be waiting for this memory, and take no result meanwhile
 		deleting.Go(func() { w.r.remove(handlers, w.name, c); w.r.memory.Release(payload) })
-		w.ended <- result // the aggregate's next event does not wait for the deletion
+		if h.Ordered && !w.r.justRead(c) { // its followers would be deleted first, and a crash would send it again after them
+			deleting.Wait()
+		}
+		w.ended <- result // as a rule, the aggregate's next event does not wait for the deletion
 		deleting.Wait()
 		w.removed <- entry.size
 	}()
