@@ -58,7 +58,7 @@ func TestServerFailsAndComesBack(t *testing.T) {
 	b.sees("O-70001")
 	for _, m := range []string{"broken", "gone"} {
 		mood.Store(m)
-		b.sees("What you see is")
+		b.sees("This data is")
 		b.sees("O-70001")
 		func() {
 			gate.Lock() // an answer to the page's own next question would take the button away
@@ -66,7 +66,7 @@ func TestServerFailsAndComesBack(t *testing.T) {
 			mood.Store("")
 			b.press("Try again")
 		}()
-		b.gone("What you see is")
+		b.gone("This data is")
 	}
 
 	mood.Store("slow") // an answer that does not come makes no second question

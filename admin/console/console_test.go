@@ -22,7 +22,7 @@ func TestLoginLeadsBackToTheAddress(t *testing.T) {
 	b.sees("token")
 	eval[chromedp.Void](b, `document.getElementById('token').select()`)
 	b.keys(s.token(t, "outbox:saga:view") + "\r")
-	b.sees("No saga is like that")
+	b.sees("No matching sagas")
 	if got := b.address(); got != "/sagas?outcome=dead" {
 		t.Errorf("the address is %s", got)
 	}
@@ -30,7 +30,7 @@ func TestLoginLeadsBackToTheAddress(t *testing.T) {
 		t.Errorf("scripts see the cookie %s", cookies)
 	}
 	b.press("Events") // which this token must not see
-	b.sees("You may not see")
+	b.sees("You do not have permission to view")
 	b.press("Log out")
 	b.sees("No token?")
 }

@@ -186,7 +186,7 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.shows(".lanes tr", f("Webhooks %d %d exhausted", orderEvents, orderEvents))
 	b.shows(".need", "orders.changed is failing in audit", f("%d events exhausted", orderEvents), "Review and replay")
 	b.shows(".need", "mail.changed is failing in mail", f("%d events %s", mail.Exhausted+mail.Retrying, mailFailing), "Pause mail")
-	b.press("Show more causes")
+	b.press("Show more problems")
 	b.shows(".need", "account/retrying is blocked in ledger", f("%d events blocked", ledger.Blocked))
 	for _, button := range []string{"Pause orders", "Pause audit", "Pause shop0"} {
 		if strings.Contains(b.text(), button) {
@@ -194,7 +194,7 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 		}
 	}
 	b.press("orders.changed is failing in globex")
-	b.sees(f("%d events to", orderEvents))
+	b.sees(f("%d events in", orderEvents))
 
 	b.open("/subscriptions")
 	b.shows("tr", "healthy orders", "1 0 0")
@@ -230,6 +230,8 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	rowsAre(own.Exhausted)
 	b.open("/dead-letters")
 	rowsAre(all.Exhausted)
+	b.shows("tr", "orders.changed", "globex")
+	b.gone("hook_")
 
 	b.open("/webhooks")
 	b.shows("tr", "acme", f("%d 0", orderEvents))
@@ -244,7 +246,8 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.sees("It is retrying at search.")
 	b.sees("It is pending at archive, which is paused.")
 	b.sees("It is pending at webhook endpoint acme, which is disabled.")
-	b.gone("Nothing is left to do")
+	b.gone("No action is needed")
+	b.gone("hook_")
 	if !eval[bool](b, `!!document.querySelector('.verdict > .is-dead')`) {
 		t.Error("the event is marked as handled, although it is exhausted at a tap")
 	}

@@ -61,8 +61,8 @@ func TestErasedEventPromisesNoOwner(t *testing.T) {
 	}
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/events/" + id)
-	b.sees("No owner has handled it, and none will: its payload was erased.")
-	b.gone("gets it")
+	b.sees("No owner has handled this event, and none will, because its payload was erased.")
+	b.gone("will receive it")
 }
 
 func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
@@ -85,7 +85,7 @@ func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
 	b := newTab(t, serve(t, env).base, screen{width: 1440, height: 600})
 	b.open("/subscriptions")
 	b.press("zip") // the last row, below the fold
-	b.sees("This tap has no handler for receipt.requested of mail")
+	b.sees("This tap has no handler for receipt.requested from mail")
 	b.await("the detail's title in the window", func() bool {
 		return eval[bool](b, `((r) => r.top >= 0 && r.bottom <= innerHeight)(document.querySelector('.pane h2').getBoundingClientRect())`)
 	})

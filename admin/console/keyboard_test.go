@@ -21,12 +21,12 @@ func TestDialogsByKeyboard(t *testing.T) {
 	b := newTab(t, serve(t, env).base, desk)
 	const inside = `(document.querySelector('dialog[open]')?.contains(document.activeElement) ?? false)`
 	for _, c := range []struct{ path, opener string }{
-		{"/", "Find an id or a page /"}, {"/", "Keyboard shortcuts"},
+		{"/", "Search /"}, {"/", "Keyboard shortcuts"},
 		{"/failures", "Try one"}, {"/failures", "Replay all…"}, {"/failures", "Skip all…"},
 		{"/events", "Write an event"}, {"/events", "Consumer"},
-		{"/events/" + id, "Replay"}, {"/events/" + id, "Skip…"}, {"/events/" + id, "Mark as dispatched…"},
+		{"/events/" + id, "Replay"}, {"/events/" + id, "Skip…"}, {"/events/" + id, "Mark as handled…"},
 		{"/subscriptions/mail", "Pause…"},
-		{"/webhooks", "New endpoint"}, {"/notifications", "Notify me"},
+		{"/webhooks", "New endpoint"}, {"/notifications", "Create a rule"},
 	} {
 		b.open(c.path)
 		b.await(c.opener, func() bool { return eval[[]float64](b, where, c.opener) != nil })

@@ -64,13 +64,13 @@ func TestOperatorMendsMail(t *testing.T) {
 	b.sees("Service unavailable")
 	b.press("Try one")
 	b.sees("succeeded")
-	b.confirm("Replay the others")
+	b.confirm("Replay the rest")
 	b.confirm("No limit")
 	b.press("More than")
 	b.keys(eval[string](b, `document.querySelector('label[for=many-word] code').innerText`))
 	b.confirm("Replay 1,263")
 	env.AwaitCount("dispatched", len(events))
-	b.sees("Nothing fails now")
+	b.sees("No failing events")
 }
 
 // A notification tells of one event: its link, Replay, and yes.
@@ -89,7 +89,7 @@ func TestReplayInThreeTaps(t *testing.T) {
 	b.press("Replay")
 	b.confirm("Replay")
 	env.AwaitStatus(id, "dispatched")
-	b.sees("dispatched")
+	b.sees("Handled by mail")
 }
 
 func TestTwoPeopleActOnOneEvent(t *testing.T) {

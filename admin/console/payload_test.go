@@ -105,17 +105,17 @@ func TestPayloadsStayByteForByte(t *testing.T) {
 	if mark := eval[string](b, `getComputedStyle(document.querySelector('.json .unseen'), '::before').content`); mark != `"U+202E"` {
 		t.Errorf("the override is marked as %s", mark)
 	}
-	b.press("Write it again")
+	b.press("Write a copy")
 	b.overtype("10.50", "20.50")
-	b.confirm("Write it")
+	b.confirm("Write")
 	if row := b.newEvent(env, id); string(row.Payload) != strings.Replace(awkward, "10.50", "20.50", 1) {
 		t.Errorf("wrote %q", row.Payload)
 	}
 
 	b.open("/events/" + written[1].Row.ID)
 	b.sees(`<payout to="René">`)
-	b.press("Write it again")
-	b.confirm("Write it")
+	b.press("Write a copy")
+	b.confirm("Write")
 	if row := b.newEvent(env, written[1].Row.ID); string(row.Payload) != xml || row.ContentType != "application/xml" {
 		t.Errorf("wrote %q as %s", row.Payload, row.ContentType)
 	}
@@ -131,7 +131,7 @@ func TestPayloadsStayByteForByte(t *testing.T) {
 	if text := b.copied("Copy payload"); text != `{"z":10.50, "card":"…"}` {
 		t.Errorf("copied %s", text)
 	}
-	b.press("Write it again")
-	b.confirm("Write it")
+	b.press("Write a copy")
+	b.confirm("Write")
 	b.sees(`The value of "card" is hidden from you`)
 }

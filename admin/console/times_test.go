@@ -19,7 +19,7 @@ func TestTimeFiltersTakeDatesAndWhatPsqlPrints(t *testing.T) {
 		"2020-01-31 08:00:00 UTC":       "2020-01-31T08:00:00.000Z",
 	} {
 		b.open("/sagas")
-		b.press("Began after")
+		b.press("Started after")
 		b.run(chromedp.WaitVisible(chromedp.CSS("#filter-value:focus")))
 		b.keys(typed + "\r")
 		b.await("the address to have "+want, func() bool {

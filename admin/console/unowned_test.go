@@ -22,7 +22,7 @@ func TestEventWithoutAnOwnerIsNotShownAsHandled(t *testing.T) {
 	b.open("/events")
 	b.sees("taps only")
 	b.open("/events/" + id)
-	b.sees("No owner has handled it")
-	b.sees("Dispatched to taps only")
-	b.gone("mail handled it")
+	b.sees("No owner has handled this event")
+	b.sees("Delivered to taps only")
+	b.gone("Handled by mail")
 }

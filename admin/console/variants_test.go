@@ -64,7 +64,7 @@ func TestMixedGroupIsDecidedVariantByVariant(t *testing.T) {
 	b.open("/")
 	b.sees("2 different errors · payout good-13: status 503")
 
-	b.press("Find")
+	b.press("Search")
 	b.await("the search to take the focus", func() bool { return eval[bool](b, `document.activeElement.role === 'combobox'`) })
 	b.keys("PAYOUT bad")
 	b.confirm("Search errors for")
@@ -74,7 +74,7 @@ func TestMixedGroupIsDecidedVariantByVariant(t *testing.T) {
 	b.sees("Skip 3 events to payouts whose error contains")
 	b.confirm("Cancel")
 
-	b.press("Remove the filter Error text")
+	b.press("Remove Error text filter")
 	b.sees("Mixed: 14 × 503, 3 × 422")
 	b.press("Skip all")
 	b.sees("This group mixes different errors: 14 × 503, 3 × 422")

@@ -29,20 +29,20 @@ func TestEndpointPageEndsASecretNowAndShowsAHalvedBatch(t *testing.T) {
 
 	b := newTab(t, s.base, desk)
 	b.open("/webhooks/" + e.ID)
-	b.press("New secret…")
+	b.press("Rotate secret…")
 	b.run(chromedp.WaitVisible(chromedp.CSS("dialog[open] select")))
 	eval[bool](b, `(() => {
 		const select = document.querySelector('dialog[open] select')
 		select.value = '0'
 		return select.dispatchEvent(new Event('change', { bubbles: true }))
 	})()`)
-	b.confirm("Use the new secret")
-	b.sees("The old one has ended")
+	b.confirm("Rotate secret")
+	b.sees("The old secret has expired")
 	if e, err = registry.Get(t.Context(), e.ID); err != nil || len(e.Settings.Secrets) != 1 {
 		t.Errorf("the endpoint has %d secrets, want 1: %v", len(e.Settings.Secrets), err)
 	}
 
 	b.press(webhook.BatchType)
-	b.sees("A batch of 2 events")
+	b.sees("Batch of 2 events")
 	b.sees(batch)
 }

@@ -46,7 +46,7 @@ const pages: Record<string, (id: string | undefined) => JSX.Element> = {
 };
 
 function NoPage(): JSX.Element {
-  return <Head tab="No such page" title="There is no such page" text={<a class="link" href={link()}>To the overview</a>} />;
+  return <Head tab="Page not found" title="Page not found" text={<a class="link" href={link()}>Go to the overview</a>} />;
 }
 
 /** Asks who one is, until the server says it. */
@@ -57,9 +57,9 @@ function Begin(): JSX.Element | null {
     <main class="door">
       <div class="state">
         <Sign shape="dead" />
-        <h1>The console cannot begin yet</h1>
-        <p role="status">{error.message} It is tried again by itself.</p>
-        <button class="btn" type="button" onClick={again}>Try now</button>
+        <h1>The console could not load</h1>
+        <p role="status">{error.message} Retrying automatically.</p>
+        <button class="btn" type="button" onClick={again}>Retry now</button>
       </div>
     </main>
   );

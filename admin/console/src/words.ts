@@ -18,6 +18,19 @@ export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
+const states: Record<string, string> = { dispatching: 'in flight', running: 'in flight', dispatched: 'handled', succeeded: 'handled', failed: 'failing', held: 'pending' };
+
+/** The word that docs/concepts.md gives to an API status of an event or command. */
+export function stateWord(status: string): string {
+  return states[status] ?? status;
+}
+
+const outcomes: Record<string, string> = { aborting: 'undoing', compensated: 'undone', dead: 'undo failed' };
+
+export function sagaWord(outcome: string): string {
+  return outcomes[outcome] ?? outcome;
+}
+
 /** What a button says while it works: "Replaying…" of "Replay mail". */
 export function doing(button: string): string {
   const verb = button.split(' ')[0] ?? '';

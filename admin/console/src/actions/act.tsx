@@ -11,7 +11,7 @@ import { Icon, type IconName } from '../parts/icon';
 import { Bar } from '../parts/states';
 import { Ago } from '../parts/when';
 import { may } from '../session';
-import { doing } from '../words';
+import { doing, stateWord } from '../words';
 
 /** What a person is about to do to one record. */
 export interface Deed {
@@ -77,8 +77,8 @@ function Act({ deed }: { deed: Deed }): JSX.Element {
       {deed.fields}
       {asksWhy !== 'none' && (
         <div class="field">
-          <label for="act-why">Why{asksWhy === 'optional' && <small> (optional)</small>}</label>
-          <input class="input" id="act-why" data-first maxLength={1024} value={reason} onInput={(e) => setReason(e.currentTarget.value)} placeholder="Stands in the audit log" />
+          <label for="act-why">Reason{asksWhy === 'optional' && <small> (optional)</small>}</label>
+          <input class="input" id="act-why" data-first maxLength={1024} value={reason} onInput={(e) => setReason(e.currentTarget.value)} placeholder="Recorded in the audit log" />
         </div>
       )}
       {deed.confirm && (
@@ -98,7 +98,7 @@ export function Refused({ problem }: { problem: Problem }): JSX.Element {
     <div role="alert">
       <Bar kind="is-bad" shape="dead">
         {problem.status === 412 ? 'Nothing was done, because the record has changed.' : problem.message.replace(/; the last action on it was .*/s, '.')}
-        {problem.currentStatus && ` It is ${problem.currentStatus} now.`}
+        {problem.currentStatus && ` Current status: ${stateWord(problem.currentStatus)}.`}
         {problem.lastAction && <> Last action, <Ago at={problem.lastAction.at} /> ago: {sentenceOf(problem.lastAction)}.</>}
         {problem.fields.map((f) => <span key={f.field}> <code>{f.field}</code>: {f.detail}.</span>)}
       </Bar>

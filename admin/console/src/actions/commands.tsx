@@ -13,11 +13,11 @@ interface Target {
 const base = '/api/v1/admin/outbox/compensation-commands/{id}';
 
 const deeds = {
-  replay: { title: (name: string) => `Replay ${name}?`, text: 'Its handler gets the command again, with all its retries.', button: 'Replay', did: 'Replayed' },
-  skip: { title: (name: string) => `Skip ${name}?`, text: 'Nothing is undone by it then. It can be replayed until its retention ends.', button: 'Skip', did: 'Skipped', danger: true },
-  running: { title: (name: string) => `Do ${name} by hand?`, text: 'No handler takes it while you work on it. Mark it as succeeded or failed when you are done.', button: 'Take it over', did: 'Yours now:' },
-  succeed: { title: (name: string) => `Mark ${name} as succeeded?`, text: 'Its handler does not get it any more, as if it had succeeded.', button: 'Mark as succeeded', did: 'Marked as succeeded:', danger: true },
-  fail: { title: (name: string) => `Mark ${name} as failed?`, text: 'It counts like a failure of its handler: while it has retries left it is tried again.', button: 'Mark as failed', did: 'Marked as failed:', danger: true },
+  replay: { title: (name: string) => `Replay ${name}?`, text: 'The command is sent to its handler again, and its retries are reset.', button: 'Replay', did: 'Replayed' },
+  skip: { title: (name: string) => `Skip ${name}?`, text: 'The command will not run. You can replay it until its retention period ends.', button: 'Skip', did: 'Skipped', danger: true },
+  running: { title: (name: string) => `Take over ${name}?`, text: 'No handler runs the command while you work on it. When you are done, mark it as handled or failed.', button: 'Take over', did: 'Took over' },
+  succeed: { title: (name: string) => `Mark ${name} as handled?`, text: 'The command is recorded as handled and will not run again.', button: 'Mark as handled', did: 'Marked as handled:', danger: true },
+  fail: { title: (name: string) => `Mark ${name} as failed?`, text: 'This counts as a failed attempt. If any attempts are left, a retry follows.', button: 'Mark as failed', did: 'Marked as failed:', danger: true },
 } as const;
 
 /** Decides about one command, after it has asked. */
@@ -32,7 +32,7 @@ export function decideCommand(what: keyof typeof deeds, { id, name, etag, after 
     })),
     done: {
       text: `${deed.did} ${name}`,
-      then: what === 'skip' ? { word: 'Undo: replay', go: () => decideCommand('replay', { id, name, after }) } : { word: 'Look', go: link('commands', id) },
+      then: what === 'skip' ? { word: 'Undo: replay', go: () => decideCommand('replay', { id, name, after }) } : { word: 'View', go: link('commands', id) },
     },
     after,
   });

@@ -6,6 +6,7 @@ import { useLive } from '../api/live';
 import { say } from '../frame/toast';
 import { newKey } from '../key';
 import { Icon } from '../parts/icon';
+import { displayName } from '../parts/names';
 import { At } from '../parts/when';
 import { link } from '../router';
 import { may } from '../session';
@@ -23,9 +24,9 @@ export function follow(job: Job): void {
 
 const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {
   'replay-events': ['replaying', 'replayed', 'event'], 'skip-events': ['skipping', 'skipped', 'event'],
-  'fail-events': ['marking as failed', 'marked as failed', 'event'], 'dispatch-events': ['marking as dispatched', 'marked as dispatched', 'event'],
+  'fail-events': ['marking as failed', 'marked as failed', 'event'], 'dispatch-events': ['marking as handled', 'marked as handled', 'event'],
   'replay-commands': ['replaying', 'replayed', 'command'], 'skip-commands': ['skipping', 'skipped', 'command'],
-  'fail-commands': ['marking as failed', 'marked as failed', 'command'], 'succeed-commands': ['marking as succeeded', 'marked as succeeded', 'command'],
+  'fail-commands': ['marking as failed', 'marked as failed', 'command'], 'succeed-commands': ['marking as handled', 'marked as handled', 'command'],
   'replay-webhooks': ['replaying', 'replayed', 'webhook'],
   'replay-dead-letters': ['replaying', 'replayed', 'dead letter'], 'discard-dead-letters': ['discarding', 'discarded', 'dead letter'],
 };
@@ -70,7 +71,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
         )}
       </div>
       <p class="dim job-facts">
-        <At at={job.createdAt} />{job.by && ` by ${job.by}`}{job.selection && `: ${job.selection}`}{job.reason && <> <q>{job.reason}</q></>}
+        <At at={job.createdAt} />{job.by && ` by ${job.by}`}{job.selection && `: ${displayName(job.selection)}`}{job.reason && <> <q>{job.reason}</q></>}
       </p>
       <progress class={job.finishedAt && again === 0 ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
       <p class="faint">
@@ -98,5 +99,5 @@ function Followed({ job }: { job: Job }): JSX.Element {
 /** The jobs that were begun here. Leaving the page leaves them alone. */
 export function Followeds(): JSX.Element | null {
   if (begun.value.length === 0) return null;
-  return <ul class="jobs" aria-label="Jobs that you began">{begun.value.map((job) => <Followed key={job.id} job={job} />)}</ul>;
+  return <ul class="jobs" aria-label="Jobs you started">{begun.value.map((job) => <Followed key={job.id} job={job} />)}</ul>;
 }

@@ -1,4 +1,5 @@
 import { api, ask, type Schemas } from '../api/client';
+import { displayName } from '../parts/names';
 import { link } from '../router';
 import { act } from './act';
 import { eventName } from './records';
@@ -11,20 +12,20 @@ export function letterName(d: Letter): string {
 
 export function replayLetter(d: Letter, after: () => void): void {
   act({
-    title: `Replay ${letterName(d)}?`, text: `It goes to ${d.subscription} alone, with all its retries. The copy here goes.`, button: 'Replay',
+    title: `Replay ${letterName(d)}?`, text: `The event is sent to ${displayName(d.subscription)} only, and its retries are reset. The dead letter is removed.`, button: 'Replay',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/dead-letters/{seq}/replay', {
       params: { path: { seq: d.seq }, header: { 'Idempotency-Key': key } }, body: { resetRetries: true, ...(reason ? { reason } : {}) },
     })),
-    done: { text: `Replayed ${letterName(d)}`, then: { word: 'Look', go: link('events', d.eventId) } }, after,
+    done: { text: `Replayed ${letterName(d)}`, then: { word: 'View', go: link('events', d.eventId) } }, after,
   });
 }
 
 export function discardLetter(d: Letter, after: () => void): void {
   act({
-    title: `Discard ${letterName(d)}?`, text: 'This copy is deleted for good. What the outbox knows of the event stays.', button: 'Discard', danger: true, reason: 'required',
+    title: `Discard ${letterName(d)}?`, text: 'The dead letter is deleted permanently. The event in the outbox is not changed.', button: 'Discard', danger: true, reason: 'required',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/dead-letters/{seq}/discard', {
       params: { path: { seq: d.seq }, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {},
     })),
-    done: { text: `Discarded the copy of ${letterName(d)}` }, after,
+    done: { text: `Discarded the dead letter for ${letterName(d)}` }, after,
   });
 }

@@ -16,16 +16,16 @@ const kinds = {
   'replay events': { path: `${base}/events/replay-batch`, noun: 'event', verb: 'replay' },
   'skip events': { path: `${base}/events/skip-batch`, noun: 'event', verb: 'skip' },
   'fail events': { path: `${base}/events/fail-batch`, noun: 'event', verb: 'mark as failed' },
-  'dispatch events': { path: `${base}/events/dispatch-batch`, noun: 'event', verb: 'mark as dispatched' },
+  'dispatch events': { path: `${base}/events/dispatch-batch`, noun: 'event', verb: 'mark as handled' },
   'replay commands': { path: `${base}/compensation-commands/replay-batch`, noun: 'command', verb: 'replay' },
   'skip commands': { path: `${base}/compensation-commands/skip-batch`, noun: 'command', verb: 'skip' },
   'fail commands': { path: `${base}/compensation-commands/fail-batch`, noun: 'command', verb: 'mark as failed' },
-  'succeed commands': { path: `${base}/compensation-commands/succeed-batch`, noun: 'command', verb: 'mark as succeeded' },
+  'succeed commands': { path: `${base}/compensation-commands/succeed-batch`, noun: 'command', verb: 'mark as handled' },
   'replay dead letters': { path: `${base}/dead-letters/replay-batch`, noun: 'dead letter', verb: 'replay' },
   'discard dead letters': { path: `${base}/dead-letters/discard-batch`, noun: 'dead letter', verb: 'discard' },
 } as const;
 
-const past = { replay: 'replayed', skip: 'skipped', discard: 'discarded', 'mark as failed': 'marked as failed', 'mark as dispatched': 'marked as dispatched', 'mark as succeeded': 'marked as succeeded' } as const;
+const past = { replay: 'replayed', skip: 'skipped', discard: 'discarded', 'mark as failed': 'marked as failed', 'mark as handled': 'marked as handled' } as const;
 
 export type ManyKind = keyof typeof kinds;
 
@@ -117,11 +117,11 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
   const whole = `${capital(verb)} ${preview ? count(n, noun) : `${noun}s`}`;
   return (
     <Dialog
-      title={preview && n === 0 ? `There is none to ${verb}` : `${whole}${which && ` ${which}`}?`}
-      text={preview && `Counted at ${clock(at)}. What comes later is not part of it.`}
+      title={preview && n === 0 ? `Nothing to ${verb}` : `${whole}${which && ` ${which}`}?`}
+      text={preview && `Counted at ${clock(at)}. Later matches are not included.`}
       onSubmit={() => void run()}
       foot={<>
-        <span class="hint">{n > 0 && 'A job does it. You can leave, pause or cancel it.'}</span>
+        <span class="hint">{n > 0 && 'Runs as a background job. You can pause or cancel it.'}</span>
         <button class="btn" type="button" onClick={close}>{preview && n === 0 ? 'Close' : 'Cancel'}</button>
         <button class={`btn ${replays ? 'btn-main' : 'btn-danger'}`} disabled={!ready}>{busy ? doing(verb) : capital(`${verb} ${number(n)}`)}</button>
       </>}
@@ -129,16 +129,16 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
       {!preview && !problem && <Loading rows={2} />}
       {preview && (n > 0 || preview.refusedCount > 0) && (
         <div class="sum">
-          {n > 0 && <><b>{number(n)}</b><span>{replays ? 'are replayed, the oldest first' : `are ${past[verb]}`}</span></>}
-          {preview.refusedCount > 0 && <><b>{number(preview.refusedCount)}</b><span class="dim">are refused: {preview.refused.at(0)?.detail ?? 'their status does not allow it'}</span></>}
-          {preview.examined < preview.total && <><b /><span class="dim">The oldest {number(preview.examined)} were examined; later ones may be refused, too.</span></>}
+          {n > 0 && <><b>{number(n)}</b><span>{replays ? 'will be replayed, oldest first' : `will be ${past[verb]}`}</span></>}
+          {preview.refusedCount > 0 && <><b>{number(preview.refusedCount)}</b><span class="dim">will be refused: {preview.refused.at(0)?.detail ?? 'their status does not allow it'}</span></>}
+          {preview.examined < preview.total && <><b /><span class="dim">Only the oldest {number(preview.examined)} were checked. Others may be refused too.</span></>}
         </div>
       )}
       {note && n > 0 && <p class="dim">{note}</p>}
       {n > 0 && (
         <>
           {n > 1 && (
-            <div class="field"><span id="many-pace">Pace</span>
+            <div class="field"><span id="many-pace">Rate</span>
               <div class="seg" role="group" aria-labelledby="many-pace">
                 {paces.map((pace) => (
                   <button key={pace} type="button" aria-pressed={pace === perSecond} onClick={() => setPerSecond(pace)}>
@@ -150,11 +150,11 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
           )}
           {replays && (
             <label class="opt"><input class="check" type="checkbox" checked={resetRetries} onChange={(e) => setReset(e.currentTarget.checked)} />
-              <span>Begin their retries anew<small>Otherwise an exhausted one gets a single attempt.</small></span>
+              <span>Reset retries<small>Without a reset, exhausted ones get only one more attempt.</small></span>
             </label>
           )}
-          <div class="field"><label for="many-why">Why{replays && <small> (optional)</small>}</label>
-            <input class="input" id="many-why" data-first maxLength={1024} value={reason} onInput={(e) => setReason(e.currentTarget.value)} placeholder="Stands in the audit log" />
+          <div class="field"><label for="many-why">Reason{replays && <small> (optional)</small>}</label>
+            <input class="input" id="many-why" data-first maxLength={1024} value={reason} onInput={(e) => setReason(e.currentTarget.value)} placeholder="Recorded in the audit log" />
           </div>
           {word && (
             <div class="field"><label for="many-word">{replays && `More than ${typedFrom}: type`}{!replays && 'Type'} <code>{word}</code> to confirm</label>

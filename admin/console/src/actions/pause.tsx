@@ -10,12 +10,12 @@ const choices = [[1, '1 h'], [4, '4 h'], [12, '12 h'], [24 * 7, '1 week']] as co
 function Until({ change }: { change: (hours: number) => void }): JSX.Element {
   const [hours, setHours] = useState(1);
   return (
-    <div class="field"><span id="pause-for">For at most</span>
+    <div class="field"><span id="pause-for">Duration</span>
       <div class="btns">
         <div class="seg" role="group" aria-labelledby="pause-for">
           {choices.map(([h, word]) => <button key={h} type="button" aria-pressed={h === hours} onClick={() => { setHours(h); change(h); }}>{word}</button>)}
         </div>
-        <span class="dim">until {clock(now.value + hours * hour)}, or until somebody resumes it</span>
+        <span class="dim">until {clock(now.value + hours * hour)}, unless resumed earlier</span>
       </div>
     </div>
   );
@@ -25,7 +25,7 @@ function Until({ change }: { change: (hours: number) => void }): JSX.Element {
 export function pause(name: string, after?: () => void, called = name): void {
   let hours = 1;
   act({
-    title: `Pause ${called}?`, text: 'Its events wait, and spend no retries. Other subscriptions go on.', button: `Pause ${called}`, fields: <Until change={(h) => (hours = h)} />,
+    title: `Pause ${called}?`, text: 'Events wait without using up retries. Other subscriptions are not affected.', button: `Pause ${called}`, fields: <Until change={(h) => (hours = h)} />,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/subscriptions/{name}/pause', {
       params: { path: { name }, header: { 'Idempotency-Key': key } }, body: { until: new Date(now.peek() + hours * hour).toISOString(), ...(reason ? { reason } : {}) },
     })),
@@ -35,7 +35,7 @@ export function pause(name: string, after?: () => void, called = name): void {
 
 export function resume(name: string, after?: () => void, called = name): void {
   act({
-    title: `Resume ${called}?`, text: 'It gets the events that have waited, and those that fail are retried.', button: `Resume ${called}`,
+    title: `Resume ${called}?`, text: 'Waiting events are delivered, and retries continue.', button: `Resume ${called}`,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/subscriptions/{name}/resume', { params: { path: { name }, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {} })),
     done: { text: `Resumed ${called}` }, ...(after ? { after } : {}),
   });

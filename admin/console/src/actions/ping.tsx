@@ -9,8 +9,8 @@ export async function ping(id: string, name: string): Promise<Schemas['WebhookAt
   try {
     const a = await ask(api.POST('/api/v1/admin/outbox/webhook-endpoints/{id}/ping', { params: { path: { id } } }));
     say({
-      text: a.succeeded ? `${name} answered ${a.status ?? ''} within ${span(a.durationMs)}` : `${name}: ${a.error ?? a.errorCode ?? `it answered ${a.status ?? 'nothing'}`}`,
-      bad: !a.succeeded, then: { word: 'Look', go: link('webhooks', id) },
+      text: a.succeeded ? `${name} responded with ${a.status ?? ''} in ${span(a.durationMs)}` : `${name}: ${a.error ?? a.errorCode ?? `response: ${a.status ?? 'nothing'}`}`,
+      bad: !a.succeeded, then: { word: 'View', go: link('webhooks', id) },
     });
     return a;
   } catch (e) {

@@ -82,8 +82,8 @@ function Try(trial: Trial): JSX.Element {
   const status = progress?.event.status;
   const succeeded = status === 'dispatched';
   const failed = status === 'failed';
-  const next = succeeded ? { word: 'Replay the others…', go: trial.replayAll, main: true } : failed ? { word: `Pause ${consumer}…`, go: trial.pause, main: !trial.othersWork } : undefined;
-  const hint = failed ? trial.othersWork && 'Others succeed; a pause holds them up, too.' : !succeeded && !problem && !none && trial.replayAll && 'If it succeeds, replay the others.';
+  const next = succeeded ? { word: 'Replay the rest…', go: trial.replayAll, main: true } : failed ? { word: `Pause ${consumer}…`, go: trial.pause, main: !trial.othersWork } : undefined;
+  const hint = failed ? trial.othersWork && 'Other events are succeeding. A pause would stop them too.' : !succeeded && !problem && !none && trial.replayAll && 'If it succeeds, replay the rest.';
   return (
     <Dialog
       title={<span role="status">{title(progress?.event, none || problem !== undefined)}</span>}
@@ -94,7 +94,7 @@ function Try(trial: Trial): JSX.Element {
         {next?.go && <button class={`btn ${next.main ? 'btn-main' : ''}`} type="button" onClick={next.go}>{next.word}</button>}
       </>}
     >
-      {none && <p class="dim">Nothing fails like this now: the group is empty.</p>}
+      {none && <p class="dim">This group has no events left to try.</p>}
       {progress && <Steps {...progress} consumer={consumer} paused={trial.paused} />}
       {problem && <Refused problem={problem} />}
     </Dialog>
@@ -102,7 +102,7 @@ function Try(trial: Trial): JSX.Element {
 }
 
 function title(event: Event | undefined, over: boolean): string {
-  if (!event) return over ? 'None was tried' : 'Trying one…';
+  if (!event) return over ? 'Nothing was replayed' : 'Trying one…';
   const name = event.aggregateId ?? event.id;
   if (event.status === 'dispatched') return `${name} succeeded`;
   if (event.status === 'failed') return `${name} failed again`;
@@ -118,7 +118,7 @@ async function choose({ fingerprint, variant, errorText, status }: Trial, signal
   return undefined;
 }
 
-const reason = 'tried, before the others of its group';
+const reason = 'trial replay for its failure group';
 
 function replay(id: string): Promise<Event> {
   return ask(api.POST('/api/v1/admin/outbox/events/{id}/replay', {
@@ -151,13 +151,13 @@ function Steps({ event, generation, items, consumer, paused }: Progress & { cons
     <>
       <ol class="life">
         <Step shape="done" at="0 ms">Replayed</Step>
-        {message || over ? <Step shape="done" at={after(message?.at)}>Published</Step> : <Step shape="pending" at="">It waits to be published</Step>}
-        {event.status === 'dispatched' && <Step shape="done" at={after(attempt?.at)} took={took}>{consumer} handled it</Step>}
-        {event.status === 'failed' && <Step shape="dead" at={after(attempt?.at)} took={took}>{consumer} failed on it<pre class="error-text">{event.errorMessage ?? event.errorCode}</pre></Step>}
-        {event.status === 'dispatching' && event.lockedBy && <Step shape="running" at={after(event.lockedAt)}>{consumer} works on it</Step>}
+        {message || over ? <Step shape="done" at={after(message?.at)}>Published</Step> : <Step shape="pending" at="">Waiting to be published</Step>}
+        {event.status === 'dispatched' && <Step shape="done" at={after(attempt?.at)} took={took}>{consumer} handled the event</Step>}
+        {event.status === 'failed' && <Step shape="dead" at={after(attempt?.at)} took={took}>{consumer} failed<pre class="error-text">{event.errorMessage ?? event.errorCode}</pre></Step>}
+        {event.status === 'dispatching' && event.lockedBy && <Step shape="running" at={after(event.lockedAt)}>{consumer} is handling the event</Step>}
       </ol>
       {!over && message && waited > 5 * second && (
-        <Bar kind="is-info" shape="pending">{paused ? `${consumer} is paused: it is handled when that is resumed.` : `No answer for ${span(waited)}. You can close this: it goes on.`}</Bar>
+        <Bar kind="is-info" shape="pending">{paused ? `${consumer} is paused. The event will be handled when it is resumed.` : `No result after ${span(waited)}. Closing this dialog does not stop the replay.`}</Bar>
       )}
     </>
   );

@@ -85,13 +85,13 @@ export async function askRecord<T>(call: Promise<Answer<T>>): Promise<{ value: T
     answer = await call;
   } catch (e) {
     if (e instanceof DOMException && e.name === 'AbortError') throw e;
-    throw new Problem(0, 'no_answer', 'This server does not answer.');
+    throw new Problem(0, 'no_answer', 'The admin server is not responding.');
   }
   if (answer.response.status === 401) loggedOut.value = true;
   if (!answer.response.ok) {
     const said = (answer.error ?? {}) as Partial<Schemas['Problem']>;
     throw new Problem(
-      answer.response.status, said.code ?? '', sentence(said.detail ?? said.title ?? `The server answered ${answer.response.status}`),
+      answer.response.status, said.code ?? '', sentence(said.detail ?? said.title ?? `The server responded with status ${answer.response.status}`),
       said.requestId, said.errors, said.currentStatus, said.lastAction,
     );
   }

@@ -72,7 +72,7 @@ export function useLive<T>(key: string, question: (signal: AbortSignal) => Promi
       for (;;) {
         await visible(stop.signal);
         const late = setTimeout(() => {
-          const error = new Problem(0, 'late', `There has been no answer for ${patience / second} s; it is still waited for.`);
+          const error = new Problem(0, 'late', `No response after ${patience / second} s. Still waiting.`);
           setState((s) => (s.key === key ? { ...s, error, misses: missed } : { key, error, at: 0, misses: missed, newer: 0 }));
         }, patience);
         try {

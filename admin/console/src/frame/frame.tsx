@@ -61,11 +61,11 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
   });
   return (
     <>
-      <a class="skip-link" href="#main" onClick={(e) => { e.preventDefault(); document.getElementById('main')?.focus(); }}>To the content</a>
+      <a class="skip-link" href="#main" onClick={(e) => { e.preventDefault(); document.getElementById('main')?.focus(); }}>Skip to content</a>
       <div class="app">
         <header class="side">
           <a class="brand" href={link()}><Icon name="mesh" />jetmesh{me.value?.environment ? <span class="environment" title={`${me.value.environment}, mesh ${me.value.mesh}`}>{me.value.environment}</span> : <span>{me.value?.mesh}</span>}</a>
-          <button class="find" type="button" onClick={find}><Icon name="search" /><span class="clip">Find an id or a page</span><kbd>/</kbd></button>
+          <button class="find" type="button" onClick={find}><Icon name="search" /><span class="clip">Search</span><kbd>/</kbd></button>
           <nav class={`nav ${more ? 'open' : ''}`} aria-label="Console">
             {allowed(pages).map((p) => (
               <a key={p.path} href={link(p.path)} class={p.more ? 'more' : ''} aria-current={(within[here] ?? here) === p.path ? 'page' : undefined} onClick={() => setMore(false)}>
@@ -75,17 +75,17 @@ export function Frame({ children }: { children: ComponentChildren }): JSX.Elemen
             <button type="button" class="only-small" aria-expanded={more} onClick={() => setMore(!more)}><Icon name="more" />More</button>
             {more && (
               <div class="mine only-small">
-                <button type="button" onClick={changeTheme}><Icon name="theme" />Light or dark</button>
+                <button type="button" onClick={changeTheme}><Icon name="theme" />Toggle theme</button>
                 {me.value?.name !== 'anonymous' && <button type="button" onClick={() => void logOut()}><Icon name="person" />Log out</button>}
               </div>
             )}
           </nav>
           <Parts />
           <div class="me">
-            <span title="The token's name">{me.value?.name || 'on this machine'}</span>
+            <span title="Token name">{me.value?.name || 'Local access'}</span>
             {me.value?.name !== 'anonymous' && <button class="btn btn-quiet" type="button" onClick={() => void logOut()}>Log out</button>}
             <button class="btn btn-quiet btn-icon" type="button" onClick={keys} aria-label="Keyboard shortcuts">?</button>
-            <button class="btn btn-quiet btn-icon" type="button" onClick={changeTheme} aria-label="Light or dark"><Icon name="theme" /></button>
+            <button class="btn btn-quiet btn-icon" type="button" onClick={changeTheme} aria-label="Toggle theme"><Icon name="theme" /></button>
           </div>
         </header>
         <main class="main" id="main" tabIndex={-1}>
@@ -105,13 +105,13 @@ export function share(): void {
   const url = new URL(location.href);
   for (const [name, value] of [...url.searchParams]) if (/(From|To)$/.test(name)) url.searchParams.set(name, fixedTime(value));
   if (zone.value === 'local') url.searchParams.set('tz', 'local');
-  void copy(url.href, 'the address of what you see');
+  void copy(url.href, 'the link to this view');
 }
 
 function Count({ kinds }: { kinds: readonly Cause['kind'][] }): JSX.Element | null {
   const { dead, failed } = trouble(kinds);
-  if (dead > 0) return <b class="is-dead" title="need a person">{number(dead)}</b>;
-  return failed > 0 ? <b class="is-failed" title="go on by themselves">{number(failed)}</b> : null;
+  if (dead > 0) return <b class="is-dead" title="Needs attention">{number(dead)}</b>;
+  return failed > 0 ? <b class="is-failed" title="Retrying or waiting">{number(failed)}</b> : null;
 }
 
 /** Relay, Postgres and NATS at the foot of the navigation. */
@@ -119,8 +119,8 @@ function Parts(): JSX.Element {
   const o = overview.value?.value;
   const holder = o?.relay?.leaseHolder;
   return (
-    <ul class="parts" aria-label="Parts of the mesh">
-      {o?.relay && <li><Sign shape={holder ? 'done' : 'failed'} /><span>Relay</span><span class="clip" title={holder}>{holder?.split('/')[0] ?? (o.relay.pending > 0 ? 'none works' : 'none')}</span></li>}
+    <ul class="parts" aria-label="System status">
+      {o?.relay && <li><Sign shape={holder ? 'done' : 'failed'} /><span>{holder ? 'Relay' : 'No active relay'}</span><span class="clip" title={holder}>{holder?.split('/')[0]}</span></li>}
       {o?.servers.map((s) => <ServerStatus key={s.name} server={s} />)}
     </ul>
   );
@@ -130,7 +130,7 @@ function Parts(): JSX.Element {
 function Away(): JSX.Element | null {
   const live = overview.value;
   if (live && isSilent()) {
-    return <Bar kind="is-bad" shape="dead" end={<button class="link" type="button" onClick={live.again}>Try again</button>}>This server has not answered for {span(now.value - live.at)}. What you see is from then.</Bar>;
+    return <Bar kind="is-bad" shape="dead" end={<button class="link" type="button" onClick={live.again}>Try again</button>}>The admin server has not responded for {span(now.value - live.at)}. The data shown is out of date.</Bar>;
   }
   return <OutageBars />;
 }

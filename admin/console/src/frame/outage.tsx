@@ -15,7 +15,7 @@ interface Effects { works: string; waits: string; refused: string }
 
 const effects: Record<Server['name'] | 'both', Effects> = {
   NATS: {
-    works: 'Services still write events, and none is lost. You can log in and read events, failures and sagas.',
+    works: 'Services can still write events, and nothing is lost. You can log in and view events, failures and sagas.',
     waits: 'Handlers, webhooks, commands and notifications resume when NATS is back. Logins reach the audit log then.',
     refused: 'Replay, skip, pause and all other changes, because the audit log is in NATS.',
   },

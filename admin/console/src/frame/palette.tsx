@@ -75,20 +75,20 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
     if (e.key === 'Enter') open(hits[current]);
   };
   return (
-    <Modal class="palette" label="Find">
+    <Modal class="palette" label="Search">
       <input
-        class="input" type="text" data-first enterkeyhint="go" autocomplete="off" spellcheck={false} placeholder="Paste any id, or type a page, consumer or type" aria-label="Find"
+        class="input" type="text" data-first enterkeyhint="go" autocomplete="off" spellcheck={false} placeholder="Search by id, page, consumer or type" aria-label="Search"
         role="combobox" aria-expanded={hits.length > 0} aria-controls="hits" aria-activedescendant={hits[current] ? `hit-${current}` : undefined}
         value={text} onInput={(e) => { setText(e.currentTarget.value); setAt(0); }} onKeyDown={keys}
       />
-      <div class="hits" id="hits" role="listbox" aria-label="Found">
+      <div class="hits" id="hits" role="listbox" aria-label="Results">
         {hits.map((hit, i) => (
           <a key={hit.icon + hit.word} id={`hit-${i}`} role="option" tabIndex={-1} href={typeof hit.to === 'string' ? hit.to : undefined} aria-selected={i === current} onClick={(e) => { e.preventDefault(); open(hit); }}>
             <Icon name={hit.icon} /><span class="clip">{hit.word} <span class="dim">{hit.more}</span></span>
           </a>
         ))}
       </div>
-      <p class="vh" role="status">{hits.length} found</p>
+      <p class="vh" role="status">{hits.length} results</p>
     </Modal>
   );
 }
@@ -116,7 +116,7 @@ function useTrace(id: string): Trace | Problem | undefined {
 }
 
 function found(id: string, trace: Trace | Problem | undefined): Hit[] {
-  if (trace === undefined || trace instanceof Problem) return idLike(id) ? [{ icon: 'search', word: id, more: !trace ? 'is looked up' : trace.status === 404 ? 'is no id that is known' : trace.message, to: link('find', { id }) }] : [];
+  if (trace === undefined || trace instanceof Problem) return idLike(id) ? [{ icon: 'search', word: id, more: !trace ? 'searching…' : trace.status === 404 ? 'not found' : trace.message, to: link('find', { id }) }] : [];
   const letter: Hit[] = trace.letter === undefined ? [] : [{ icon: 'failures', word: `Dead letter ${trace.letter}`, to: link('dead-letters', trace.letter) }];
   const records = recordsOf(trace);
   if (records.length === 0) return letter;
@@ -124,7 +124,7 @@ function found(id: string, trace: Trace | Problem | undefined): Hit[] {
   return [
     ...letter,
     ...[...exact, ...records.filter((r) => r.id !== id)].slice(0, 8).map((r): Hit => ({ icon: r.page, word: r.name, more: `${r.text}, ${r.status}`, to: r.to })),
-    { icon: 'overview', word: `All that has to do with ${id}`, to: link('find', { id }) },
+    { icon: 'overview', word: `Everything related to ${id}`, to: link('find', { id }) },
   ];
 }
 
@@ -135,8 +135,8 @@ function named(text: string, subscriptions: readonly Subscription[]): Hit[] {
   const names = (all: readonly (string | undefined)[]) => [...new Set(all)].filter((n): n is string => n !== undefined && n !== '*' && like(n));
   const failing = new Set(causes.flatMap((c) => (c.kind === 'events' ? [c.consumer, c.eventType] : [])));
   const of = (name: string, query: Query): Hit => (failing.has(name)
-    ? { icon: 'failures', word: name, more: 'its failures', to: link('failures', query) }
-    : { icon: 'events', word: name, more: 'its events', to: link('events', query) });
+    ? { icon: 'failures', word: name, more: 'failures', to: link('failures', query) }
+    : { icon: 'events', word: name, more: 'events', to: link('events', query) });
   const lists = [
     ...names([...causes.map((c) => c.consumer), ...subscriptions.flatMap((s) => s.consumers)]).map((consumer) => of(consumer, { consumer })),
     ...names([...causes.map((c) => c.eventType), ...subscriptions.flatMap((s) => s.eventTypes ?? [])]).map((eventType) => of(eventType, { eventType })),
@@ -151,6 +151,6 @@ function named(text: string, subscriptions: readonly Subscription[]): Hit[] {
 }
 
 const settings: readonly Hit[] = [
-  { icon: 'copy', word: 'Share: copy this address', more: 'Y', to: () => share() },
-  { icon: 'theme', word: 'Light or dark', more: 't', to: changeTheme }, { icon: 'clock', word: 'UTC or local time', more: 'u', to: changeZone },
+  { icon: 'copy', word: 'Copy link', more: 'Y', to: () => share() },
+  { icon: 'theme', word: 'Toggle theme', more: 't', to: changeTheme }, { icon: 'clock', word: 'Toggle UTC or local time', more: 'u', to: changeZone },
 ];

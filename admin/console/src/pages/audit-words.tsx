@@ -1,23 +1,24 @@
 import type { ComponentChildren } from 'preact';
 
 import type { Schemas } from '../api/client';
+import { displayName } from '../parts/names';
 import { link } from '../router';
 
 // A bulk request only starts a job, which may refuse every record.
 const verbs: Record<string, string> = {
-  replayEvent: 'replayed event', skipEvent: 'skipped event', failEvent: 'marked as failed event', dispatchEvent: 'marked as dispatched event', enqueueEvent: 'wrote event',
+  replayEvent: 'replayed event', skipEvent: 'skipped event', failEvent: 'marked as failed event', dispatchEvent: 'marked as handled event', enqueueEvent: 'wrote event',
   replaceEvent: 'edited and replayed event',
-  replayEvents: 'asked to replay events', skipEvents: 'asked to skip events', failEvents: 'asked to mark events as failed', dispatchEvents: 'asked to mark events as dispatched',
-  replayCommand: 'replayed command', skipCommand: 'skipped command', failCommand: 'marked as failed command', succeedCommand: 'marked as succeeded command', runCommand: 'began command', enqueueCommand: 'wrote command',
-  replayCommands: 'asked to replay commands', skipCommands: 'asked to skip commands', failCommands: 'asked to mark commands as failed', succeedCommands: 'asked to mark commands as succeeded',
+  replayEvents: 'asked to replay events', skipEvents: 'asked to skip events', failEvents: 'asked to mark events as failed', dispatchEvents: 'asked to mark events as handled',
+  replayCommand: 'replayed command', skipCommand: 'skipped command', failCommand: 'marked as failed command', succeedCommand: 'marked as handled command', runCommand: 'started command', enqueueCommand: 'wrote command',
+  replayCommands: 'asked to replay commands', skipCommands: 'asked to skip commands', failCommands: 'asked to mark commands as failed', succeedCommands: 'asked to mark commands as handled',
   replaySaga: 'replayed saga', skipSagaStep: 'skipped a step of saga',
   replayDeadLetter: 'replayed dead letter', discardDeadLetter: 'discarded dead letter', replayDeadLetters: 'asked to replay dead letters', discardDeadLetters: 'asked to discard dead letters',
   pauseSubscription: 'paused', resumeSubscription: 'resumed', cancelJob: 'cancelled job', pauseJob: 'paused job', resumeJob: 'resumed job',
-  createNotificationRule: 'made notification rule', updateNotificationRule: 'changed notification rule', deleteNotificationRule: 'deleted notification rule', testNotificationRule: 'tested notification rule',
-  createWebhookEndpoint: 'made endpoint', updateWebhookEndpoint: 'changed endpoint', deleteWebhookEndpoint: 'deleted endpoint', enableWebhookEndpoint: 'enabled endpoint',
+  createNotificationRule: 'created notification rule', updateNotificationRule: 'updated notification rule', deleteNotificationRule: 'deleted notification rule', testNotificationRule: 'tested notification rule',
+  createWebhookEndpoint: 'created endpoint', updateWebhookEndpoint: 'updated endpoint', deleteWebhookEndpoint: 'deleted endpoint', enableWebhookEndpoint: 'enabled endpoint',
   disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'sent an event again to endpoint',
   replayToWebhookEndpoint: 'asked to replay events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
-  moveScheduledEvent: 'moved scheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
+  moveScheduledEvent: 'rescheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
   createSession: 'logged in', deleteSession: 'logged out',
 };
 
@@ -27,9 +28,9 @@ const targets: [RegExp, string][] = [
 ];
 
 const infinitives: Record<string, string> = {
-  replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', began: 'begin', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
-  made: 'make', changed: 'change', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
-  described: 'describe', removed: 'remove', moved: 'move', erased: 'erase', logged: 'log', edited: 'edit',
+  replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', started: 'start', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
+  created: 'create', updated: 'update', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
+  described: 'describe', removed: 'remove', rescheduled: 'reschedule', erased: 'erase', logged: 'log', edited: 'edit',
 };
 
 /** Only what happened is told in the past tense. */
@@ -43,20 +44,23 @@ function verbOf(e: Schemas['AuditEntry']): string {
 }
 
 function targetOf({ target = '', targetName }: Schemas['AuditEntry']): string {
-  return targetName ?? (/^[0-9a-f-]{36}$/.test(target) ? `…${target.slice(-8)}` : target);
+  return targetName ?? (/^[0-9a-f-]{36}$/.test(target) ? `…${target.slice(-8)}` : displayName(target));
 }
 
 /** "on-call paused mail “until the relay is back”". */
 export function sentenceOf(e: Schemas['AuditEntry']): ComponentChildren {
   const page = targets.find(([like]) => like.test(e.action))?.[1];
+  // "marked event X as failed": the state follows the target.
+  const state = / as \w+(?= (event|command)$)/.exec(verbOf(e))?.[0] ?? '';
+  const verb = verbOf(e).replace(state, '');
   return (
     <>
-      {e.actor || 'somebody'} {verbOf(e)}{' '}
-      {e.target && (page ? <a class="link" href={link(page, e.target)} title={e.target}>{targetOf(e)}</a> : targetOf(e))}
+      {e.actor || 'unknown'} {verb}{' '}
+      {e.target && (page ? <a class="link" href={link(page, e.target)} title={e.target}>{targetOf(e)}</a> : targetOf(e))}{state}
       {e.code === 'repeated' && <span class="who"> (repeated request, not applied again)</span>}
       {e.late && <span class="who"> (recorded after an outage)</span>}
       {e.reason && <span class="who"> <q>{e.reason}</q></span>}
-      {e.count && <span class="who"> and more, {e.count} requests</span>}
+      {e.count && <span class="who"> ({e.count} similar requests)</span>}
     </>
   );
 }

@@ -15,7 +15,7 @@ import { sentenceOf } from './audit-words';
 type Entry = Schemas['AuditEntry'];
 
 const filters: readonly Filter[] = [
-  { name: 'actor', word: 'Who' }, { name: 'target', word: 'What' }, { name: 'outcome', word: 'Outcome', values: ['ok', 'refused', 'failed'] },
+  { name: 'actor', word: 'Actor' }, { name: 'target', word: 'Target' }, { name: 'outcome', word: 'Outcome', values: ['ok', 'refused', 'failed'] },
   { name: 'from', word: 'Since', kind: 'time' }, { name: 'to', word: 'Before', kind: 'time' },
 ];
 
@@ -23,7 +23,7 @@ export function Audit(): JSX.Element {
   const live = useAuditLog(50);
   return (
     <>
-      <Head tab="Audit" title="Audit" text="Every change that was asked for here, also what was refused." live={live} />
+      <Head tab="Audit log" title="Audit log" text="Every requested change, including refused requests." live={live} />
       <Filters filters={filters} end={<Takeaway listings={[{ word: 'Audit log', path: 'audit', filters: asked(filters) }]} />} />
       <AuditLog live={live} />
     </>
@@ -32,9 +32,9 @@ export function Audit(): JSX.Element {
 
 const columns: readonly Column<Entry>[] = [
   { head: 'Time', width: 'w-type', class: 'dim c2', cell: (e) => <At at={e.at} /> },
-  { head: 'What', class: 'c1', cell: (e) => sentenceOf(e) },
-  { head: 'Outcome', width: 'w-agg', class: 'c3', cell: (e) => (e.outcome === 'ok' ? <Mark shape="done">done</Mark> : <Mark shape="dead">{e.outcome}</Mark>) },
-  { head: 'From', width: 'w-agg', class: 'dim mono', cell: (e) => e.remote },
+  { head: 'Action', class: 'c1', cell: (e) => sentenceOf(e) },
+  { head: 'Outcome', width: 'w-agg', class: 'c3', cell: (e) => (e.outcome === 'ok' ? <Mark shape="done">ok</Mark> : <Mark shape="dead">{e.outcome}</Mark>) },
+  { head: 'Source', width: 'w-agg', class: 'dim mono', cell: (e) => e.remote },
 ];
 
 /** Who did what, as far as the address asks for it. */

@@ -11,6 +11,7 @@ import { copy, Copy } from '../parts/copy';
 import { Head } from '../parts/head';
 import { Icon, Sign } from '../parts/icon';
 import { Payload } from '../parts/json';
+import { displayName } from '../parts/names';
 import { Failed, Loading } from '../parts/states';
 import { go, link } from '../router';
 import { me } from '../session';
@@ -29,9 +30,9 @@ export function DeadLetterPage({ id }: { id: string }): JSX.Element {
       <nav aria-label="Back"><a class="link back" href={link('dead-letters')}><Icon name="left" />Dead letters</a></nav>
       {d && <Whole letter={d} />}
       {!d && live.error?.status === 404 && (
-        <Head tab="Dead letter" title={`Dead letter ${id} is not there any more`} text={<>It was replayed or discarded, or its retention is over. The <a class="link" href={link('audit', { target: id })}>audit log</a> has what people did.</>} />
+        <Head tab="Dead letter" title={`Dead letter ${id} not found`} text={<>It was replayed, discarded or purged. The <a class="link" href={link('audit', { target: id })}>audit log</a> lists replays and discards.</>} />
       )}
-      {!d && live.error && live.error.status !== 404 && <><Head tab="Dead letter" title={`Dead letter ${id}`} /><h2 class="vh">What happened</h2><Failed what="the dead letter" error={live.error} again={live.again} /></>}
+      {!d && live.error && live.error.status !== 404 && <><Head tab="Dead letter" title={`Dead letter ${id}`} /><h2 class="vh">Error</h2><Failed what="the dead letter" error={live.error} again={live.again} /></>}
       {!d && !live.error && <Loading />}
     </>
   );
@@ -39,12 +40,12 @@ export function DeadLetterPage({ id }: { id: string }): JSX.Element {
 
 function Whole({ letter: d }: { letter: Letter }): JSX.Element {
   const leave = () => go(link('dead-letters'), 'replace');
-  useKeys({ r: () => replayLetter(d, leave), s: () => discardLetter(d, leave), y: () => void copy(d.eventId, 'the id of the event') });
+  useKeys({ r: () => replayLetter(d, leave), s: () => discardLetter(d, leave), y: () => void copy(d.eventId, 'the event id') });
   return (
     <>
       <Head
-        tab={`${d.eventType}, dead letter`} shape="dead" title={<>{d.eventType} <span class="faint">to {d.subscription}</span></>}
-        text={`${d.subscription} gave it up at ${clock(d.diedAt)}, after ${count(d.retryCount, 'attempt')}.`}
+        tab={`${d.eventType}, dead letter`} shape="dead" title={<>{d.eventType} <span class="faint">in {displayName(d.subscription)}</span></>}
+        text={`Exhausted in ${displayName(d.subscription)} at ${clock(d.diedAt)}, after ${count(d.retryCount, 'attempt')}.`}
       />
       <div class="cols cols-side">
         <div class="stack">
@@ -69,14 +70,14 @@ function Attempts({ letter: d }: { letter: Letter }): JSX.Element | null {
   if (attempts.length === 0) return null;
   return (
     <section class="sec" aria-labelledby="attempts">
-      <div class="sec-head"><h2 id="attempts">Attempts</h2>{attempts.length < d.retryCount && <span class="faint">the last {attempts.length} of {d.retryCount}</span>}</div>
+      <div class="sec-head"><h2 id="attempts">Attempts</h2>{attempts.length < d.retryCount && <span class="faint">last {attempts.length} of {d.retryCount}</span>}</div>
       <ol class="life">
         {attempts.map((a) => (
           <li key={`${a.generation ?? 0} ${a.attempt}`}>
             <time dateTime={a.startedAt}>{a.startedAt && exactClock(a.startedAt)}</time><Sign shape="failed" />
             <span>Attempt {a.attempt}{a.instance && <span class="faint"> on {a.instance}</span>}
               {a.errorMessage !== d.errorMessage && <pre class="error-text">{a.errorMessage ?? a.errorCode}</pre>}
-              {a.stack && <details><summary>Stack</summary><pre class="json" tabIndex={0}>{a.stack}</pre></details>}
+              {a.stack && <details><summary>Stack trace</summary><pre class="json" tabIndex={0}>{a.stack}</pre></details>}
             </span>
             <span class="took">{a.durationMs !== undefined && span(a.durationMs)}</span>
           </li>
@@ -89,14 +90,14 @@ function Attempts({ letter: d }: { letter: Letter }): JSX.Element | null {
 function Facts({ letter: d }: { letter: Letter }): JSX.Element {
   const trace = d.traceId && me.value?.traceUrl?.replace('{traceId}', encodeURIComponent(d.traceId));
   const facts: [string, ComponentChildren][] = [
-    ['Event', <><a class="link" href={link('events', d.eventId)}>{d.eventId}</a> <Copy text={d.eventId} what="the id of the event" /></>],
+    ['Event', <><a class="link" href={link('events', d.eventId)}>{d.eventId}</a> <Copy text={d.eventId} what="the event id" /></>],
     [d.aggregateType ?? 'Aggregate', d.aggregateId && <a class="link" href={link('events', { aggregateType: d.aggregateType, aggregateId: d.aggregateId })}>{d.aggregateId}</a>],
     ['Consumer', d.consumer],
-    ['Subscription', <a class="link" href={link('subscriptions', d.subscription)}>{d.subscription}</a>],
+    ['Subscription', <a class="link" href={link('subscriptions', d.subscription)}>{displayName(d.subscription)}</a>],
     ['Error code', d.errorCode],
-    ['Key', d.idempotencyKey],
-    ['Trace', d.traceId && (trace ? <a class="link" href={trace} target="_blank" rel="noreferrer">{d.traceId}</a> : <>{d.traceId} <Copy text={d.traceId} what="the trace's id" /></>)],
-    ['Number', String(d.seq)],
+    ['Idempotency key', d.idempotencyKey],
+    ['Trace', d.traceId && (trace ? <a class="link" href={trace} target="_blank" rel="noreferrer">{d.traceId}</a> : <>{d.traceId} <Copy text={d.traceId} what="the trace id" /></>)],
+    ['Sequence', String(d.seq)],
   ];
   return <dl class="kv">{facts.filter(([, value]) => value).map(([name, value]) => <><dt key={name}>{name}</dt><dd>{value}</dd></>)}</dl>;
 }

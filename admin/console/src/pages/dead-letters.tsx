@@ -11,6 +11,7 @@ import { copy } from '../parts/copy';
 import { Takeaway } from '../parts/export';
 import { asked, errorTextFilter, type Filter, Filters, Pager, variantFilter } from '../parts/filters';
 import { Head } from '../parts/head';
+import { displayName } from '../parts/names';
 import { Part, State } from '../parts/states';
 import { useSubscriptions } from '../parts/subscriptions';
 import { type Column, type Selection, Table, useSelection } from '../parts/table';
@@ -22,11 +23,11 @@ type Letter = Schemas['DeadLetter'];
 
 const columns: readonly Column<Letter>[] = [
   { head: 'Event', class: 'main-cell c1', width: 'w-event', cell: (d) => <a href={link('dead-letters', d.seq)}>{d.eventType}</a> },
-  { head: 'Of', class: 'dim c5', width: 'w-agg', cell: (d) => d.aggregateId },
-  { head: 'Given up by', class: 'dim', width: 'w-agg', cell: (d) => d.subscription },
+  { head: 'Aggregate', class: 'dim c5', width: 'w-agg', cell: (d) => d.aggregateId },
+  { head: 'Subscription', class: 'dim', width: 'w-agg', cell: (d) => displayName(d.subscription) },
   { head: 'Error', class: 'dim c3', cell: (d) => <span title={d.errorMessage}>{d.errorMessage ?? d.errorCode}</span> },
   { head: 'Attempts', class: 'num dim', width: 'w-n', cell: (d) => d.retryCount },
-  { head: 'Died', class: 'num dim c2', width: 'w-ago', cell: (d) => <Ago at={d.diedAt} /> },
+  { head: 'Stored', class: 'num dim c2', width: 'w-ago', cell: (d) => <Ago at={d.diedAt} /> },
 ];
 
 /** Copies of the events that a subscription has given up. */
@@ -36,7 +37,7 @@ export function DeadLetters(): JSX.Element {
   const selection = useSelection();
   const subs = useSubscriptions(0);
   const filters: readonly Filter[] = [
-    { name: 'subscription', word: 'Subscription', values: subs.value?.map((s) => s.name) ?? [] },
+    { name: 'subscription', word: 'Subscription', show: displayName, values: subs.value?.map((s) => s.name) ?? [] },
     { name: 'consumer', word: 'Consumer', values: [...new Set(subs.value?.flatMap((s) => s.consumers))] },
     { name: 'eventType', word: 'Type', values: [...new Set(subs.value?.flatMap((s) => s.eventTypes ?? []))].filter((t) => t !== '*') },
     errorTextFilter, { name: 'fingerprint', word: 'Group', several: true, rare: true, show: (v) => v.slice(0, 6) }, variantFilter,
@@ -51,15 +52,15 @@ export function DeadLetters(): JSX.Element {
   const all: Choice = { filter };
   return (
     <>
-      <Head tab="Dead letters" title="Dead letters" live={live} text="Copies of events that a subscription gave up, with their attempts. Replayed, they go to that subscription alone." />
+      <Head tab="Dead letters" title="Dead letters" live={live} text="Stored copies of exhausted events, with their attempts. A replay goes only to the subscription that failed." />
       <section class="sec" aria-labelledby="letters">
-        <h2 class="vh" id="letters">The list</h2>
+        <h2 class="vh" id="letters">Results</h2>
         <Filters filters={filters} end={(
           <span class="btns">
             <Takeaway listings={[{ word: 'Dead letters', path: 'dead-letters', filters: filter }]} />
             {some && !!live.value?.items.length && <>
-              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, after: live.again })}>Replay all of these…</ActButton>
-              <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: gone, after: live.again })}>Discard all…</ActButton>
+              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, after: live.again })}>Replay all matching…</ActButton>
+              <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: gone, after: live.again })}>Discard all matching…</ActButton>
             </>}
           </span>
         )} />
@@ -67,10 +68,10 @@ export function DeadLetters(): JSX.Element {
           <>
             <Table
               label="Dead letters" rows={items} columns={columns} id={(d) => String(d.seq)} name={letterName} href={(d) => link('dead-letters', d.seq)} selection={selection}
-              keys={{ r: (d) => replayLetter(d, live.again), s: (d) => discardLetter(d, live.again), y: (d) => void copy(d.eventId, 'the id of the event') }}
+              keys={{ r: (d) => replayLetter(d, live.again), s: (d) => discardLetter(d, live.again), y: (d) => void copy(d.eventId, 'the event id') }}
             />
             <Selected selection={selection} again={live.again} />
-            <Pager next={nextCursor}>{some ? '' : 'Filter by subscription or type to replay or discard all of them.'}</Pager>
+            <Pager next={nextCursor}>{some ? '' : 'Filter by subscription or type to replay or discard in bulk.'}</Pager>
           </>
         )}</Part>
       </section>
@@ -78,7 +79,7 @@ export function DeadLetters(): JSX.Element {
   );
 }
 
-const gone = 'Their copies are deleted for good. What the outbox knows of the events stays.';
+const gone = 'The dead letters are deleted permanently. The events in the outbox are not changed.';
 
 function Selected({ selection, again }: { selection: Selection; again: () => void }): JSX.Element | null {
   if (selection.size === 0) return null;
@@ -95,10 +96,10 @@ function Selected({ selection, again }: { selection: Selection; again: () => voi
 }
 
 function None({ some }: { some: boolean }): JSX.Element {
-  if (!some) return <State shape="done" title="There is no dead letter"><p>No subscription has given up an event, or all were replayed or discarded.</p></State>;
+  if (!some) return <State shape="done" title="No dead letters"><p>Exhausted events are stored here until they are replayed, discarded or purged.</p></State>;
   return (
-    <State icon="search" title="No dead letter is like that">
-      <button class="btn" type="button" onClick={() => refine({ subscription: undefined, consumer: undefined, eventType: undefined, errorText: undefined, fingerprint: undefined, variant: undefined })}>Remove the filters</button>
+    <State icon="search" title="No matching dead letters">
+      <button class="btn" type="button" onClick={() => refine({ subscription: undefined, consumer: undefined, eventType: undefined, errorText: undefined, fingerprint: undefined, variant: undefined })}>Clear filters</button>
     </State>
   );
 }

@@ -27,7 +27,7 @@ function StateNow({ item }: { item: Item }): JSX.Element | null {
 const columns: readonly Column<Item>[] = [
   { head: 'Type', class: 'main-cell c1', width: 'w-type', cell: (i) => <a href={hrefOf(i)}>{i.type ?? idOf(i)}</a> },
   { head: 'Aggregate', class: 'dim c5', width: 'w-agg', cell: (i) => i.aggregateId },
-  { head: 'State now', class: 'c2', width: 'w-agg', cell: (i) => <StateNow item={i} /> },
+  { head: 'Current state', class: 'c2', width: 'w-agg', cell: (i) => <StateNow item={i} /> },
   { head: 'Last error', class: 'dim c3', cell: (i) => <span title={i.errorMessage}>{i.errorMessage}</span> },
 ];
 
@@ -38,7 +38,7 @@ export function FailedAgain({ job, total }: { job: string; total: number }): JSX
   return (
     <section class="sec" aria-labelledby="failed-again">
       <div class="sec-head"><h2 id="failed-again">Failed again</h2><span class="faint">{number(total)} failed after this replay</span></div>
-      <Part live={live} what="what failed again" rows={3}>{({ items, nextCursor }) => (
+      <Part live={live} what="the repeated failures" rows={3}>{({ items, nextCursor }) => (
         <>
           <Table label="Failed again" rows={items} columns={columns} id={(i) => `${i.subscription ?? ''} ${idOf(i)}`} name={(i) => i.type ?? idOf(i)} href={hrefOf} />
           <Pager next={nextCursor} />

@@ -11,6 +11,7 @@ import { errorTextFilter, type Filter, Filters, Segments } from '../parts/filter
 import { Freshness } from '../parts/freshness';
 import { Head } from '../parts/head';
 import { type Shape, Sign } from '../parts/icon';
+import { displayName } from '../parts/names';
 import { narrow } from '../parts/narrow';
 import { Part, State } from '../parts/states';
 import { endpointOf } from '../parts/subscriptions';
@@ -51,7 +52,7 @@ export function Failures(): JSX.Element {
       <Part live={live} what="the failures" rows={8}>{(answer) => (
         <>
           <Choose groups={all} />
-          <Freshness of={answer.freshness} what="Failures at taps and of other outboxes" />
+          <Freshness of={answer.freshness} what="Failures in taps and other outboxes" />
           <div class="cols cols-pane">
             <section class="sec" aria-labelledby="groups">
               <h2 class="vh" id="groups">Groups</h2>
@@ -95,23 +96,23 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   // The list ends after 1,000 groups; the overview counts them all.
   const whole = live.value?.more && !consumer && !query.has('eventType') && !query.has('errorText') ? overview.value?.value?.counts?.all : undefined;
   const [dead, retrying, held] = [whole?.exhausted ?? sum(groups, 'exhausted'), whole?.retrying ?? sum(groups, 'retrying'), sum(groups, 'held')];
-  const to = consumer ? ` to ${consumer}` : '';
+  const to = consumer ? ` in ${displayName(consumer)}` : '';
   const sentences = [
-    dead > 0 && `${count(dead, 'event')}${to} ${dead === 1 ? 'is exhausted and waits' : 'are exhausted and wait'} for a person.`,
-    retrying > 0 && `${dead > 0 ? `${number(retrying)} more` : count(retrying, 'event') + to} ${retrying === 1 ? 'is' : 'are'} retried ${retrying === 1 ? 'by itself' : 'by themselves'}.`,
-    held > 0 && `${count(held, 'event')} ${held === 1 ? 'waits' : 'wait'} for a disabled webhook endpoint.`,
+    dead > 0 && `${count(dead, 'event')}${to} ${dead === 1 ? 'is exhausted and needs' : 'are exhausted and need'} attention.`,
+    retrying > 0 && `${dead > 0 ? `${number(retrying)} more` : count(retrying, 'event') + to} ${retrying === 1 ? 'is' : 'are'} retrying.`,
+    held > 0 && `${count(held, 'event')} ${held === 1 ? 'is waiting' : 'are waiting'} for a disabled webhook endpoint.`,
   ].filter(Boolean);
   return (
     <Head
-      tab={dead > 0 ? `${number(dead)} exhausted, failures` : 'Failures'} title="Failures" live={live}
-      text={live.value && (sentences.join(' ') || (to || place.value.query.has('eventType') || place.value.query.has('errorText') ? 'Nothing of what you filter by fails now.' : 'Nothing fails now.'))}
+      tab={dead > 0 ? `Failures (${number(dead)} exhausted)` : 'Failures'} title="Failures" live={live}
+      text={live.value && (sentences.join(' ') || (to || place.value.query.has('eventType') || place.value.query.has('errorText') ? 'No failing events match these filters.' : 'No failing events.'))}
     >
       <a class="btn btn-quiet" href={link('dead-letters')}>Dead letters</a>
     </Head>
   );
 }
 
-const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Held', 'skipped']];
+const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Pending', 'skipped']];
 
 function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
   const query = place.value.query;
@@ -121,7 +122,7 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
   const values = (of: (g: Group) => string) => [...new Set(groups.map(of).filter(Boolean))].sort();
   const filters: readonly Filter[] = [
     { name: 'consumer', word: 'Consumer', values: values((g) => g.consumer) },
-    { name: 'handler', word: 'Subscription', values: values((g) => g.handler ?? '') },
+    { name: 'handler', word: 'Subscription', show: displayName, values: values((g) => g.handler ?? '') },
     { name: 'eventType', word: 'Type', values: values((g) => g.eventType) },
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', values: values((g) => g.errorCode) },
@@ -133,7 +134,7 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
       end={(
         <span class="btns">
           <Takeaway listings={listingsOf(query)} />
-          <select class="btn btn-quiet" aria-label="Order" value={query.get('sort') ?? 'worst'} onChange={(e) => refine({ sort: e.currentTarget.value === 'worst' ? undefined : e.currentTarget.value })}>
+          <select class="btn btn-quiet" aria-label="Sort by" value={query.get('sort') ?? 'worst'} onChange={(e) => refine({ sort: e.currentTarget.value === 'worst' ? undefined : e.currentTarget.value })}>
             {Object.entries(sorts).map(([value, word]) => <option key={value} value={value}>{word}</option>)}
           </select>
         </span>
@@ -152,11 +153,11 @@ function None({ groups }: { groups: readonly Group[] }): JSX.Element | null {
   const query = place.value.query;
   if (groups.some((g) => matches(g, query))) return null;
   const names = ['show', 'handler', 'consumer', 'eventType', 'errorCode', 'errorText'].filter((name) => query.has(name));
-  if (names.length === 0) return <State shape="done" title="Nothing has failed"><p>What fails from now on appears here by itself.</p></State>;
+  if (names.length === 0) return <State shape="done" title="No failures"><p>New failures appear here automatically.</p></State>;
   return (
-    <State icon="search" title="No failure is like that">
-      <p>{query.has('consumer') ? `Nothing of ${query.get('consumer') ?? ''} fails like this now.` : 'Others may be, without the filters.'}</p>
-      <button class="btn" type="button" onClick={() => refine(Object.fromEntries(names.map((name) => [name, undefined])))}>Remove the filters</button>
+    <State icon="search" title="No matching failures">
+      <p>{query.has('consumer') ? `No failures in ${query.get('consumer') ?? ''} match these filters.` : 'Try removing some filters.'}</p>
+      <button class="btn" type="button" onClick={() => refine(Object.fromEntries(names.map((name) => [name, undefined])))}>Clear filters</button>
     </State>
   );
 }
@@ -167,8 +168,8 @@ function More({ answer }: { answer: Answer }): JSX.Element {
   const groups = answer.groups.length > 0 ? count(answer.groups.length, 'group') : '';
   return (
     <p class="pager">
-      <span>{answer.more ? 'These are the first 1,000 groups; filter by consumer or type to see the others.' : shown < answer.groups.length ? `${number(shown)} of ${groups}` : groups}</span>
-      {commands > 0 && shown === answer.groups.length && !place.value.query.has('consumer') && <a class="link" href={link('commands', { status: 'failed' })}>{count(commands, 'command')} failed, too</a>}
+      <span>{answer.more ? 'Showing the first 1,000 groups. Filter by consumer or type to see the rest.' : shown < answer.groups.length ? `${number(shown)} of ${groups}` : groups}</span>
+      {commands > 0 && shown === answer.groups.length && !place.value.query.has('consumer') && <a class="link" href={link('commands', { status: 'failed' })}>{count(commands, 'command')} also exhausted</a>}
     </p>
   );
 }

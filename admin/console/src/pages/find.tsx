@@ -36,16 +36,16 @@ function All({ id }: { id: string }): JSX.Element {
     if (to) go(to, 'replace');
   }, [to]);
 
-  if (to) return <Head tab="Find" title={id} />;
+  if (to) return <Head tab="Search" title={id} />;
   if (live.error?.status === 404 && !found) {
     return (
       <>
-        <Head tab="Nothing found" title={<>Nothing has the id <span class="mono">{id}</span></>} />
+        <Head tab="No results" title={<>No results for <span class="mono">{id}</span></>} />
         <h2 class="vh">Help</h2>
-        <State icon="search" title="What can be found">
-          <p>The id of an event, a command or a saga; an idempotency key; the id of an aggregate, such as an order; the id of a trace, or a whole traceparent; the number of a dead letter. Settled records are purged after their retention.</p>
+        <State icon="search" title="What you can search for">
+          <p>The id of an event, command, saga, aggregate or trace, an idempotency key, a traceparent, or a dead letter number. Handled and skipped records are purged after the retention period.</p>
           {live.error.message.includes('token') && <p>{live.error.message}</p>}
-          <button class="btn" type="button" onClick={() => show(<Palette start={id} />)}>Look for another</button>
+          <button class="btn" type="button" onClick={() => show(<Palette start={id} />)}>Search again</button>
         </State>
       </>
     );
@@ -53,18 +53,18 @@ function All({ id }: { id: string }): JSX.Element {
   return (
     <>
       <Head
-        tab={`All of ${id}`} title={<>All that has to do with <span class="mono">{id}</span></>} live={live}
+        tab={`Related to ${id}`} title={<>Everything related to <span class="mono">{id}</span></>} live={live}
         text={found && summary(found)}
       />
-      <Part live={live} what="what is known">{(trace) => {
+      <Part live={live} what="the results">{(trace) => {
         const moments = momentsOf(trace);
         return (
           <>
-            {letter !== undefined && <p>There is also a <a class="link" href={link('dead-letters', letter)}>dead letter {letter}</a>.</p>}
+            {letter !== undefined && <p>See also <a class="link" href={link('dead-letters', letter)}>dead letter {letter}</a>.</p>}
             <Records all={recordsOf(trace)} />
             <Strip moments={moments} />
             <section class="sec" aria-labelledby="life">
-              <div class="sec-head"><h2 id="life">Their common life</h2></div>
+              <div class="sec-head"><h2 id="life">Timeline</h2></div>
               <Life moments={moments} />
               <Incomplete what={trace.incomplete} />
             </section>

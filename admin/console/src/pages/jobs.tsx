@@ -36,7 +36,7 @@ function AllJobs(): JSX.Element {
       <section class="sec" aria-labelledby="jobs">
         <h2 class="vh" id="jobs">Jobs</h2>
         <Part live={live} what="the jobs" rows={3}>{({ items, nextCursor }) => items.length === 0
-          ? <State shape="done" title="No job runs"><p>Replaying or skipping many events begins one.</p></State>
+          ? <State shape="done" title="No jobs"><p>Bulk replays and skips appear here.</p></State>
           : <><div class="jobs">{items.map((j) => <JobView key={j.id} job={j} changed={live.again} namesOutbox={items.some((other) => other.outbox && other.outbox !== j.outbox)} />)}</div><Pager next={nextCursor}>Newest first</Pager></>}
         </Part>
       </section>
@@ -47,13 +47,13 @@ function AllJobs(): JSX.Element {
 
 function atWork(jobs: readonly Job[]): string {
   const works = jobs.filter((j) => !j.finishedAt).length;
-  return works === 0 ? 'No job runs now.' : `${count(works, 'job')} ${works === 1 ? 'is' : 'are'} at work. Leaving this page leaves ${works === 1 ? 'it' : 'them'} alone.`;
+  return works === 0 ? 'No jobs are running.' : `${count(works, 'job')} ${works === 1 ? 'is' : 'are'} running in the background.`;
 }
 
 function Latest(): JSX.Element {
   return (
     <section class="sec" aria-labelledby="log">
-      <div class="sec-head"><h2 id="log">Who did what</h2><a class="link end" href={link('audit')}>All of it</a></div>
+      <div class="sec-head"><h2 id="log">Recent activity</h2><a class="link end" href={link('audit')}>View audit log</a></div>
       <AuditLog live={useAuditLog(10)} />
     </section>
   );
@@ -68,18 +68,18 @@ function OneJob({ id }: { id: string }): JSX.Element {
         <>
           <JobView job={job} changed={live.again} />
           <dl class="kv">
-            <dt>Begun</dt><dd><At at={job.createdAt} />{job.by && ` by ${job.by}`}</dd>
+            <dt>Started</dt><dd><At at={job.createdAt} />{job.by && ` by ${job.by}`}</dd>
             {job.outbox && <><dt>Outbox</dt><dd>{job.outbox}</dd></>}
-            {job.finishedAt && <><dt>Ended</dt><dd><At at={job.finishedAt} /></dd></>}
-            {job.perSecond ? <><dt>Pace</dt><dd>{job.perSecond} a second</dd></> : null}
+            {job.finishedAt && <><dt>Finished</dt><dd><At at={job.finishedAt} /></dd></>}
+            {job.perSecond ? <><dt>Rate</dt><dd>{job.perSecond} per second</dd></> : null}
           </dl>
           {job.failedAgainTotal ? <FailedAgain job={job.id} total={job.failedAgainTotal} /> : null}
           {job.refused && job.refused.length > 0 && (
             <section class="sec" aria-labelledby="refused">
-              <div class="sec-head"><h2 id="refused">Refused</h2>{job.refusedCount > job.refused.length && <span class="faint">the first {job.refused.length}</span>}</div>
+              <div class="sec-head"><h2 id="refused">Refused</h2>{job.refusedCount > job.refused.length && <span class="faint">first {job.refused.length}</span>}</div>
               <div class="scroll-x">
                 <table class="table">
-                  <thead><tr><th>Id</th><th>Why</th></tr></thead>
+                  <thead><tr><th>Id</th><th>Reason</th></tr></thead>
                   <tbody>{job.refused.map((r) => <tr key={r.id}><td class="mono"><a class="link" href={link('find', { id: r.id })}>{r.id}</a></td><td class="dim">{r.detail}</td></tr>)}</tbody>
                 </table>
               </div>

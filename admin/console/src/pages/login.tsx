@@ -31,11 +31,11 @@ export function Login(): JSX.Element {
             class="input" id="token" type="password" autocomplete="current-password" autoFocus required aria-invalid={problem !== undefined} aria-describedby="token-help"
             value={token} onInput={(e) => setToken(e.currentTarget.value)}
           />
-          <small id="token-help">Kept in a cookie of this browser until it expires, or until you log out.</small>
+          <small id="token-help">Stored in a browser cookie until it expires or you log out.</small>
         </div>
         {problem && <p class="is-dead" role="alert">{problem.message}</p>}
         <button class="btn btn-main">Log in</button>
-        <details class="dim"><summary>No token?</summary><p>Whoever runs jetmesh can make one:</p><pre class="error-text soft">jetmesh token create --name on-call --permission outbox:event:view --permission outbox:event:replay</pre></details>
+        <details class="dim"><summary>No token?</summary><p>Ask an administrator to create one:</p><pre class="error-text soft">jetmesh token create --name on-call --permission outbox:event:view --permission outbox:event:replay</pre></details>
       </form>
     </main>
   );

@@ -36,9 +36,9 @@ export function Notifications({ id }: { id: string | undefined }): JSX.Element {
           <Part live={live} what="the notification rules">{({ items }) => (items.length > 0
             ? <Table label="Rules" rows={items} columns={columns} id={(r) => r.id} name={(r) => r.name} href={(r) => link('notifications', r.id)} open={id} />
             : (
-              <State icon="bell" title="Nobody is told of anything yet">
-                <p>Get one message when something needs a person, and one when it is over: by mail, Slack, Teams or PagerDuty.</p>
-                <ActButton icon="plus" main permission={right} onClick={() => create(live.again)}>Notify me</ActButton>
+              <State icon="bell" title="No notification rules">
+                <p>Get an alert by email, Slack, Teams or PagerDuty when something needs attention, and another when it is resolved.</p>
+                <ActButton icon="plus" main permission={right} onClick={() => create(live.again)}>Create a rule</ActButton>
               </State>
             ))}</Part>
         </section>
@@ -50,13 +50,13 @@ export function Notifications({ id }: { id: string | undefined }): JSX.Element {
 
 function summary(rules: readonly Rule[]): string {
   const works = rules.filter((r) => r.enabled && r.receivers.length > 0).length;
-  if (works === 0) return rules.length === 0 ? '' : 'Nobody is told of anything: no rule is on and has receivers.';
-  return `${count(works, 'rule')} ${works === 1 ? 'tells' : 'tell'} people of failures${rules.length > works ? `; ${number(rules.length - works)} ${rules.length - works === 1 ? 'does' : 'do'} not` : ''}.`;
+  if (works === 0) return rules.length === 0 ? '' : 'No notifications are sent: no enabled rule has a receiver.';
+  return `${count(works, 'active rule')}${rules.length > works ? `, ${number(rules.length - works)} inactive` : ''}.`;
 }
 
 const columns: readonly Column<Rule>[] = [
-  { head: 'State', class: 'c3', width: 'w-n', cell: (r) => <Mark shape={r.enabled ? 'done' : 'skipped'}>{r.enabled ? 'on' : 'off'}</Mark> },
+  { head: 'State', class: 'c3', width: 'w-st', cell: (r) => <Mark shape={r.enabled ? 'done' : 'skipped'}>{r.enabled ? 'enabled' : 'disabled'}</Mark> },
   { head: 'Rule', class: 'main-cell c1', cell: (r) => <OpenLink href={link('notifications', r.id)}>{r.name}</OpenLink> },
   { head: 'When', class: 'dim c4', cell: (r) => capital(occasion(r)) },
-  { head: 'Tells', class: 'dim', cell: (r) => r.receivers.map(receiverName).join(', ') || 'nobody' },
+  { head: 'Receivers', class: 'dim', cell: (r) => r.receivers.map(receiverName).join(', ') || 'none' },
 ];

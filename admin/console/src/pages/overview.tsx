@@ -41,7 +41,7 @@ export function Overview(): JSX.Element {
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
       <OutageEffects />
       <Outboxes all={o.outboxes} />
-      {!seen && <p class="dim">Your token may not see subscriptions: what flows, and how fast, is left out.</p>}
+      {!seen && <p class="dim">Your token cannot view subscriptions, so the pipeline and throughput are hidden.</p>}
       {seen && (away().some((s) => s.name === 'NATS') ? flow(subs.value) : <Part live={subs} what="the subscriptions">{flow}</Part>)}
       {may('outbox:event:view') && <History />}
       {seen && <Rates live={rates} />}
@@ -56,7 +56,7 @@ export function Overview(): JSX.Element {
 /** Before the first answer. */
 function Nothing({ error, again }: { error: Problem | undefined; again: (() => void) | undefined }): JSX.Element {
   if (!error || !again) return <Loading />;
-  return <><Head tab="Overview" title="Overview" /><Failed what="what is the matter" error={error} again={again} /></>;
+  return <><Head tab="Overview" title="Overview" /><Failed what="the overview" error={error} again={again} /></>;
 }
 
 /** The worst cause by its names, or what the server says of them all. */
@@ -70,9 +70,9 @@ function explain(o: Answer): string {
   const sum = (of: 'needsPerson' | 'ongoing') => o.causeTotals?.reduce((n, total) => n + total[of], 0) ?? 0;
   const needed = sum('needsPerson') - (o.state === 'attention' ? 1 : 0);
   const others = sum('ongoing');
-  const more = needed > 0 ? `${capital(count(needed, o.state === 'attention' ? 'other thing' : 'thing'))} ${needed === 1 ? 'needs' : 'need'} a person. ` : '';
-  if (o.state === 'ok') return 'Nothing is lost, nothing waits for a person.';
-  return more + (others > 0 && o.state !== 'retrying' ? `${capital(count(others, 'thing'))} may end by ${others === 1 ? 'itself' : 'themselves'}.` : '');
+  const more = needed > 0 ? `${capital(count(needed, o.state === 'attention' ? 'other problem' : 'problem'))} ${needed === 1 ? 'needs' : 'need'} attention. ` : '';
+  if (o.state === 'ok') return 'Nothing needs attention.';
+  return more + (others > 0 && o.state !== 'retrying' ? `${count(others, 'problem')} may resolve automatically.` : '');
 }
 
 /** Services with databases of their own have consoles of their own. */
@@ -81,7 +81,7 @@ function Outboxes({ all }: { all: Answer['outboxes'] }): JSX.Element | null {
   if (others.length === 0) return null;
   return (
     <p class="dim">
-      This console reads one outbox of {all.length}. Others: {others.map((o, i) => <span key={o.source}>{i > 0 && ', '}{o.consoleUrl ? <a class="link" href={o.consoleUrl}>{o.name ?? o.source}</a> : (o.name ?? o.source)}</span>)}.
+      This console shows one of {all.length} outboxes. Others: {others.map((o, i) => <span key={o.source}>{i > 0 && ', '}{o.consoleUrl ? <a class="link" href={o.consoleUrl}>{o.name ?? o.source}</a> : (o.name ?? o.source)}</span>)}.
     </p>
   );
 }
@@ -90,21 +90,21 @@ function Outboxes({ all }: { all: Answer['outboxes'] }): JSX.Element | null {
 function Rates({ live }: { live: Live<Schemas['RateList']> }): JSX.Element {
   return (
     <section class="sec" aria-labelledby="rates">
-      <div class="sec-head"><h2 id="rates">Throughput in the last hour</h2><span class="faint not-small">drag over a chart to see the events of that time</span></div>
+      <div class="sec-head"><h2 id="rates">Throughput in the last hour</h2><span class="faint not-small">drag across a chart to list its events</span></div>
       <Part live={live} what="the rates">{({ items }) => {
         const last = items.at(-1);
-        if (!last) return <p class="dim">{away().length > 0 ? 'Nothing is counted while a server is down.' : 'The first minute is being counted.'}</p>;
+        if (!last) return <p class="dim">{away().length > 0 ? 'No data while a server is down.' : 'Collecting the first minute of data.'}</p>;
         const at = items.map((r) => Date.parse(r.at) / second);
         const range = (from: Date, to: Date) => go(link('events', { createdFrom: from.toISOString(), createdTo: to.toISOString() }));
         const old = staleSince(last.at);
         return (
           <div class="cols cols-2">
             <Chart
-              label="Events written and handled in each minute" unit={old ?? 'a minute'} at={at} onRange={range} title={<><a href={link('events')}><b>{number(last.written)}</b> written</a> <a href={link('subscriptions')}><b>{number(last.handled)}</b> handled</a></>}
+              label="Events written and handled per minute" unit={old ?? 'per minute'} at={at} onRange={range} title={<><a href={link('events')}><b>{number(last.written)}</b> written</a> <a href={link('subscriptions')}><b>{number(last.handled)}</b> handled</a></>}
               lines={[{ word: 'written', values: items.map((r) => r.written), kind: 'area', colour: '--accent' }, { word: 'handled', values: items.map((r) => r.handled), kind: 'dashed', colour: '--text-3' }]}
             />
             <Chart
-              label="Messages that waited at the end of each minute" unit={old ?? 'at a time'} at={at} title={<a href={link('subscriptions')}><b>{number(last.lag)}</b> waiting in the stream</a>}
+              label="Events waiting at the end of each minute" unit={old ?? 'backlog'} at={at} title={<a href={link('subscriptions')}><b>{number(last.lag)}</b> waiting in the stream</a>}
               lines={[{ word: 'waiting', values: items.map((r) => r.lag), kind: 'area', colour: '--accent' }]}
             />
           </div>
@@ -118,10 +118,10 @@ function Jobs(): JSX.Element {
   const live = useLive('jobs', (signal) => ask(api.GET('/api/v1/admin/outbox/jobs', { params: { query: { limit: 5 } }, signal })));
   return (
     <section class="sec" aria-labelledby="work">
-      <div class="sec-head"><h2 id="work">At work</h2><a class="link end" href={link('jobs')}>Jobs</a></div>
+      <div class="sec-head"><h2 id="work">Running jobs</h2><a class="link end" href={link('jobs')}>All jobs</a></div>
       <Part live={live} what="the jobs" rows={2}>{({ items }) => {
         const fresh = items.filter((j) => !j.finishedAt || now.value - Date.parse(j.finishedAt) < 10 * minute);
-        return fresh.length ? <div class="jobs">{fresh.map((j) => <JobView key={j.id} job={j} changed={live.again} />)}</div> : <p class="dim">No job runs.</p>;
+        return fresh.length ? <div class="jobs">{fresh.map((j) => <JobView key={j.id} job={j} changed={live.again} />)}</div> : <p class="dim">No jobs are running.</p>;
       }}</Part>
     </section>
   );
@@ -131,10 +131,10 @@ function Audit(): JSX.Element {
   const live = useLive('audit', (signal) => ask(api.GET('/api/v1/admin/outbox/audit', { params: { query: { limit: 5, outcome: 'ok' } }, signal })));
   return (
     <section class="sec" aria-labelledby="people">
-      <div class="sec-head"><h2 id="people">What people did</h2><a class="link end" href={link('audit')}>Audit</a></div>
+      <div class="sec-head"><h2 id="people">Recent activity</h2><a class="link end" href={link('audit')}>Audit log</a></div>
       <Part live={live} what="the audit log" rows={2}>{({ items }) => items.length
         ? <ul class="log">{items.map((e) => <li key={e.seq}><At at={e.at} /><span class="clip">{sentenceOf(e)}</span></li>)}</ul>
-        : <p class="dim">Nothing yet.</p>}
+        : <p class="dim">No activity yet.</p>}
       </Part>
     </section>
   );

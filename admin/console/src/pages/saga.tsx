@@ -26,7 +26,7 @@ export function SagaView({ id, changed }: { id: string; changed: () => void }): 
   const query = Object.fromEntries(place.value.query);
   return (
     <Pane
-      name={saga ? `${saga.name} of ${clock(saga.createdAt)}` : 'Saga'} title={saga && <>{saga.name} <span class="faint">began {clock(saga.createdAt)}</span></>}
+      name={saga ? `${saga.name}, started ${clock(saga.createdAt)}` : 'Saga'} title={saga && <>{saga.name} <span class="faint">started {clock(saga.createdAt)}</span></>}
       text={saga && <p class="dim">{sentence(saga)}</p>} back={{ href: link('sagas', query), word: 'Sagas' }} live={live}
     >
       <Part live={live} what="this saga">{({ value, etag }) => <Detail saga={value} etag={etag} after={after} />}</Part>
@@ -38,14 +38,14 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
   const stuck = stuckOf(saga);
   const header = (key: string) => ({ 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) });
   const replay = () => act({
-    title: `Undo ${saga.name} again?`, button: 'Undo it again',
-    text: `A relay calls the compensation of ${list(stuck.map((s) => s.code))} again, with a fresh number of passes. What is undone already stays as it is.`,
+    title: `Retry undoing ${saga.name}?`, button: 'Retry undo',
+    text: `The compensation for ${list(stuck.map((s) => s.code))} runs again, and its retries are reset. Steps that are already undone are not affected.`,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/sagas/{id}/replay', { params: { path: { id: saga.id }, header: header(key) }, body: reason ? { reason } : {} })),
-    done: { text: `${saga.name} is being undone again` }, after,
+    done: { text: `Retrying the undo of ${saga.name}` }, after,
   });
   const skip = (step: Step) => act({
-    title: `Was ${step.code} settled by hand?`, button: 'Skip this step', danger: true, reason: 'required',
-    text: 'Its compensation is not called any more: what the step did stays as it is, unless you have undone it elsewhere.',
+    title: `Skip undoing ${step.code}?`, button: 'Skip step', danger: true, reason: 'required',
+    text: 'Its compensation will not run again. The effects of the step remain unless you have undone them manually.',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/sagas/{id}/skip-step', { params: { path: { id: saga.id }, header: header(key) }, body: { step: step.step, ...(reason ? { reason } : {}) } })),
     done: { text: `Skipped ${step.code} of ${saga.name}` }, after,
   });
@@ -53,7 +53,7 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
   return (
     <>
       <div class="saga">
-        <span class="h" /><span class="h">Done</span><span class="h" /><span class="h">{undone ? 'Undone' : ''}</span>
+        <span class="h" /><span class="h">Step</span><span class="h" /><span class="h">{undone ? 'Compensation' : ''}</span>
         {saga.steps.map((s, i) => (
           <>
             <span class="no">{s.step}</span>
@@ -65,16 +65,16 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
       </div>
       {stuck.length > 0 && (
         <div class="btns">
-          <ActButton main icon="replay" permission="outbox:saga:replay" onClick={replay}>Undo it again</ActButton>
-          {stuck.map((s) => <ActButton key={s.step} permission="outbox:saga:skip" onClick={() => skip(s)}>{s.code} was settled by hand…</ActButton>)}
+          <ActButton main icon="replay" permission="outbox:saga:replay" onClick={replay}>Retry undo</ActButton>
+          {stuck.map((s) => <ActButton key={s.step} permission="outbox:saga:skip" onClick={() => skip(s)}>Skip {s.code}…</ActButton>)}
         </div>
       )}
       <dl class="kv">
-        <dt>Id</dt><dd class="mono">{saga.id} <Copy text={saga.id} what="the saga's id" /></dd>
+        <dt>Id</dt><dd class="mono">{saga.id} <Copy text={saga.id} what="the saga id" /></dd>
         {saga.traceId && <><dt>Trace</dt><dd class="mono"><a class="link" href={link('find', { id: saga.traceId })}>{saga.traceId}</a></dd></>}
-        {saga.owner && <><dt>Worked on by</dt><dd>{saga.owner}</dd></>}
+        {saga.owner && <><dt>Process</dt><dd>{saga.owner}</dd></>}
       </dl>
-      <p><a class="link" href={link('find', { id: saga.id })}>Its whole life</a></p>
+      <p><a class="link" href={link('find', { id: saga.id })}>View timeline</a></p>
     </>
   );
 }
@@ -86,13 +86,13 @@ function stuckOf(s: Saga): readonly Step[] {
 
 function sentence(s: Saga): string {
   const refused = s.steps.find((step) => step.state === 'NOT_APPLIED');
-  const why = refused ? `Step ${refused.step} was refused at ${clock(refused.updatedAt)}, so all before it is undone. ` : s.cause ? `It was given up: ${s.cause}. ` : '';
+  const why = refused ? `Step ${refused.step} was rejected at ${clock(refused.updatedAt)}, so the earlier steps must be undone. ` : s.cause ? `Aborted: ${s.cause}. ` : '';
   switch (s.outcome) {
-    case 'running': return 'It is at work.';
-    case 'committed': return s.steps.length === 0 ? 'It committed without calling another service.' : `All ${count(s.steps.length, 'step')} succeeded${s.settledAt ? ` within ${span(Date.parse(s.settledAt) - Date.parse(s.createdAt))}` : ''}.`;
-    case 'aborting': return why + (s.dueAt ? `The next pass is at ${clock(s.dueAt)}.` : '');
-    case 'compensated': return why + 'Nothing is left of it.';
-    case 'dead': return why + `${list(stuckOf(s).map((x) => x.code))} could not be undone in ${count(s.attempts, 'pass', 'passes')}: what it did is still in force.`;
+    case 'running': return 'This saga is running.';
+    case 'committed': return s.steps.length === 0 ? 'Committed without calling another service.' : `All ${count(s.steps.length, 'step')} succeeded${s.settledAt ? ` in ${span(Date.parse(s.settledAt) - Date.parse(s.createdAt))}` : ''}.`;
+    case 'aborting': return why + (s.dueAt ? `The next attempt is at ${clock(s.dueAt)}.` : '');
+    case 'compensated': return why + 'No effects remain.';
+    case 'dead': return why + `${list(stuckOf(s).map((x) => x.code))} could not be undone after ${count(s.attempts, 'attempt')}. The effects remain.`;
   }
 }
 
@@ -101,9 +101,9 @@ function Line({ children }: { children: ComponentChildren }): JSX.Element {
 }
 
 function Forward({ step: s }: { step: Step }): JSX.Element {
-  if (s.state === 'NOT_APPLIED') return <><Mark shape="failed">{s.code}</Mark><Line>{s.error || 'refused'}</Line></>;
-  if (s.state === 'PENDING') return <><Mark shape="running">{s.code}</Mark><Line>{s.answered ? <At at={s.createdAt} /> : 'its outcome is not known yet'}</Line></>;
-  return <><Mark shape="done">{s.code}</Mark><Line><At at={s.createdAt} />{!s.answered && ', its answer was lost'}</Line></>;
+  if (s.state === 'NOT_APPLIED') return <><Mark shape="failed">{s.code}</Mark><Line>{s.error || 'rejected'}</Line></>;
+  if (s.state === 'PENDING') return <><Mark shape="running">{s.code}</Mark><Line>{s.answered ? <At at={s.createdAt} /> : 'outcome unknown'}</Line></>;
+  return <><Mark shape="done">{s.code}</Mark><Line><At at={s.createdAt} />{!s.answered && ', response lost'}</Line></>;
 }
 
 function Back({ step: s }: { step: Step }): JSX.Element {
@@ -112,10 +112,10 @@ function Back({ step: s }: { step: Step }): JSX.Element {
     case 'NOT_APPLIED': return <Line>Nothing to undo</Line>;
     case 'COMPENSATED': return <><Mark shape="done">undone</Mark><Line><At at={s.updatedAt} /></Line></>;
     case 'SKIPPED': return <><Mark shape="skipped">skipped</Mark><Line>{s.error}</Line></>;
-    case 'DEAD': return <><Mark shape="dead">still there</Mark><Line>{s.error}{tried} The last at <At at={s.updatedAt} /></Line></>;
-    case 'FAILED': return <><Mark shape="failed">is tried again</Mark><Line>{s.error}{tried}</Line></>;
-    case 'COMPENSATING': return <Mark shape="running">is being undone</Mark>;
-    default: return <Mark shape="pending">comes next</Mark>;
+    case 'DEAD': return <><Mark shape="dead">not undone</Mark><Line>{s.error}{tried} Last attempt at <At at={s.updatedAt} /></Line></>;
+    case 'FAILED': return <><Mark shape="failed">retrying</Mark><Line>{s.error}{tried}</Line></>;
+    case 'COMPENSATING': return <Mark shape="running">undoing</Mark>;
+    default: return <Mark shape="pending">pending</Mark>;
   }
 }
 

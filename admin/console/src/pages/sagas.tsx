@@ -13,6 +13,7 @@ import { Part, State } from '../parts/states';
 import { Ago } from '../parts/when';
 import { link, place, refine } from '../router';
 import { now, second, span } from '../time';
+import { sagaWord } from '../words';
 import { SagaView } from './saga';
 
 type Saga = Schemas['Saga'];
@@ -20,13 +21,13 @@ type Saga = Schemas['Saga'];
 export const shapes: Record<Saga['outcome'], Shape> = { running: 'running', committed: 'done', aborting: 'failed', compensated: 'skipped', dead: 'dead' };
 
 const filters: readonly Filter[] = [
-  { name: 'name', word: 'Name' }, { name: 'traceId', word: 'Trace' }, { name: 'createdFrom', word: 'Began after', kind: 'time' }, { name: 'createdTo', word: 'Began before', kind: 'time' },
+  { name: 'name', word: 'Name' }, { name: 'traceId', word: 'Trace' }, { name: 'createdFrom', word: 'Started after', kind: 'time' }, { name: 'createdTo', word: 'Started before', kind: 'time' },
 ];
 
 const segments = [
   { word: 'All', query: { outcome: undefined } },
-  { word: <><Sign shape="dead" />Dead</>, query: { outcome: 'dead' } },
-  { word: <><Sign shape="failed" />Being undone</>, query: { outcome: 'aborting' } },
+  { word: <><Sign shape="dead" />Undo failed</>, query: { outcome: 'dead' } },
+  { word: <><Sign shape="failed" />Undoing</>, query: { outcome: 'aborting' } },
   { word: <><Sign shape="skipped" />Undone</>, query: { outcome: 'compensated' } },
   { word: <><Sign shape="running" />Running</>, query: { outcome: 'running' } },
   { word: <><Sign shape="done" />Committed</>, query: { outcome: 'committed' } },
@@ -57,19 +58,19 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
         <section class="sec" aria-label="Sagas">
           <h2 class="vh">All sagas</h2>
           <Part live={live} what="the sagas">{({ items, nextCursor }) => items.length === 0
-            ? <State icon="search" title="No saga is like that"><button class="btn" type="button" onClick={() => refine(Object.fromEntries([...place.value.query.keys()].map((k) => [k, undefined])))}>Show all</button></State>
+            ? <State icon="search" title="No matching sagas"><button class="btn" type="button" onClick={() => refine(Object.fromEntries([...place.value.query.keys()].map((k) => [k, undefined])))}>Clear filters</button></State>
             : (
               <>
                 <div class="groups" ref={list}>
                   {items.map((s) => (
                     <a key={s.id} class="group group-plain" href={link('sagas', s.id) + (address && `?${address}`)} aria-current={s.id === chosen || undefined}>
-                      <Sign shape={shapes[s.outcome]} label={s.outcome} />
+                      <Sign shape={shapes[s.outcome]} label={sagaWord(s.outcome)} />
                       <span class="clip"><b>{s.name}</b> <span class="dim clip">{summary(s)}</span></span>
                       <span class="n"><span><Ago at={s.createdAt} /></span></span>
                     </a>
                   ))}
                 </div>
-                <Pager next={nextCursor}>{address ? 'Newest first' : 'Dead ones first, then newest'}</Pager>
+                <Pager next={nextCursor}>{address ? 'Newest first' : 'Failed undos first, then newest'}</Pager>
               </>
             )}
           </Part>
@@ -83,16 +84,16 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
 function sentence(page: { dead: number; items: readonly Saga[] } | undefined): string {
   if (!page) return '';
   const undoing = page.items.filter((s) => s.outcome === 'aborting').length;
-  const dead = page.dead === 0 ? '' : page.dead === 1 ? 'One could not be undone and is left to you. ' : `${page.dead === 10 ? '10 or more' : page.dead} could not be undone and are left to you. `;
-  return dead + (undoing > 0 ? `${undoing === 1 ? 'One is' : `${undoing} are`} being undone.` : '');
+  const dead = page.dead === 0 ? '' : page.dead === 1 ? '1 saga could not be undone and needs attention. ' : `${page.dead === 10 ? '10 or more' : page.dead} sagas could not be undone and need attention. `;
+  return dead + (undoing > 0 ? `${undoing === 1 ? '1 saga is' : `${undoing} sagas are`} being undone.` : '');
 }
 
 function summary(s: Saga): string {
-  const next = s.dueAt && Date.parse(s.dueAt) > now.value ? `, next pass in ${span(Date.parse(s.dueAt) - now.value)}` : '';
+  const next = s.dueAt && Date.parse(s.dueAt) > now.value ? `, next attempt in ${span(Date.parse(s.dueAt) - now.value)}` : '';
   switch (s.outcome) {
-    case 'running': return `runs for ${span(Math.max(now.value - Date.parse(s.createdAt), second / 10))}`;
+    case 'running': return `running for ${span(Math.max(now.value - Date.parse(s.createdAt), second / 10))}`;
     case 'committed': return 'committed';
-    case 'aborting': return `is being undone${next}: ${s.cause ?? ''}`;
+    case 'aborting': return `undoing${next}: ${s.cause ?? ''}`;
     case 'compensated': return `undone: ${s.cause ?? ''}`;
     case 'dead': return `undo failed: ${s.undoError ?? 'no error was recorded'}`;
   }

@@ -55,7 +55,7 @@ export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
             <>
               {items.length === 0
                 ? <Empty />
-                : <Table label="Scheduled events" rows={items} columns={columns} id={(e) => e.id} name={eventName} href={(e) => linkTo(e.id)} open={id} keys={{ y: (e) => void copy(e.id, "the event's id") }} />}
+                : <Table label="Scheduled events" rows={items} columns={columns} id={(e) => e.id} name={eventName} href={(e) => linkTo(e.id)} open={id} keys={{ y: (e) => void copy(e.id, 'the event id') }} />}
               <p class="pager">
                 {query.cursor && <button class="link" type="button" onClick={() => refine({})}>Earliest</button>}
                 {nextCursor && <button class="link" type="button" onClick={() => refine({ cursor: nextCursor })}>Later</button>}
@@ -77,7 +77,7 @@ function Due({ event }: { event: Event }): JSX.Element {
 
 function Empty(): JSX.Element {
   if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written with a NotBefore time are listed here until they are due.</p></State>;
-  return <State icon="search" title="No scheduled event matches these filters"><a class="btn" href={link('scheduled')}>Clear filters</a></State>;
+  return <State icon="search" title="No scheduled events match these filters"><a class="btn" href={link('scheduled')}>Clear filters</a></State>;
 }
 
 function Details({ id, changed }: { id: string; changed: () => void }): JSX.Element {

@@ -11,6 +11,7 @@ import { Failing } from '../parts/counts';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
 import { Icon } from '../parts/icon';
+import { displayName } from '../parts/names';
 import { narrow } from '../parts/narrow';
 import { Search, searched } from '../parts/search';
 import { Part, State } from '../parts/states';
@@ -31,7 +32,7 @@ export function Subscriptions({ name }: { name: string | undefined }): JSX.Eleme
   if (narrow.value && pane) return pane;
   return (
     <>
-      <Head tab={name ? `${endpoints.get(name)?.name ?? name}, subscriptions` : 'Subscriptions'} title="Subscriptions" text={live.value && summary(rows)} live={live} />
+      <Head tab={name ? `${displayName(name)}, subscriptions` : 'Subscriptions'} title="Subscriptions" text={live.value && summary(rows)} live={live} />
       <div class={`cols ${pane ? 'cols-pane-s' : ''}`}>
         <section class="sec" aria-label="Subscriptions">
           <h2 class="vh">All subscriptions</h2>
@@ -47,7 +48,7 @@ function summary(rows: readonly Row[]): string {
   if (rows.length === 0) return 'No service has subscribed yet.';
   const of = (wanted: (r: Row) => unknown) => rows.filter(wanted).length;
   const parts: [number, string, string][] = [
-    [of((r) => r.condition.rank > 2), 'needs a person', 'need a person'],
+    [of((r) => r.condition.rank > 2), 'needs attention', 'need attention'],
     [of((r) => r.condition.rank === 2), 'is retrying', 'are retrying'],
     [of((r) => r.sub.paused), 'is paused', 'are paused'],
     [of((r) => r.endpoint && !r.endpoint.enabled && r.condition.rank < 2), 'is disabled', 'are disabled'],
@@ -73,20 +74,20 @@ function List({ rows, open }: { rows: readonly Row[]; open: string | undefined }
   return (
     <>
       <div class="filters filters-find" role="search">
-        <Segments label="Which" choices={[
-          { word: <>All {count1('')}</>, query: { show: undefined } }, { word: <>In trouble {count1('trouble')}</>, query: { show: 'trouble' } },
+        <Segments label="Show" choices={[
+          { word: <>All {count1('')}</>, query: { show: undefined } }, { word: <>Unhealthy {count1('trouble')}</>, query: { show: 'trouble' } },
           { word: <>Paused {count1('paused')}</>, query: { show: 'paused' } }, { word: <>Taps {count1('taps')}</>, query: { show: 'taps' } },
         ]} />
         <Search label="Name, consumer or type" />
       </div>
-      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => c.head !== 'Handles' && c.head !== 'Processes') : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
+      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => c.head !== 'Event types' && c.head !== 'Processes') : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
       {found.length > shown.length && <p class="pager"><span>{number(shown.length)} of {number(found.length)}</span><button class="link" type="button" onClick={() => setMost(most + step)}>Show more</button></p>}
       {found.length === 0 && rows.length > 0 && (
-        <State icon="search" title="No subscription is like that">
-          <p>{count(rows.length, 'other')} {rows.length === 1 ? 'is' : 'are'} there.</p><button class="btn" type="button" onClick={() => refine({ q: undefined, show: undefined })}>Show all</button>
+        <State icon="search" title="No matching subscriptions">
+          <p>{count(rows.length, 'subscription')} in total.</p><button class="btn" type="button" onClick={() => refine({ q: undefined, show: undefined })}>Show all</button>
         </State>
       )}
-      {rows.length === 0 && <State icon="subs" title="No subscription yet"><p>A service that handles events appears here when it runs for the first time.</p></State>}
+      {rows.length === 0 && <State icon="subs" title="No subscriptions yet"><p>A subscription appears here when its service first starts.</p></State>}
     </>
   );
 }
@@ -100,7 +101,7 @@ function columns(hrefOf: (r: Row) => string): Column<Row>[] {
   return [
     { head: 'State', class: 'c3', width: 'w-cond', cell: (r) => <Mark shape={r.condition.shape}>{r.condition.word}</Mark> },
     { head: 'Name', class: 'main-cell c1', cell: (r) => <><OpenLink href={hrefOf(r)}>{r.name}</OpenLink>{r.endpoint && <Icon name="webhooks" />}<BlockedNames row={r} /></> },
-    { head: 'Handles', class: 'dim', cell: (r) => types(r) },
+    { head: 'Event types', class: 'dim', cell: (r) => types(r) },
     { head: 'Processes', class: 'num dim', width: 'w-n', cell: (r) => number(r.sub.processes ?? 0) },
     { head: 'Waiting', class: 'num c2', width: 'w-n', cell: (r) => (r.counts.waiting > 0 ? <OpenLink href={hrefOf(r)}>{number(r.counts.waiting)}<span class="unit"> waiting</span></OpenLink> : <span class="zero faint">0</span>) },
     { head: 'Failing', class: 'c5', width: 'w-failing', cell: (r) => <Failing counts={r.counts} subscription={r.sub.name} /> },
@@ -115,5 +116,5 @@ function BlockedNames({ row: { sub, counts } }: { row: Row }): JSX.Element | nul
 /** An endpoint takes what its settings say; its process asks for all and leaves out the rest. */
 export function types(r: Pick<Row, 'sub' | 'endpoint'>): string {
   const all = r.endpoint ? r.endpoint.eventTypes : (r.sub.eventTypes ?? []);
-  return (r.endpoint && all.length === 0) || all.includes('*') ? `all of ${r.sub.consumers.join(', ')}` : all.join(', ');
+  return (r.endpoint && all.length === 0) || all.includes('*') ? `all from ${r.sub.consumers.join(', ')}` : all.join(', ');
 }

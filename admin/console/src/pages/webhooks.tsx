@@ -37,7 +37,7 @@ export function Webhooks({ id }: { id: string | undefined }): JSX.Element {
       <section class="sec" aria-label="Endpoints">
         <h2 class="vh">Endpoints</h2>
         <Part live={live} what="the webhook endpoints">{() => (all.length > 0 ? <List all={all} open={id} /> : (
-          <State icon="webhooks" title="No endpoint yet"><p>An endpoint is sent events by HTTP, signed, and again until it takes them. You can watch each answer here.</p></State>
+          <State icon="webhooks" title="No endpoints yet"><p>An endpoint receives events as signed HTTP requests, with retries. Every response is logged here.</p></State>
         ))}</Part>
       </section>
       {view}
@@ -50,13 +50,13 @@ function summary(all: readonly Endpoint[]): string {
   const [dead, failing, off] = [all.filter(gaveUp), all.filter((e) => e.enabled && (e.failingSince ?? e.pausedUntil)), all.filter((e) => !e.enabled && !gaveUp(e))];
   const exhausted = all.filter((e) => e.counts?.exhausted);
   const said = [
-    dead.length > 0 && `${names(dead)} ${dead.length === 1 ? 'was' : 'were'} disabled by jetmesh: ${dead.length === 1 ? (dead[0]?.enabledReason ?? 'it only failed') : 'they only failed'}.`,
-    failing.length > 0 && `${names(failing)} ${failing.length === 1 ? 'takes' : 'take'} nothing now; events are retried.`,
+    dead.length > 0 && `${names(dead)} ${dead.length === 1 ? 'was' : 'were'} disabled automatically: ${dead.length === 1 ? (dead[0]?.enabledReason ?? 'every delivery failed') : 'every delivery failed'}.`,
+    failing.length > 0 && `${names(failing)} ${failing.length === 1 ? 'is' : 'are'} not accepting events. Deliveries will be retried.`,
     off.length > 0 && `${names(off)} ${off.length === 1 ? 'is' : 'are'} disabled.`,
     exhausted.length > 0 && `${names(exhausted)} ${exhausted.length === 1 ? 'has' : 'have'} exhausted events.`,
-    all.length > 0 && dead.length + failing.length + off.length + exhausted.length === 0 && 'All partners take their events.',
+    all.length > 0 && dead.length + failing.length + off.length + exhausted.length === 0 && 'All endpoints are healthy.',
   ].filter(Boolean);
-  return said.join(' ') + (dead.length + failing.length > 0 ? ' Nothing is lost.' : '');
+  return said.join(' ') + (dead.length + failing.length > 0 ? ' No events are lost.' : '');
 }
 
 const few = 5;
@@ -73,11 +73,11 @@ function List({ all, open }: { all: readonly Endpoint[]; open: string | undefine
   const columns: Column<Endpoint>[] = [
     { head: 'State', class: 'c3', width: 'w-st', cell: (e) => <Mark shape={conditionOf(e).shape}>{conditionOf(e).word}</Mark> },
     { head: 'Endpoint', class: 'main-cell c1', cell: (e) => <OpenLink href={link('webhooks', e.id)}>{e.name}</OpenLink> },
-    { head: 'Host', class: 'dim', cell: (e) => (e.configured ? 'in the settings of a process' : e.url.replace(/^https?:\/\/|\/…$/g, '')) },
-    { head: 'Is sent', class: 'dim c4', cell: (e) => (e.configured ? 'what its process says' : e.eventTypes.length ? e.eventTypes.join(', ') : `all of ${e.consumers.join(', ')}`) },
+    { head: 'Host', class: 'dim', cell: (e) => (e.configured ? 'set in process configuration' : e.url.replace(/^https?:\/\/|\/…$/g, '')) },
+    { head: 'Event types', class: 'dim c4', cell: (e) => (e.configured ? 'set in process configuration' : e.eventTypes.length ? e.eventTypes.join(', ') : `all from ${e.consumers.join(', ')}`) },
     { head: 'Waiting', class: 'num', width: 'w-n', cell: (e) => (e.counts?.waiting ? number(e.counts.waiting) : <span class="faint">0</span>) },
     { head: 'Failing', class: 'c5', width: 'w-failing', cell: (e) => <Failing counts={e.counts ?? noCounts} subscription={e.subscription} /> },
-    { head: 'Last answer', class: 'dim c2', width: 'w-cond', cell: (e) => lately.has(e.id) && <LastAnswer id={e.id} /> },
+    { head: 'Last response', class: 'dim c2', width: 'w-cond', cell: (e) => lately.has(e.id) && <LastAnswer id={e.id} /> },
   ];
   return (
     <>
@@ -85,7 +85,7 @@ function List({ all, open }: { all: readonly Endpoint[]; open: string | undefine
       {shown.length > 0 && <Table label="Endpoints" rows={shown} columns={columns} id={(e) => e.id} name={(e) => e.name} href={(e) => link('webhooks', e.id)} open={open} />}
       {open && shown.length < all.length && <p class="pager"><a class="link" href={link('webhooks')}>All {number(all.length)} endpoints</a></p>}
       {!open && found.length > shown.length && <p class="pager"><span>{number(shown.length)} of {number(found.length)}</span><button class="link" type="button" onClick={() => setMost(most + step)}>Show more</button></p>}
-      {found.length === 0 && <State icon="search" title="No endpoint is like that"><button class="btn" type="button" onClick={() => refine({ q: undefined })}>Show all</button></State>}
+      {found.length === 0 && <State icon="search" title="No matching endpoints"><button class="btn" type="button" onClick={() => refine({ q: undefined })}>Show all</button></State>}
     </>
   );
 }

@@ -8,7 +8,7 @@ export async function copy(text: string, what: string): Promise<void> {
     await navigator.clipboard.writeText(text);
     say({ text: `Copied ${what}` });
   } catch {
-    say({ text: `The browser does not let this page copy ${what}: use HTTPS, or localhost`, bad: true });
+    say({ text: `Could not copy ${what}: the clipboard needs HTTPS or localhost`, bad: true });
   }
 }
 

@@ -76,7 +76,7 @@ function Export({ listings }: { listings: readonly [Listing, ...Listing[]] }): J
   };
   return (
     <Dialog
-      title={listings.length > 1 ? 'Export' : `Export ${listing.word.toLowerCase()}`} text="The file has everything that matches the filters, not only this page."
+      title={listings.length > 1 ? 'Export' : `Export ${listing.word.toLowerCase()}`} text="Exports everything that matches the filters, not just this page."
       foot={<><button class="btn" type="button" onClick={close}>Cancel</button>{download('jsonl', 'JSON Lines')}{download('csv', 'CSV', true)}</>}
     >
       {listings.length > 1 && (

@@ -61,8 +61,8 @@ export function Filters({ filters, children, end }: { filters: readonly Filter[]
       {filters.filter((f) => query.has(f.name)).map((f) => (
         <span class="chip" key={f.name}>
           <span>{f.word}</span>
-          <button type="button" title="Change" onClick={() => edit(f)}>{query.getAll(f.name).map((v) => shown(f, v)).join(', ')}</button>
-          <button type="button" aria-label={`Remove the filter ${f.word}`} onClick={() => refine({ [f.name]: undefined })}><Icon name="x" /></button>
+          <button type="button" title="Edit filter" onClick={() => edit(f)}>{query.getAll(f.name).map((v) => shown(f, v)).join(', ')}</button>
+          <button type="button" aria-label={`Remove ${f.word} filter`} onClick={() => refine({ [f.name]: undefined })}><Icon name="x" /></button>
         </span>
       ))}
       {filters.filter((f) => !query.has(f.name) && !f.rare).map((f) => (
@@ -82,7 +82,7 @@ function ChooseFilter({ filters }: { filters: readonly Filter[] }): JSX.Element 
   );
 }
 
-const recent = [['15m', 'Last 15 min'], ['1h', 'Last hour'], ['1d', 'Last day'], ['7d', 'Last week']] as const;
+const recent = [['15m', 'Last 15 min'], ['1h', 'Last hour'], ['1d', 'Last 24 hours'], ['7d', 'Last 7 days']] as const;
 
 /** Reads ISO 8601, a date, or a time as psql prints it. The last two are in UTC unless they have an offset. */
 function typedTime(text: string): number {
@@ -107,13 +107,13 @@ function FilterDialog({ filter }: { filter: Filter }): JSX.Element {
   return (
     <Dialog
       title={filter.word} onSubmit={send}
-      foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main">Show</button></>}
+      foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main">Apply</button></>}
     >
       {time && <div class="btns">{recent.map(([value, word]) => <button key={value} class="btn" type="button" onClick={() => put(value)}>{word}</button>)}</div>}
       <div class="field">
-        <label for="filter-value">{time ? 'Time' : filter.kind === 'search' ? 'Contains (case does not matter)' : filter.several ? 'One or more, with commas' : 'Exactly'}</label>
+        <label for="filter-value">{time ? 'Time' : filter.kind === 'search' ? 'Contains (case-insensitive)' : filter.several ? 'One or more values, comma-separated' : 'Exact value'}</label>
         <input class="input" id="filter-value" data-first autocomplete="off" spellcheck={false} value={text} list="filter-values" placeholder={time ? '2026-12-20 02:41 (UTC)' : ''} onInput={(e) => setText(e.currentTarget.value)} />
-        <datalist id="filter-values">{filter.values?.map((v) => <option key={v} value={v} />)}</datalist>
+        <datalist id="filter-values">{filter.values?.map((v) => <option key={v} value={v} label={filter.show?.(v)} />)}</datalist>
       </div>
     </Dialog>
   );

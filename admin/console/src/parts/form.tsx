@@ -70,7 +70,7 @@ export function FormDialog({ title, text, button, send, children }: FormProps): 
 function Rest({ problem, taken }: { problem: Problem; taken: ReadonlySet<string> }): JSX.Element {
   const rest = problem.fields.filter((f) => !taken.has(f.field));
   if (problem.fields.length === 0) return <Refused problem={problem} />;
-  const text = rest.length ? 'This cannot be kept:' : 'Look at what is marked above.';
+  const text = rest.length ? 'Could not save:' : 'Fix the highlighted fields.';
   return <Refused problem={new Problem(problem.status, problem.code, text, problem.requestId, rest)} />;
 }
 
@@ -96,10 +96,10 @@ export function Field({ name, label, hint, children }: FieldProps & { children: 
 function plain(error: string): string {
   const [, rule, got, want] = /^(\w+): got ([^,]+), want (.+)$/.exec(error) ?? [];
   if (rule === undefined) return error.charAt(0).toUpperCase() + error.slice(1);
-  if (rule === 'minLength') return got === '0' ? 'Is needed' : `Must have ${want ?? ''} characters at least`;
-  if (rule === 'maxLength') return `Must have ${want ?? ''} characters at most`;
-  if (rule === 'minimum') return `Must be ${want ?? ''} at least`;
-  if (rule === 'maximum') return `Must be ${want ?? ''} at most`;
+  if (rule === 'minLength') return got === '0' ? 'Required' : `Must be at least ${want ?? ''} characters`;
+  if (rule === 'maxLength') return `Must be at most ${want ?? ''} characters`;
+  if (rule === 'minimum') return `Must be at least ${want ?? ''}`;
+  if (rule === 'maximum') return `Must be at most ${want ?? ''}`;
   return error;
 }
 

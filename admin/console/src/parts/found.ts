@@ -1,5 +1,6 @@
 import { api, ask, Problem, type Schemas } from '../api/client';
 import { link } from '../router';
+import { sagaWord, stateWord } from '../words';
 import type { Shape } from './icon';
 
 type Trace = Schemas['Trace'];
@@ -38,8 +39,8 @@ export function recordsOf(trace: Trace): Found[] {
     const [shape, rank] = looks[status] ?? ['done', 2];
     const of = /^(?:written|scheduled for \S+): (?:command )?\S+ of (.*) to \S+$/.exec(i.summary)?.[1] ?? '';
     found.push({
-      id, page, to: link(status === 'scheduled' ? 'scheduled' : page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}of ${of}, to ${said('consumer')}`,
-      status, shape, at: i.at, rank,
+      id, page, to: link(status === 'scheduled' ? 'scheduled' : page, id), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer')}`,
+      status: i.kind === 'saga' ? sagaWord(status) : stateWord(status), shape, at: i.at, rank,
     });
   }
   return found.sort((a, b) => a.rank - b.rank || Date.parse(b.at) - Date.parse(a.at));

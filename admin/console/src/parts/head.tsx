@@ -58,8 +58,8 @@ function LiveButton({ live }: { live: Pick<Live<unknown>, 'newer' | 'stale' | 'a
   useKeys({ p: press });
   const state = live.stale ? 'stale' : held.value ? 'paused' : 'live';
   const words = {
-    stale: live.at > 0 ? `As of ${clock(live.at)}` : 'No answer', paused: live.newer > 0 ? `${number(live.newer)} newer` : 'Paused', live: 'Live',
+    stale: live.at > 0 ? `As of ${clock(live.at)}` : 'No response', paused: live.newer > 0 ? `${number(live.newer)} newer` : 'Paused', live: 'Live',
   };
-  const title = held.value ? 'The page stands still. Press to read it again' : 'Press to keep the page still';
+  const title = held.value ? 'Live updates are paused. Click to refresh' : 'Pause live updates';
   return <button class="btn btn-quiet" type="button" title={title} onClick={press}><span class="live" data-state={state}>{words[state]}</span></button>;
 }

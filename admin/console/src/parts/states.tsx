@@ -29,7 +29,7 @@ export function Loading({ rows = 5 }: { rows?: number }): JSX.Element | null {
   if (!late) return null;
   const widths = ['skel-b', 'skel-a', 'skel-c'];
   return (
-    <table class="table" aria-busy="true" aria-label="Being read">
+    <table class="table" aria-busy="true" aria-label="Loading">
       <tbody>
         {Array.from({ length: rows }, (_, r) => <tr key={r}>{widths.map((_w, c) => <td key={c}><span class={`skel ${widths[(r + c) % 3] ?? ''}`} /></td>)}</tr>)}
       </tbody>
@@ -40,14 +40,14 @@ export function Loading({ rows = 5 }: { rows?: number }): JSX.Element | null {
 /** Why a part could not be read, and what helps. */
 export function Failed({ what, error, again }: { what: string; error: Problem; again: () => void }): JSX.Element {
   if (error.status === 403) {
-    return <State icon="key" title={`You may not see ${what}`}><p>{error.message} Whoever made your token can make one that may.</p></State>;
+    return <State icon="key" title={`You do not have permission to view ${what}`}><p>{error.message} Ask an administrator for a token with this permission.</p></State>;
   }
   if (error.status === 404) {
-    return <State icon="clock" title="It is not kept any more"><p>Settled records are purged after their retention. The audit log still has what people did to it.</p></State>;
+    return <State icon="clock" title="Not found"><p>It may have been purged after its retention period. Operator actions remain in the audit log.</p></State>;
   }
   return (
-    <State shape="dead" title={`Could not read ${what}`}>
-      <p>{error.message}{error.requestId && <> Request <span class="mono">{error.requestId}</span> <Copy text={error.requestId} what="the request's id" /></>}</p>
+    <State shape="dead" title={`Could not load ${what}`}>
+      <p>{error.message}{error.requestId && <> Request <span class="mono">{error.requestId}</span> <Copy text={error.requestId} what="the request id" /></>}</p>
       <button class="btn" type="button" onClick={again}>Try again</button>
     </State>
   );
@@ -62,7 +62,7 @@ export function Part<T>({ live, what, rows, children }: { live: Read<T>; what: s
     <>
       {live.stale && !(live.error?.status === 0 && isSilent()) && (
         <Bar shape="failed" end={<button class="link" type="button" onClick={live.again}>Try again</button>}>
-          {live.error?.message} What you see is {span(now.value - live.at)} old.
+          {live.error?.message} This data is {span(now.value - live.at)} old.
         </Bar>
       )}
       {children(live.value)}

@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 
 import { now, span } from '../time';
+import { stateWord } from '../words';
 import { type Shape, Sign } from './icon';
 
 interface Settling {
@@ -26,13 +27,14 @@ export function shapeOf(record: Settling): Shape {
 
 export function wordOf(record: Settling): string {
   if (record.unowned) return 'taps only';
-  return exhausted(record) ? 'exhausted' : record.status;
+  if (record.status !== 'failed') return stateWord(record.status);
+  return exhausted(record) ? 'exhausted' : 'retrying';
 }
 
 /** The status of an event or a command, and when it is retried. */
 export function Status({ of, brief }: { of: Settling; brief?: boolean }): JSX.Element {
   const wait = of.status === 'failed' && of.nextRetryAt ? Date.parse(of.nextRetryAt) - now.value : 0;
-  return <Mark shape={shapeOf(of)}>{wordOf(of)}{!brief && wait > 0 && <small> retried in {span(wait)}</small>}</Mark>;
+  return <Mark shape={shapeOf(of)}>{wordOf(of)}{!brief && wait > 0 && <small> next attempt in {span(wait)}</small>}</Mark>;
 }
 
 export function Mark({ shape, children }: { shape: Shape; children: ComponentChildren }): JSX.Element {

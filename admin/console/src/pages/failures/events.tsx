@@ -19,10 +19,10 @@ export function GroupEvents({ group: g }: { group: Group }): JSX.Element {
     params: { query: { fingerprint: [g.fingerprint], status: [status], errorText: g.errorText, sort: 'failed', limit: most } }, signal,
   })));
   return (
-    <Part live={live} what="its events" rows={3}>{({ items }) => items.length > 0 && (
+    <Part live={live} what="the events" rows={3}>{({ items }) => items.length > 0 && (
       <div>
-        <table class="table table-fixed" aria-label="Its latest events">
-          <thead><tr><th class="w-icon"><span class="vh">Status</span></th><th class="clip">{capital(g.aggregateType) || 'Event'}</th><th class="w-con">{capital(status)}</th><th class="num w-n">Attempts</th></tr></thead>
+        <table class="table table-fixed" aria-label="Latest events">
+          <thead><tr><th class="w-icon"><span class="vh">Status</span></th><th class="clip">{capital(g.aggregateType) || 'Event'}</th><th class="w-con">{status === 'failed' ? 'Last failure' : 'Skipped'}</th><th class="num w-n">Attempts</th></tr></thead>
           <tbody>
             {items.map((e) => (
               <tr key={e.id}>
@@ -34,7 +34,7 @@ export function GroupEvents({ group: g }: { group: Group }): JSX.Element {
             ))}
           </tbody>
         </table>
-        {g.total > items.length && <p class="pager"><a class="link" href={eventsOf(g)}>All {number(g.total)}</a></p>}
+        {g.total > items.length && <p class="pager"><a class="link" href={eventsOf(g)}>View all {number(g.total)}</a></p>}
       </div>
     )}</Part>
   );

@@ -9,7 +9,7 @@ import { useKeys } from '../../keys';
 import { link, place } from '../../router';
 import { me } from '../../session';
 import { now, second, span } from '../../time';
-import { count, number } from '../../words';
+import { count, number, stateWord } from '../../words';
 import { ErrorText } from './error-text';
 import { GroupEvents } from './events';
 import { eventsOf, type Group, isMixed, keyOf, queryOf } from './groups';
@@ -28,12 +28,12 @@ interface Props {
 
 /** One group: how bad it is, whether it goes on, what its error says, and what helps. */
 export function GroupPane({ group, all, endpoints, live }: Props): JSX.Element {
-  useKeys({ y: () => void (group?.sampleId && copy(group.sampleId, 'the id of one of its events')) });
+  useKeys({ y: () => void (group?.sampleId && copy(group.sampleId, 'a sample event id')) });
   const query = Object.fromEntries(place.value.query);
-  const title = group && <>{group.eventType || 'All events'} <span class="faint">to {receiver(group, endpoints)}</span></>;
+  const title = group && <>{group.eventType || 'All events'} <span class="faint">in {receiver(group, endpoints)}</span></>;
   return (
     <Pane
-      name={group ? `${group.eventType || 'All events'} to ${receiver(group, endpoints)}` : 'Nothing fails like this now'} title={title} text={group && <p class="dim"><Sentence group={group} /></p>}
+      name={group ? `${group.eventType || 'All events'} in ${receiver(group, endpoints)}` : 'This group is empty'} title={title} text={group && <p class="dim"><Sentence group={group} /></p>}
       back={{ href: link('failures', { ...query, fingerprint: undefined, status: undefined, subscription: undefined }), word: 'Failures' }} live={live}
     >
       {group ? <Body group={group} endpoints={endpoints} again={live.again} /> : <Gone all={all} />}
@@ -74,16 +74,16 @@ function runbook(g: Group): string | undefined {
 
 /** "1,284 failed since 02:41:08: 1,240 are retried, the next in 2 s; 44 are exhausted." Each number opens what it counts. */
 function Sentence({ group: g }: { group: Group }): JSX.Element {
-  if (g.status === 'held') return <>{count(g.total, 'event')} {g.total === 1 ? 'waits' : 'wait'} since <At at={g.firstSeenAt} /> for a webhook endpoint that is disabled. Nothing is lost.</>;
+  if (g.status === 'held') return <>{count(g.total, 'event')} {g.total === 1 ? 'is waiting' : 'are waiting'} for a disabled webhook endpoint, since <At at={g.firstSeenAt} />.</>;
   const listed = (n: number, more?: Record<string, boolean>): ComponentChildren => (g.subscription ? number(n) : <a href={eventsOf(g, more)}>{number(n)}</a>);
   const are = (n: number) => (n === 1 ? 'is' : 'are');
-  if (g.status === 'skipped') return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped after this error, which came first at <At at={g.firstSeenAt} />. {g.total === 1 ? 'It' : 'They'} can still be replayed.</>;
-  const retried = g.retryable > 0 && <>{g.retryable === g.total ? (g.total === 1 ? 'it' : 'all') : listed(g.retryable, { exhausted: false })} {are(g.retryable)} retried<Next at={g.nextRetryAt} /></>;
+  if (g.status === 'skipped') return <>{listed(g.total)} {g.total === 1 ? 'was' : 'were'} skipped after this error, first seen at <At at={g.firstSeenAt} />. {g.total === 1 ? 'It' : 'They'} can still be replayed.</>;
+  const retried = g.retryable > 0 && <>{g.retryable === g.total ? (g.total === 1 ? 'it' : 'all') : listed(g.retryable, { exhausted: false })} {are(g.retryable)} retrying<Next at={g.nextRetryAt} /></>;
   const dead = g.exhausted > 0 && <>{g.exhausted === g.total ? (g.total === 1 ? 'it' : 'all') : listed(g.exhausted, { exhausted: true })} {are(g.exhausted)} exhausted</>;
   return (
     <>
-      {listed(g.total)} failed since <At at={g.firstSeenAt} />{(retried || dead) && ': '}{retried}{retried && dead && '; '}{dead}.
-      {g.postponed > 0 && <> {number(g.postponed)} {g.postponed === 1 ? 'waits' : 'wait'} without an attempt, since {g.subscription ? 'the endpoint' : 'the handler'} takes nothing now.</>}
+      {listed(g.total)} {g.total === 1 ? 'event' : 'events'} failing since <At at={g.firstSeenAt} />{(retried || dead) && ': '}{retried}{retried && dead && '; '}{dead}.
+      {g.postponed > 0 && <> {number(g.postponed)} {g.postponed === 1 ? 'is waiting' : 'are waiting'} without using up retries, because {g.subscription ? 'the endpoint' : 'the handler'} is not accepting events.</>}
     </>
   );
 }
@@ -91,7 +91,7 @@ function Sentence({ group: g }: { group: Group }): JSX.Element {
 function Next({ at }: { at: string | undefined }): JSX.Element | null {
   if (!at) return null;
   const wait = Date.parse(at) - now.value;
-  return <>, the next {wait < second ? 'now' : `in ${span(wait)}`}</>;
+  return <>, next attempt {wait < second ? 'now' : `in ${span(wait)}`}</>;
 }
 
 /** Its events were replayed, handled or skipped since the address was made. */
@@ -100,8 +100,8 @@ function Gone({ all }: { all: readonly Group[] }): JSX.Element {
   const other = all.find((g) => g.fingerprint !== '' && g.fingerprint === query.get('fingerprint'));
   return (
     <>
-      <p class="dim">{other ? `${count(other.total, 'event')} with this error ${other.total === 1 ? 'is' : 'are'} ${other.status} now.` : 'Its events have been handled, or are on their way.'}</p>
-      {other && <p><a class="btn" href={link('failures', Object.fromEntries(query), queryOf(other))}>Look at them</a></p>}
+      <p class="dim">{other ? `${count(other.total, 'event')} with this error ${other.total === 1 ? 'is' : 'are'} ${stateWord(other.status)} now.` : 'Its events have been handled or are in flight.'}</p>
+      {other && <p><a class="btn" href={link('failures', Object.fromEntries(query), queryOf(other))}>View events</a></p>}
     </>
   );
 }

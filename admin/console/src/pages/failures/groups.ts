@@ -56,7 +56,7 @@ export function filterOf(g: Group): GroupFilter {
 /** What the segments show. */
 export type Show = 'exhausted' | 'retrying' | 'skipped' | 'held';
 
-export const sorts = { worst: 'Worst first', latest: 'Latest first', most: 'Most first', newest: 'Newest cause first' } as const;
+export const sorts = { worst: 'Most severe', latest: 'Last seen', most: 'Most events', newest: 'First seen' } as const;
 
 /** How many of a group a segment counts. */
 export const counted: Record<Show, (g: Group) => number> = {

@@ -6,7 +6,7 @@ import { type Shape, Sign } from '../../parts/icon';
 import { At, Ago } from '../../parts/when';
 import { link, place } from '../../router';
 import { hour, now } from '../../time';
-import { number } from '../../words';
+import { number, stateWord } from '../../words';
 import { SampleError } from './error-text';
 import { type Group, isMixed, keyOf, mixOf, queryOf } from './groups';
 import { type Endpoints, receiver } from './names';
@@ -49,9 +49,9 @@ function Row({ group: g, to, href, current }: { group: Group; to: string; href: 
   const shape = shapeOfGroup(g);
   return (
     <a class="group group-plain" href={href} aria-current={current || undefined}>
-      <Sign shape={shape} label={shape === 'dead' ? 'exhausted' : g.status} />
+      <Sign shape={shape} label={shape === 'dead' ? 'exhausted' : g.status === 'failed' ? 'retrying' : stateWord(g.status)} />
       <span class="clip">
-        <b>{g.eventType || 'All events'}</b> <span class="faint">to {to}</span>
+        <b>{g.eventType || 'All events'}</b> <span class="faint">in {to}</span>
         <span class="dim clip why"><SampleError group={g} /></span>
         {isMixed(g) && <span class="dim clip"><b class="is-failed">Mixed:</b> {mixOf(g)}</span>}
         <span class="faint"><At at={g.firstSeenAt} /> to <Until at={g.lastSeenAt} />{g.aggregateType && `, ${g.aggregateType}`}</span>
@@ -67,7 +67,7 @@ export function Until({ at }: { at: string }): JSX.Element {
 }
 
 function stateOf(g: Group): string {
-  if (g.status !== 'failed') return g.status;
+  if (g.status !== 'failed') return stateWord(g.status);
   if (g.exhausted === g.total) return g.total > 1 ? 'all exhausted' : 'exhausted';
   return g.exhausted > 0 ? `${number(g.exhausted)} exhausted` : g.total > 1 ? 'all retrying' : 'retrying';
 }

@@ -35,19 +35,19 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const fails = g.status === 'failed' && now.value - Date.parse(g.lastSeenAt) < fresh;
 
   const refresh = () => { again(); subs.again(); };
-  const waits = sub?.paused ? `${sub.name} is paused: what is replayed waits until it is resumed.` : undefined;
+  const waits = sub?.paused ? `${sub.name} is paused. Replayed events will wait until it is resumed.` : undefined;
   const some = g.exhausted > 0 && g.exhausted < g.total; // the rest is retried by itself
-  const replayAll = () => replayEvents(g, withMix(g, waits ?? (some ? 'These are the exhausted ones. The others are retried by themselves.' : undefined)), again);
+  const replayAll = () => replayEvents(g, withMix(g, waits ?? (some ? 'Only exhausted events are replayed. The rest are still retrying.' : undefined)), again);
   const skipAll = () => (g.total === 1 && g.sampleId
     ? skipEvent({ id: g.sampleId, name: g.eventType, after: again })
-    : many({ kind: 'skip events', choice: { filter: filterOf(g) }, which: whichOf(g, g.consumer), note: withMix(g, `${g.consumer} never gets them. They can be replayed until their retention ends.`), after: again }));
+    : many({ kind: 'skip events', choice: { filter: filterOf(g) }, which: whichOf(g, g.consumer), note: withMix(g, `They will not be delivered to ${g.consumer}. You can replay them until their retention period ends.`), after: again }));
   const stop = sub && !sub.paused ? () => pause(sub.name, refresh) : undefined;
   // A trial says something about its own variant only.
   const largest = isMixed(g) && g.variants?.[0] ? variantOf(g, g.variants[0]) : g;
   const replayRest = largest === g ? replayAll : () => replayEvents(largest, waits, again);
   const one = () => tryOne({ ...filterOf(largest), paused: sub?.paused ?? false, replayAll: largest.total > 1 ? replayRest : undefined, pause: g.retryable > 0 ? stop : undefined, othersWork: others, after: again });
   const gone = away().map((s) => s.name);
-  const not = gone.length > 0 && `${list(gone)} ${gone.length > 1 ? 'do' : 'does'} not answer.`;
+  const not = gone.length > 0 && `${list(gone)} ${gone.length > 1 ? 'are' : 'is'} unavailable.`;
   const can = (permission: string) => !not && may(permission);
   useKeys({
     ...(can('outbox:event:replay') ? { r: replayAll } : {}), ...(can('outbox:event:skip') && g.status === 'failed' ? { s: skipAll } : {}),
@@ -58,17 +58,17 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const [shape, advice] = adviceOn(g, sub, trial, fails, others);
   return (
     <>
-      {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>Which</a>}>{sub.name} works in order: {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} {sub.blockedKeys.length === 1 ? 'is' : 'are'} blocked.</Bar> : null}
+      {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>{sub.name} is ordered: {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} {sub.blockedKeys.length === 1 ? 'is' : 'are'} blocked.</Bar> : null}
       {advice && <Bar kind={shape === 'failed' ? '' : 'is-info'} shape={shape}>{advice}</Bar>}
       <div class="btns">
         {sub?.paused && <ActButton main={best === 'resume'} permission="outbox:subscription:update" not={not} onClick={() => resume(sub.name, refresh)}>Resume {sub.name}</ActButton>}
-        <ActButton icon="replay" main={best === 'one'} permission="outbox:event:replay" not={not} onClick={one}>{g.total === 1 ? 'Try it' : 'Try one'}</ActButton>
+        <ActButton icon="replay" main={best === 'one'} permission="outbox:event:replay" not={not} onClick={one}>{g.total === 1 ? 'Try again' : 'Try one'}</ActButton>
         {g.total > 1 && <ActButton main={best === 'all'} permission="outbox:event:replay" not={not} onClick={replayAll}>{some ? `Replay ${number(g.exhausted)} exhausted…` : 'Replay all…'}</ActButton>}
-        {g.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skipAll}>{g.total === 1 ? 'Skip it…' : 'Skip all…'}</ActButton>}
+        {g.status === 'failed' && <ActButton permission="outbox:event:skip" not={not} onClick={skipAll}>{g.total === 1 ? 'Skip…' : 'Skip all…'}</ActButton>}
         {fails && stop && <ActButton icon="pause" main={best === 'pause'} permission="outbox:subscription:update" not={not} onClick={stop}>Pause {sub?.name}…</ActButton>}
-        <a class="btn btn-quiet" href={eventsOf(g)}>Look at the events</a>
+        <a class="btn btn-quiet" href={eventsOf(g)}>View events</a>
       </div>
-      {!may('outbox:event:replay') && !may('outbox:event:skip') && <p class="faint">Your token may look, but neither replay nor skip.</p>}
+      {!may('outbox:event:replay') && !may('outbox:event:skip') && <p class="faint">Your token cannot replay or skip events.</p>}
     </>
   );
 }
@@ -84,12 +84,12 @@ function useOthers(g: Group): boolean {
 
 function adviceOn(g: Group, sub: Subscription | undefined, trial: { succeeded: boolean; at: number } | undefined, fails: boolean, others: boolean): [Shape, ComponentChildren] {
   const ago = (at: number) => `${span(now.value - at)} ago`;
-  if (sub?.paused) return ['skipped', `${sub.name} is paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}` : ''}: its events wait, also those that are replayed.`];
-  if (trial?.succeeded) return ['done', `One was tried ${ago(trial.at)} and succeeded.${g.total > 0 ? ' Replay the others.' : ''}`];
-  if (trial) return ['failed', `One was tried ${ago(trial.at)} and failed again.${others ? ' Others of its type succeed: look at what these have in common.' : ''}`];
+  if (sub?.paused) return ['skipped', `${sub.name} is paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}` : ''}. All its events wait, including replayed ones.`];
+  if (trial?.succeeded) return ['done', `A trial replay succeeded ${ago(trial.at)}.${g.total > 0 ? ' You can replay the rest.' : ''}`];
+  if (trial) return ['failed', `A trial replay failed ${ago(trial.at)}.${others ? ' Other events of this type are succeeding, so check what these have in common.' : ''}`];
   if (g.status !== 'failed') return ['skipped', undefined];
-  const before = g.total > 1 ? ' Try one before you replay all.' : '';
+  const before = g.total > 1 ? ' Try one before replaying all.' : '';
   const last = ago(Date.parse(g.lastSeenAt));
-  if (fails) return ['failed', `It still fails, ${last}${others ? ', while others of its type succeed' : ''}.${before}`];
-  return ['running', `The last failure was ${last}.${others ? ' Others of its type have succeeded since.' : ''}${before}`];
+  if (fails) return ['failed', `Still failing, last seen ${last}.${others ? ' Other events of this type are succeeding.' : ''}${before}`];
+  return ['running', `Last seen ${last}.${others ? ' Other events of this type have succeeded since.' : ''}${before}`];
 }

@@ -2,6 +2,7 @@ import type { ComponentChildren, JSX } from 'preact';
 
 import { ActButton } from '../../actions/act';
 import { many } from '../../actions/many';
+import { displayName } from '../../parts/names';
 import { endpointOf } from '../../parts/subscriptions';
 import { Bar } from '../../parts/states';
 import { link } from '../../router';
@@ -23,32 +24,32 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
   const endpoint = endpoints.get(subscription);
   const deleted = isDeleted(g, endpoints);
   const console = consoleOf(g);
-  const dead = g.exhausted > 0 && <a class="btn" href={lettersOf(g)}>Look at {count(g.exhausted, 'dead letter')}</a>;
+  const dead = g.exhausted > 0 && <a class="btn" href={lettersOf(g)}>View {count(g.exhausted, 'dead letter')}</a>;
   const filter = { subscription, fingerprint: g.fingerprint, errorText: g.errorText };
   const off = endpoint && !endpoint.enabled;
-  const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(g, endpoint?.name ?? subscription), note: withMix(g, off ? `${endpoint.name} is disabled: they wait until it is enabled.` : undefined), after: again });
+  const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(g, displayName(subscription)), note: withMix(g, off ? `${endpoint.name} is disabled. The events will wait until it is enabled.` : undefined), after: again });
   const news = g.status === 'failed' && now.value - Date.parse(g.lastSeenAt) < 10 * minute;
   return (
     <>
-      <Bar kind={news ? '' : 'is-info'} shape={news ? 'failed' : g.status === 'held' ? 'skipped' : 'running'}>{deleted ? 'Its endpoint was deleted: nothing is sent to it any more.' : advice(g, id, endpoint)}</Bar>
+      <Bar kind={news ? '' : 'is-info'} shape={news ? 'failed' : g.status === 'held' ? 'skipped' : 'running'}>{deleted ? 'This endpoint was deleted and no longer receives events.' : advice(g, id, endpoint)}</Bar>
       <div class="btns">
         {console && <a class="btn btn-main" href={console}>Open its console</a>}
-        {id && !deleted && <a class="btn btn-main" href={link('webhooks', id)}>Look at {endpoint?.name ?? 'the endpoint'}</a>}
-        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !console} permission="outbox:dead-letter:replay" onClick={replay}>Replay {g.exhausted > 1 ? 'all' : 'it'}…</ActButton>}
+        {id && !deleted && <a class="btn btn-main" href={link('webhooks', id)}>View {endpoint?.name ?? 'endpoint'}</a>}
+        {g.exhausted > 0 && !deleted && <ActButton icon="replay" main={!id && !console} permission="outbox:dead-letter:replay" onClick={replay}>{g.exhausted > 1 ? 'Replay all…' : 'Replay…'}</ActButton>}
         {dead}
-        {!id && <a class="btn btn-quiet" href={link('subscriptions', subscription)}>Look at {subscription}</a>}
+        {!id && <a class="btn btn-quiet" href={link('subscriptions', subscription)}>View {subscription}</a>}
       </div>
     </>
   );
 }
 
 function advice(g: Group, id: string | undefined, endpoint: ReturnType<Endpoints['get']>): ComponentChildren {
-  if (g.status === 'held') return `They are sent when ${endpoint?.name ?? 'the endpoint'} is enabled again.`;
+  if (g.status === 'held') return `These events will be sent when ${endpoint?.name ?? 'the endpoint'} is enabled.`;
   const ago = `${span(now.value - Date.parse(g.lastSeenAt))} ago`;
-  if (endpoint && !endpoint.enabled) return `${endpoint.name} is disabled${endpoint.enabledChangedAt ? ` since ${clock(endpoint.enabledChangedAt)}` : ''}${endpoint.enabledReason ? `: ${endpoint.enabledReason}` : ''}.`;
-  if (id) return `The last failure was ${ago}. The endpoint's page says what it answers, and can ping it.`;
-  if (consoleOf(g)) return `The last failure was ${ago}. These are events of another outbox, whose console can replay them.`;
-  return `The last failure was ${ago}. ${g.exhausted > 0 ? 'What is exhausted lies in the dead letters, and can be replayed from there.' : 'It is retried by itself.'}`;
+  if (endpoint && !endpoint.enabled) return `${endpoint.name} is disabled${endpoint.enabledChangedAt ? ` (since ${clock(endpoint.enabledChangedAt)})` : ''}${endpoint.enabledReason ? `: ${endpoint.enabledReason}` : ''}.`;
+  if (id) return `Last seen ${ago}. Open the endpoint to see its responses or send a ping.`;
+  if (consoleOf(g)) return `Last seen ${ago}. These events belong to another outbox. Replay them from its console.`;
+  return `Last seen ${ago}. ${g.exhausted > 0 ? 'Exhausted events can be replayed from their dead letters.' : 'Retries continue automatically.'}`;
 }
 
 /** Where the events of another outbox are opened. */

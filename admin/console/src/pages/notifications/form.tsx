@@ -17,14 +17,14 @@ interface WayInfo { word: string; place: string; hint?: string; format?: Receive
 
 const signing = 'Signing secret (optional)';
 const ways: Record<string, WayInfo> = {
-  email: { word: 'E-mail', place: 'ops@example.com' },
-  slack: { word: 'Slack', format: 'slack', place: 'URL of an incoming webhook' },
-  teams: { word: 'Teams', format: 'teams', place: 'URL of a workflow’s webhook' },
-  pagerduty: { word: 'PagerDuty', format: 'pagerduty', place: 'US region', hint: 'For another region, give its Events API URL.', secret: 'Integration key' },
+  email: { word: 'Email', place: 'ops@example.com' },
+  slack: { word: 'Slack', format: 'slack', place: 'Incoming webhook URL' },
+  teams: { word: 'Teams', format: 'teams', place: 'Workflow webhook URL' },
+  pagerduty: { word: 'PagerDuty', format: 'pagerduty', place: 'US region', hint: 'For another region, enter its Events API URL.', secret: 'Integration key' },
   text: { word: 'Other chat', format: 'text', place: 'https://chat.example.com/hooks/…' },
   alert: { word: 'Alert as JSON', format: 'alert', place: 'https://alerts.example.com/jetmesh', secret: signing },
-  json: { word: 'Webhook', format: 'json', place: 'https://example.com/failures', hint: 'For programs: one request for each failure.', secret: signing },
-  subject: { word: 'NATS subject', place: 'the source', hint: 'For programs: each failure, under mesh.notifications.' },
+  json: { word: 'Webhook', format: 'json', place: 'https://example.com/failures', hint: 'For integrations: one request per failure.', secret: signing },
+  subject: { word: 'NATS subject', place: 'Defaults to the source', hint: 'For integrations: one message per failure, under mesh.notifications.' },
 };
 const wayChoices = Object.entries(ways).map(([way, { word }]) => [way, word] as const);
 
@@ -73,44 +73,44 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
       ? await ask(api.PUT(`${base}/{id}`, { params: { path: { id: rule.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }))
       : await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
     if (kept.warnings?.length) say({ text: `Saved ${kept.name}. ${kept.warnings.join(' ')}`, bad: true });
-    else say({ text: rule ? `Changed ${kept.name}` : `Made ${kept.name}. Test it, so that you know it reaches you` });
+    else say({ text: rule ? `Saved ${kept.name}` : `Created ${kept.name}. Send a test to check that it reaches you` });
     if (!rule) go(link('notifications', kept.id));
     again();
   };
   const windows = [...new Set([300, 900, 3600, 14_400, 86_400, 604_800, Number(v.dedupe)])].sort((a, b) => a - b);
   const known = Object.entries(sources).map(([name, word]) => [name, capital(word)] as const);
   return (
-    <FormDialog title={rule ? `Change ${rule.name}` : 'New rule'} button={rule ? 'Keep it' : 'Make it'} send={send}>
+    <FormDialog title={rule ? `Edit ${rule.name}` : 'New rule'} button={rule ? 'Save changes' : 'Create rule'} send={send}>
       <Text name="name" label="Name" value={v.name} change={put('name')} />
       <Pick name="source" label="When" value={v.source} change={put('source')} choices={v.source in sources ? known : [...known, [v.source, v.source]]} />
       <div class="cols cols-2">
-        <Text name="consumer" label="At the consumer" value={v.consumer} change={put('consumer')} placeholder="Any" />
-        <Text name="type" label="Of the type" value={v.type} change={put('type')} placeholder="Any" />
+        <Text name="consumer" label="Consumer" value={v.consumer} change={put('consumer')} placeholder="Any" />
+        <Text name="type" label="Type" value={v.type} change={put('type')} placeholder="Any" />
       </div>
       <fieldset class="told">
-        <legend>Tell</legend>
+        <legend>Receivers</legend>
         {tell.map((to, i) => (
           <div class="told-one" key={i}>
-            <Pick name={`receivers.${i}`} label="By" value={to.way} change={(way) => change(i, { way, secret: '' })} choices={wayChoices} />
+            <Pick name={`receivers.${i}`} label="Channel" value={to.way} change={(way) => change(i, { way, secret: '' })} choices={wayChoices} />
             <div class="stack-s">
               <Text
-                name={`receivers.${i}.target`} label="To" first={!rule && i === 0} value={to.target} change={(target) => change(i, { target })} placeholder={ways[to.way]?.place}
-                hint={to.target.endsWith('…') ? 'Only its host is shown. Left as it is, it stays the same.' : ways[to.way]?.hint}
+                name={`receivers.${i}.target`} label="Destination" first={!rule && i === 0} value={to.target} change={(target) => change(i, { target })} placeholder={ways[to.way]?.place}
+                hint={to.target.endsWith('…') ? 'Only the host is shown. Leave it as is to keep the current URL.' : ways[to.way]?.hint}
               />
               {ways[to.way]?.secret && (
                 <Text
                   name={`receivers.${i}.secret`} label={ways[to.way]?.secret ?? ''} value={to.secret} change={(secret) => change(i, { secret })}
-                  hint={to.secret === '…' && 'It is hidden. Left as it is, it stays the same.'}
+                  hint={to.secret === '…' && 'Hidden. Leave it as is to keep the current value.'}
                 />
               )}
             </div>
             <button class="btn btn-quiet btn-icon" type="button" aria-label={`Remove receiver ${i + 1}`} onClick={() => setTell(without(tell, i))}><Icon name="x" /></button>
           </div>
         ))}
-        {tell.length < 10 && <button class="btn btn-quiet" type="button" onClick={() => setTell([...tell, newWay])}><Icon name="plus" />Another receiver</button>}
+        {tell.length < 10 && <button class="btn btn-quiet" type="button" onClick={() => setTell([...tell, newWay])}><Icon name="plus" />Add receiver</button>}
       </fieldset>
-      <Pick name="dedupeWindowSeconds" label="Least time between repeats" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), span(s * second)])} />
-      <Check label="It is on" value={v.enabled} change={put('enabled')} />
+      <Pick name="dedupeWindowSeconds" label="Minimum time between repeats" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), span(s * second)])} />
+      <Check label="Enabled" value={v.enabled} change={put('enabled')} />
     </FormDialog>
   );
 }

@@ -25,11 +25,11 @@ export function RulePane({ id, changed }: { id: string; changed: () => void }): 
     live.again();
     changed();
   };
-  const text = rule && <><p><Mark shape={rule.enabled ? 'done' : 'skipped'}>{rule.enabled ? 'on' : 'off'}</Mark></p><p class="dim">{sentence(rule)}</p></>;
+  const text = rule && <><p><Mark shape={rule.enabled ? 'done' : 'skipped'}>{rule.enabled ? 'enabled' : 'disabled'}</Mark></p><p class="dim">{sentence(rule)}</p></>;
   return (
     <Pane name={rule?.name ?? 'Rule'} text={text} back={{ href: link('notifications'), word: 'Notifications' }} live={live}>
       {live.error?.status === 404 && !live.value
-        ? <p class="dim">There is no such rule any more.</p>
+        ? <p class="dim">This rule no longer exists.</p>
         : <Part live={live} what="this rule">{({ value, etag }) => <Whole rule={value} etag={etag} again={again} />}</Part>}
     </Pane>
   );
@@ -38,12 +38,12 @@ export function RulePane({ id, changed }: { id: string; changed: () => void }): 
 function Whole({ rule, etag, again }: { rule: Rule; etag: string | undefined; again: () => void }): JSX.Element {
   const header = (key: string) => ({ 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) });
   const turn = () => act({
-    title: rule.enabled ? `Turn ${rule.name} off?` : `Turn ${rule.name} on?`, text: rule.enabled ? 'It tells nobody until somebody turns it on.' : 'It tells of what fails from now on.', button: rule.enabled ? 'Turn it off' : 'Turn it on', reason: 'none',
+    title: rule.enabled ? `Disable ${rule.name}?` : `Enable ${rule.name}?`, text: rule.enabled ? 'The rule sends no notifications until it is enabled again.' : 'The rule sends notifications for new failures.', button: rule.enabled ? 'Disable' : 'Enable', reason: 'none',
     run: ({ key }) => ask(api.PUT(base, { params: { path: { id: rule.id }, header: header(key) }, body: { ...inputOf(rule), enabled: !rule.enabled } })),
-    done: { text: `${rule.name} is ${rule.enabled ? 'off' : 'on'}` }, after: again,
+    done: { text: `${rule.enabled ? 'Disabled' : 'Enabled'} ${rule.name}` }, after: again,
   });
   const remove = () => act({
-    title: `Delete ${rule.name}?`, text: 'What of it waits to be sent is not sent. This cannot be undone.', button: 'Delete it', danger: true, reason: 'none',
+    title: `Delete ${rule.name}?`, text: 'Its pending notifications will not be sent. This cannot be undone.', button: 'Delete rule', danger: true, reason: 'none',
     run: async ({ key }) => {
       await ask(api.DELETE(base, { params: { path: { id: rule.id }, header: header(key) } }));
       go(link('notifications'));
@@ -53,11 +53,11 @@ function Whole({ rule, etag, again }: { rule: Rule; etag: string | undefined; ag
   return (
     <>
       <Test key={rule.updatedAt} rule={rule}>
-        <ActButton permission={right} onClick={() => edit(rule, etag, again)}>Change…</ActButton>
-        <ActButton permission={right} onClick={turn}>{rule.enabled ? 'Turn off…' : 'Turn on…'}</ActButton>
+        <ActButton permission={right} onClick={() => edit(rule, etag, again)}>Edit…</ActButton>
+        <ActButton permission={right} onClick={turn}>{rule.enabled ? 'Disable…' : 'Enable…'}</ActButton>
         <ActButton danger permission={right} onClick={remove}>Delete…</ActButton>
       </Test>
-      <p class="faint">Changed <Ago at={rule.updatedAt} /> ago{rule.updatedBy && ` by ${rule.updatedBy}`}.</p>
+      <p class="faint">Updated <Ago at={rule.updatedAt} /> ago{rule.updatedBy && ` by ${rule.updatedBy}`}.</p>
     </>
   );
 }
@@ -82,18 +82,18 @@ function Test({ rule, children }: { rule: Rule; children: JSX.Element[] }): JSX.
   return (
     <>
       <div class="btns">
-        <ActButton icon="bell" main permission={right} not={busy ? 'The test is on its way.' : rule.receivers.length === 0 && 'It has no receiver.'} onClick={() => void test()}>{busy ? 'Testing…' : 'Test it'}</ActButton>
+        <ActButton icon="bell" main permission={right} not={busy ? 'A test is being sent.' : rule.receivers.length === 0 && 'This rule has no receivers.'} onClick={() => void test()}>{busy ? 'Sending…' : 'Send test'}</ActButton>
         {children}
       </div>
       <section class="sec" aria-label="Receivers" aria-live="polite">
-        <div class="sec-head"><h3>Receivers</h3>{results && <span class="faint">after a test</span>}</div>
+        <div class="sec-head"><h3>Receivers</h3>{results && <span class="faint">test results</span>}</div>
         <ul class="stack-s">{(results ?? rule.receivers).map((to, i) => (
           <li class="need-s" key={i}>
             {'sent' in to ? <Sign shape={to.sent ? 'done' : 'dead'} label={to.sent ? 'sent' : 'not sent'} /> : <Sign shape="pending" />}
-            <div>{receiverName(rule.receivers[i] ?? to)}{'sent' in to && (to.sent ? <span class="dim"> was sent a test. Did it arrive?</span> : <p class="is-dead">{to.error ?? 'It could not be sent.'}</p>)}</div>
+            <div>{receiverName(rule.receivers[i] ?? to)}{'sent' in to && (to.sent ? <span class="dim"> was sent a test. Check that it arrived.</span> : <p class="is-dead">{to.error ?? 'The test could not be sent.'}</p>)}</div>
           </li>
         ))}</ul>
-        {rule.receivers.length === 0 && <p class="dim">It has none: nobody is told.</p>}
+        {rule.receivers.length === 0 && <p class="dim">This rule has no receivers.</p>}
       </section>
     </>
   );

@@ -8,31 +8,31 @@ export type Receiver = Schemas['NotificationReceiver'];
 
 /** What rules can tell of. */
 export const sources: Record<string, string> = {
-  all: 'anything needs a person', 'outbox.dispatch-failed': 'an event fails', 'outbox.compensation-command.failed': 'a command fails', 'saga.dead': 'a saga could not be undone',
-  'webhook.endpoint-disabled': 'a webhook endpoint only fails or is disabled', 'subscription.unserved': 'no process serves a subscription', 'relay.stalled': 'events are not published',
+  all: 'anything needs attention', 'outbox.dispatch-failed': 'an event fails', 'outbox.compensation-command.failed': 'a command fails', 'saga.dead': 'a saga could not be undone',
+  'webhook.endpoint-disabled': 'a webhook endpoint is failing or disabled', 'subscription.unserved': 'a subscription has no running process', 'relay.stalled': 'events are not being published',
 };
 
 /** "an event fails at mail", "a command of type refund fails". */
 export function occasion(r: Pick<Rule, 'source' | 'consumer' | 'type'>): string {
-  return `${sources[r.source] ?? r.source}${r.consumer ? ` at ${r.consumer}` : ''}${r.type ? `, of type ${r.type}` : ''}`;
+  return `${sources[r.source] ?? r.source}${r.consumer ? ` in ${r.consumer}` : ''}${r.type ? ` (type ${r.type})` : ''}`;
 }
 
 const services: Record<string, string> = { slack: 'Slack', teams: 'Teams', pagerduty: 'PagerDuty' };
 
 export function receiverName(to: Pick<Receiver, 'target' | 'format'> & { kind: string }): string {
-  return to.kind === 'subject' ? `the NATS subject ${to.target || 'of its source'}` : (services[to.format ?? ''] ?? to.target ?? to.kind);
+  return to.kind === 'subject' ? `the NATS subject ${to.target || 'named after the source'}` : (services[to.format ?? ''] ?? to.target ?? to.kind);
 }
 
 const forPeople = (to: Receiver) => to.kind === 'email' || (to.kind === 'webhook' && (to.format ?? 'json') !== 'json');
 
 /** Who gets what, and how often. */
 export function sentence(r: Rule): string {
-  if (r.receivers.length === 0) return `When ${occasion(r)}, nobody is told: the rule has no receiver.`;
+  if (r.receivers.length === 0) return `This rule has no receivers, so nobody is notified when ${occasion(r)}.`;
   const every = span(r.dedupeWindowSeconds * 1000);
   const get = (to: Receiver[], what: string) => (to.length > 0 ? [`${list(to.map(receiverName))} ${to.length === 1 ? 'gets' : 'get'} ${what}`] : []);
   const parts = [
-    ...get(r.receivers.filter(forPeople), `one alert for each incident, with updates at least ${every} apart`),
-    ...get(r.receivers.filter((to) => !forPeople(to)), `each failure, at most once in ${every}`),
+    ...get(r.receivers.filter(forPeople), `one alert per incident, with updates at least ${every} apart`),
+    ...get(r.receivers.filter((to) => !forPeople(to)), `each failure, at most once every ${every}`),
   ];
   return `When ${occasion(r)}, ${parts.join('; ')}.`;
 }

@@ -34,10 +34,10 @@ export function Flow({ overview: { relay, causes, counts, servers }, subscriptio
   const old = staleSince(rate?.at);
   return (
     <section class="sec" aria-labelledby="flow">
-      <div class="sec-head"><h2 id="flow">Pipeline</h2><span class="faint">{nats?.since && nats.asOf ? `stream and subscriptions as of ${clock(nats.asOf)}` : 'now'}; every number opens its list</span></div>
+      <div class="sec-head"><h2 id="flow">Pipeline</h2><span class="faint">{nats?.since && nats.asOf ? `stream and subscriptions as of ${clock(nats.asOf)}` : 'now'}; select a number to see its list</span></div>
       <div class="flow">
         <a class="stage" href={link('events', { status: 'pending' })}>
-          <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>to be published</span>
+          <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending</span>
           {relay && relay.pending > 0 && <span>oldest {span(relay.oldestUnpublishedSeconds * second)}</span>}
         </a>
         <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={relay?.leaseHolder || !relay?.pending ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
@@ -60,7 +60,7 @@ export function Flow({ overview: { relay, causes, counts, servers }, subscriptio
         <svg class="fan fan-in" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => l.kind !== 'bad' && l.kind !== 'off' && <path key={l.name} class={l.kind} d={curve((i + 0.5) * laneHeight, height / 2)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
-        <a class="stage stage-last" href={link('events', { status: 'dispatched' })}><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{old ? `a minute, ${old}` : 'in the last minute'}</span></a>
+        <a class="stage stage-last" href={link('events', { status: 'dispatched' })}><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{old ? `per minute, ${old}` : 'in the last minute'}</span></a>
       </div>
     </section>
   );

@@ -3,6 +3,7 @@ import type { JSX } from 'preact';
 import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { Chart } from '../../parts/chart';
+import { displayName } from '../../parts/names';
 import { Part } from '../../parts/states';
 import { At } from '../../parts/when';
 import { go, link, place, refine } from '../../router';
@@ -20,7 +21,7 @@ const verbs: Record<string, string> = { replay: 'Replay', pause: 'Paused', resum
 const listedMarks = 6;
 
 const seconds = (iso: string) => Date.parse(iso) / second;
-const wordOf = (m: Schemas['ChartMark']) => `${verbs[m.kind] ?? m.kind} ${m.subscription ?? ''}`.trim();
+const wordOf = (m: Schemas['ChartMark']) => `${verbs[m.kind] ?? m.kind} ${displayName(m.subscription ?? '')}`.trim();
 
 /** Failures and latency over an hour, a day or a week. */
 export function History(): JSX.Element {
@@ -83,8 +84,8 @@ function LatencyChart({ charts }: { charts: Charts }): JSX.Element {
 function Marks({ marks }: { marks: Charts['marks'] }): JSX.Element | null {
   if (marks.length === 0) return null;
   return (
-    <ul class="marks" aria-label="Marks on the charts">
-      {marks.length > listedMarks && <li>{count(marks.length - listedMarks, 'earlier mark')}</li>}
+    <ul class="marks" aria-label="Chart markers">
+      {marks.length > listedMarks && <li>{count(marks.length - listedMarks, 'earlier marker')}</li>}
       {marks.slice(-listedMarks).map((m) => <li key={m.at + wordOf(m)}><At at={m.at} /> {wordOf(m)}</li>)}
     </ul>
   );

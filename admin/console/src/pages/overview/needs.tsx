@@ -7,6 +7,7 @@ import type { Schemas } from '../../api/client';
 import type { Cause } from '../../frame/status';
 import { failingText } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
+import { displayName } from '../../parts/names';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link } from '../../router';
 import { isBlocked, isOverdue, runbookOf } from '../../runbook';
@@ -41,11 +42,11 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
   if (needs.length === 0) return null;
   return (
     <section class="sec" aria-labelledby="needs">
-      <h2 class="vh" id="needs">What needs you</h2>
+      <h2 class="vh" id="needs">Problems</h2>
       <ol class="needs">{needs.slice(0, mostShown).map((c) => <Row key={keyOf(c)} need={c} subscriptions={subscriptions} again={again} />)}</ol>
       {needs.length > mostShown && (
         <details>
-          <summary class="link">Show more causes</summary>
+          <summary class="link">Show more problems</summary>
           <ol class="needs">{needs.slice(mostShown).map((c) => <Row key={keyOf(c)} need={c} subscriptions={subscriptions} again={again} />)}</ol>
         </details>
       )}
@@ -57,10 +58,10 @@ export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c)) return c.text.replace(/ in \S+\.$/, () => ` in ${c.who}`);
-  if (c.code === 'events-waiting') return `Events for ${c.who} wait for a handler`;
+  if (c.code === 'events-waiting') return `Events for ${c.who} are waiting for a handler`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
-  return capital(c.text.replace(/\.$/, ''));
+  return capital(displayName(c.text).replace(/\.$/, ''));
 }
 
 function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
@@ -68,7 +69,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
   const noun = { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
   return (
     <li class="need">
-      <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs a person' : 'goes on by itself'} />
+      <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
       <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
@@ -80,7 +81,7 @@ function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: rea
 function detail(c: Need): string {
   if (isOverdue(c)) return c.text;
   if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
-  if (c.code === 'endpoint-disabled' || !c.error) return 'Waiting events are not lost.';
+  if (c.code === 'endpoint-disabled' || !c.error) return 'No events are lost while they wait.';
   const errors = c.ofType ? c.ofType.groups - 1 + (c.variantCount ?? 1) : (c.variantCount ?? 1);
   return [c.consumer, errors > 1 && `${c.ofType ? 'at least ' : ''}${errors} different errors`, c.sampleError ?? c.error.replaceAll('*', '…')].filter(Boolean).join(' · ');
 }
@@ -89,7 +90,7 @@ function stateOf(c: Need): string {
   const { count: n = 0, exhausted = 0 } = c;
   if (isBlocked(c)) return 'blocked';
   if (isOverdue(c)) return 'overdue';
-  if (c.kind === 'saga') return n === 1 ? 'waits for a person' : 'wait for a person';
+  if (c.kind === 'saga') return n === 1 ? 'needs attention' : 'need attention';
   if (c.code !== 'events-failing' && c.code !== 'commands-exhausted') return 'pending';
   return exhausted === 0 ? 'retrying' : exhausted === n ? 'exhausted' : failingText({ exhausted, retrying: n - exhausted });
 }
@@ -116,9 +117,9 @@ function remedy(c: Need, sub: Subscription | undefined, again: () => void): Comp
   const retrying = c.code === 'events-failing' && (c.count ?? 0) > exhausted;
   const pausable = sub?.exists && !sub.paused && retrying;
   const main = exhausted > 0 && !sub?.paused && !pausable;
-  const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Decide' : main ? 'Review and replay' : 'Look'}</a>;
+  const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Review' : main ? 'Review and replay' : 'View'}</a>;
   if (c.kind === 'server' && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor')}>Run checks</a>;
-  if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Ping it</ActButton></>;
+  if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Send ping</ActButton></>;
   if (sub?.paused) return <>{look}<ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
   return <>{look}{pausable && <ActButton icon="pause" main={c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;
 }

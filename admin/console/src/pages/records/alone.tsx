@@ -6,17 +6,17 @@ import { Part } from '../../parts/states';
 import { link } from '../../router';
 import { me } from '../../session';
 import { clock, minute } from '../../time';
-import { count } from '../../words';
+import { count, stateWord } from '../../words';
 import { isMixed, mixOf } from '../failures/groups';
 import type { Detail, Kind } from './kind';
 
 type Group = Schemas['FailureGroup'];
 
 /** Whether others fail for the same reason. */
-export function NotAlone({ kind, of }: { kind: Kind; of: Detail }): JSX.Element {
+export function SimilarFailures({ kind, of }: { kind: Kind; of: Detail }): JSX.Element {
   return (
     <section class="sec" aria-labelledby="same">
-      <div class="sec-head"><h2 id="same">Not alone?</h2></div>
+      <div class="sec-head"><h2 id="same">Similar failures</h2></div>
       {kind.noun === 'event' ? <Events of={of} /> : <Commands of={of} />}
       {me.value?.runbookUrl && <p><a class="link" href={me.value.runbookUrl.replace('{consumer}', encodeURIComponent(of.consumer)).replace('{eventType}', encodeURIComponent(of.type))} target="_blank" rel="noreferrer">Runbook</a></p>}
     </section>
@@ -27,14 +27,14 @@ function Events({ of }: { of: Detail }): JSX.Element {
   const query = { consumer: of.consumer, eventType: of.type, ...(of.aggregateType ? { aggregateType: of.aggregateType } : {}) };
   const live = useLive(`group of ${of.id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query }, signal })), { every: minute / 4 });
   return (
-    <Part live={live} what="its group" rows={1}>{({ groups }) => {
-      if (of.withheld) return <p class="dim">Your token may not see its error. <a class="link" href={link('failures', { consumer: of.consumer, eventType: of.type })}>All failures of its type</a></p>;
+    <Part live={live} what="similar failures" rows={1}>{({ groups }) => {
+      if (of.withheld) return <p class="dim">Your token cannot view this error. <a class="link" href={link('failures', { consumer: of.consumer, eventType: of.type })}>View failures of this type</a></p>;
       const group = groupOf(of, groups);
-      if (!group || group.total < 2) return <p class="dim">No other event {of.status === 'skipped' ? 'was skipped after' : 'fails with'} this error.</p>;
+      if (!group || group.total < 2) return <p class="dim">No other event {of.status === 'skipped' ? 'was skipped after' : 'is failing with'} this error.</p>;
       return (
         <p class="dim">
-          It is one of <a class="link" href={link('events', { fingerprint: group.fingerprint, status: group.status })}>{count(group.total, 'event')}</a> with {isMixed(group) ? 'a similar' : 'the same'} error since {clock(group.firstSeenAt)}{isMixed(group) && `: ${mixOf(group)}`}.{' '}
-          <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>See the group</a>
+          One of <a class="link" href={link('events', { fingerprint: group.fingerprint, status: group.status })}>{count(group.total, 'event')}</a> with {isMixed(group) ? 'a similar' : 'the same'} error since {clock(group.firstSeenAt)}{isMixed(group) && `: ${mixOf(group)}`}.{' '}
+          <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>View group</a>
         </p>
       );
     }}</Part>
@@ -55,10 +55,10 @@ function groupOf(of: Detail, groups: readonly Group[]): Group | undefined {
 function Commands({ of }: { of: Detail }): JSX.Element {
   const live = useLive('failures of commands', (signal) => ask(api.GET('/api/v1/admin/outbox/compensation-commands/failure-summary', { signal })), { every: minute / 4 });
   return (
-    <Part live={live} what="other failures" rows={1}>{({ groups }) => {
+    <Part live={live} what="similar failures" rows={1}>{({ groups }) => {
       const n = groups.filter((g) => g.status === of.status && g.consumer === of.consumer && g.commandType === of.type).reduce((sum, g) => sum + g.total, 0);
-      if (n < 2) return <p class="dim">No other command of its type {of.status === 'skipped' ? 'was skipped' : 'fails'}.</p>;
-      return <p class="dim">It is one of <a class="link" href={link('commands', { status: of.status, consumer: of.consumer, commandType: of.type })}>{count(n, `${of.status} command`)}</a> of its type.</p>;
+      if (n < 2) return <p class="dim">No other command of this type {of.status === 'skipped' ? 'was skipped' : 'is failing'}.</p>;
+      return <p class="dim">One of <a class="link" href={link('commands', { status: of.status, consumer: of.consumer, commandType: of.type })}>{count(n, `${stateWord(of.status)} command`)}</a> of this type.</p>;
     }}</Part>
   );
 }

@@ -31,7 +31,7 @@ export function Bulk({ kind, selection, after }: { kind: Kind; selection: Select
     const open = (choice: Choice, which?: string) => many({ kind: `${word} ${kind.noun}s` as ManyKind, choice, which, after: () => { selection.clear(); after(); } });
     const whole = asFilter(verb, filter);
     if (!all || whole) {
-      if (all && whole) open({ filter: whole }, 'that match');
+      if (all && whole) open({ filter: whole }, 'matching the filters');
       else open({ ids: [...selection.ids] });
       return;
     }
@@ -39,7 +39,7 @@ export function Bulk({ kind, selection, after }: { kind: Kind; selection: Select
     try {
       // As in the API, a replay revives skipped records only if the filter names them.
       const ids = await idsOf(kind, verb === 'replay' ? { status: 'failed', ...filter } : filter);
-      open({ ids }, ids.length === mostIds ? `of the latest ${number(mostIds)} that match` : 'that match');
+      open({ ids }, ids.length === mostIds ? `among the latest ${number(mostIds)} matches` : 'matching the filters');
     } catch (e) {
       if (!(e instanceof Problem)) throw e;
       say({ text: e.message, bad: true });
@@ -50,22 +50,22 @@ export function Bulk({ kind, selection, after }: { kind: Kind; selection: Select
   const ids = () => void copy([...selection.ids].join('\n'), count(selection.size, 'id'));
   useKeys({ r: () => void run('replay'), s: () => void run('skip'), y: ids, Escape: selection.clear });
 
-  const why = reading && 'The list is being read.';
+  const why = reading && 'Loading the list…';
   return (
     <div class="bulk" role="region" aria-label="Selection">
-      <span class="nowrap">{all ? <b>All that match</b> : <><b>{number(selection.size)}</b> selected</>}</span><span class="sep" />
+      <span class="nowrap">{all ? <b>All matching</b> : <><b>{number(selection.size)}</b> selected</>}</span><span class="sep" />
       <ActButton icon="replay" main permission={`${kind.permission}:replay`} not={why} onClick={() => void run('replay')}>Replay</ActButton>
       <ActButton icon="skip" permission={`${kind.permission}:skip`} not={why} onClick={() => void run('skip')}>Skip…</ActButton>
       <Menu class="menu-up not-small" label="More" button={<Icon name="more" />}>
-        <ActButton permission={`${kind.permission}:update`} not={why} onClick={() => void run('done')}>Mark as {kind.done}…</ActButton>
+        <ActButton permission={`${kind.permission}:update`} not={why} onClick={() => void run('done')}>Mark as handled…</ActButton>
         <ActButton permission={`${kind.permission}:update`} not={why} onClick={() => void run('fail')}>Mark as failed…</ActButton>
         {!all && <button class="btn" type="button" onClick={ids}>Copy ids <kbd>y</kbd></button>}
       </Menu>
       <span class="sep not-small" />
       {all
-        ? <button class="link not-small" type="button" onClick={() => setAll(false)}>Only the {number(selection.size)} selected</button>
-        : <button class="link not-small" type="button" aria-disabled={!filtered || undefined} onClick={() => (filtered ? setAll(true) : say({ text: `Filter the list first: without a filter that is every ${kind.noun}.`, bad: true }))}>Take all like these</button>}
-      <button class="btn btn-quiet btn-icon" type="button" aria-label="Select none" onClick={selection.clear}><Icon name="x" /></button>
+        ? <button class="link not-small" type="button" onClick={() => setAll(false)}>Keep only the {number(selection.size)} selected</button>
+        : <button class="link not-small" type="button" aria-disabled={!filtered || undefined} onClick={() => (filtered ? setAll(true) : say({ text: `Add a filter first. Without one, every ${kind.noun} would be selected.`, bad: true }))}>Select all matching</button>}
+      <button class="btn btn-quiet btn-icon" type="button" aria-label="Clear selection" onClick={selection.clear}><Icon name="x" /></button>
     </div>
   );
 }

@@ -14,13 +14,13 @@ import type { Kind, Row } from './kind';
 interface Choosable extends Column<Row> { name: string; word: string }
 
 const choosable: readonly Choosable[] = [
-  { name: 'tries', word: 'Tries', head: 'Tries', width: 'w-s', class: 'num dim', cell: (r) => (r.status === 'failed' ? tries(r) : r.retryCount + (r.settledAt && r.status !== 'skipped' && !r.unowned ? 1 : 0)) },
+  { name: 'tries', word: 'Attempts', head: 'Attempts', width: 'w-s', class: 'num dim', cell: (r) => (r.status === 'failed' ? tries(r) : r.retryCount + (r.settledAt && r.status !== 'skipped' && !r.unowned ? 1 : 0)) },
   { name: 'error', word: 'Error', head: 'Error', class: 'dim c4', cell: matter },
-  { name: 'took', word: 'Took', head: 'Took', width: 'w-s', class: 'num dim', cell: (r) => (r.settledAt && r.status !== 'skipped' ? span(Date.parse(r.settledAt) - Date.parse(r.createdAt)) : '') },
+  { name: 'took', word: 'Duration', head: 'Duration', width: 'w-s', class: 'num dim', cell: (r) => (r.settledAt && r.status !== 'skipped' ? span(Date.parse(r.settledAt) - Date.parse(r.createdAt)) : '') },
   { name: 'next', word: 'Next retry', head: 'Next retry', width: 'w-con', class: 'num dim', cell: (r) => (r.nextRetryAt && r.status === 'failed' ? `in ${span(Date.parse(r.nextRetryAt) - now.value)}` : '') },
   { name: 'key', word: 'Key', head: 'Key', width: 'w-type', class: 'mono', cell: (r) => <span title={r.idempotencyKey}>{r.idempotencyKey}</span> },
   { name: 'trace', word: 'Trace', head: 'Trace', width: 'w-type', class: 'mono', cell: (r) => r.traceId && <a href={link('find', { id: r.traceId })} title={r.traceId}>{r.traceId}</a> },
-  { name: 'changed', word: 'Changed', head: 'Changed', width: 'w-n', class: 'num dim', cell: (r) => <Ago at={r.updatedAt} /> },
+  { name: 'changed', word: 'Updated', head: 'Updated', width: 'w-n', class: 'num dim', cell: (r) => <Ago at={r.updatedAt} /> },
 ];
 
 const usual = ['tries', 'error', 'took'];
@@ -61,5 +61,5 @@ export function ColumnsMenu(): JSX.Element {
 function matter(r: Row): ComponentChildren {
   if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{r.errorMessage || r.errorCode}</span>;
   const waits = r.status === 'pending' && now.value - Date.parse(r.createdAt) > minute / 2;
-  return waits && overview.value?.value?.causes.some((c) => c.consumer === r.consumer && !c.needsPerson && !c.eventType) ? 'waits for somebody who handles it' : '';
+  return waits && overview.value?.value?.causes.some((c) => c.consumer === r.consumer && !c.needsPerson && !c.eventType) ? 'waiting for a handler' : '';
 }

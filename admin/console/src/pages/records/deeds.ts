@@ -1,12 +1,12 @@
 import type { Deed } from '../../actions/act';
 import { decideCommand } from '../../actions/commands';
 import { markEvent, replayEvent, skipEvent } from '../../actions/records';
-import { exhausted } from '../../parts/status';
+import { exhausted, wordOf } from '../../parts/status';
 import type { Kind, Row } from './kind';
 
 /** "receipt.requested of order O-73914". */
 export function nameOf(r: Pick<Row, 'type' | 'aggregateType' | 'aggregateId'>): string {
-  return r.aggregateId ? `${r.type} of ${[r.aggregateType, r.aggregateId].filter(Boolean).join(' ')}` : r.type;
+  return r.aggregateId ? `${r.type} for ${[r.aggregateType, r.aggregateId].filter(Boolean).join(' ')}` : r.type;
 }
 
 export type What = 'replay' | 'skip' | 'done' | 'fail' | 'running';
@@ -24,12 +24,12 @@ export function decide(kind: Kind, what: What, row: Row, { etag, after, paused }
 
 /** Why something cannot be done with a record as it stands; undefined if it can. */
 export function whyNot(kind: Kind, what: What, row: Row): string | undefined {
-  if (row.unowned) return 'It went to taps only. It can be replayed or skipped only after an owner has received it.';
-  if (row.replacedBy) return 'It was replaced by an edited copy.';
-  if (row.status === kind.done) return `It ${kind.noun === 'event' ? 'is' : 'has'} ${kind.done}, and that is final. Write it again if it has to happen twice.`;
-  if (row.status === 'running') return what === 'done' || what === 'fail' ? undefined : 'It runs: wait for it, or mark it by hand.';
-  if (what === 'replay') return row.status === 'failed' || row.status === 'skipped' ? undefined : `It is ${row.status}: there is nothing to repeat yet.`;
-  return row.status === 'skipped' ? 'It was skipped. Replay it first.' : undefined;
+  if (row.unowned) return 'This event went to taps only. It can be replayed or skipped once an owner has received it.';
+  if (row.replacedBy) return 'This event was replaced by an edited copy.';
+  if (row.status === kind.done) return `This ${kind.noun} is already handled. To run it again, write a copy.`;
+  if (row.status === 'running') return what === 'done' || what === 'fail' ? undefined : 'This command is in flight. Wait for its result, or mark it manually.';
+  if (what === 'replay') return row.status === 'failed' || row.status === 'skipped' ? undefined : `This ${kind.noun} is ${wordOf(row)}, so there is nothing to replay yet.`;
+  return row.status === 'skipped' ? 'This record was skipped. Replay it first.' : undefined;
 }
 
 /** Whether it ends by itself, needs a person, or has ended. */

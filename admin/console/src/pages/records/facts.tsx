@@ -14,17 +14,17 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
   const row = (word: string, value: ComponentChildren, copied?: string) => value && <><dt>{word}</dt><dd>{value} {copied && <Copy text={copied} what={`the ${word.toLowerCase()}`} />}</dd></>;
   return (
     <section class="sec" aria-labelledby="facts">
-      <div class="sec-head"><h2 id="facts">Facts</h2></div>
+      <div class="sec-head"><h2 id="facts">Details</h2></div>
       <dl class="kv">
         {row('Id', <span class="mono">{r.id}</span>, r.id)}
         {row('Consumer', owner ? <a class="link" href={link('subscriptions', owner.name)}>{r.consumer}</a> : <a class="link" href={link(kind.path, { consumer: r.consumer })}>{r.consumer}</a>)}
         {row(capital(r.aggregateType || 'aggregate'), r.aggregateId && <a class="link" href={link('find', { id: r.aggregateId })}>{r.aggregateId}</a>, r.aggregateId)}
-        {row('Key', r.idempotencyKey && <span class="mono">{r.idempotencyKey}</span>, r.idempotencyKey)}
+        {row('Idempotency key', r.idempotencyKey && <span class="mono">{r.idempotencyKey}</span>, r.idempotencyKey)}
         {row('Trace', r.traceId && <><a class="link mono" href={link('find', { id: r.traceId })}>{r.traceId}</a>{traceUrl && <> <a class="link nowrap" href={traceUrl} target="_blank" rel="noreferrer">Open trace</a></>}</>, r.traceId)}
         {row('Written', <At at={r.createdAt} />)}
-        {row('Failures', r.retryCount > r.maxRetries ? `${r.retryCount}, with those after replays` : `${r.retryCount}, of ${r.maxRetries} allowed`)}
+        {row('Failed attempts', r.retryCount > r.maxRetries ? `${r.retryCount}, including replays` : `${r.retryCount} of ${r.maxRetries}`)}
         {row('Error', r.errorCode && <a class="link mono" href={link(kind.path, kind.noun === 'event' ? { errorCode: r.errorCode, consumer: r.consumer } : { status: r.status, consumer: r.consumer })}>{r.errorCode}</a>)}
-        {row('Copy of', r.duplicateOf && <a class="link mono" href={link(kind.path, r.duplicateOf)}>{r.duplicateOf}</a>)}
+        {row('Duplicate of', r.duplicateOf && <a class="link mono" href={link(kind.path, r.duplicateOf)}>{r.duplicateOf}</a>)}
       </dl>
     </section>
   );

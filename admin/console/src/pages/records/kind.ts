@@ -2,6 +2,7 @@ import { api, ask, askRecord, type Schemas } from '../../api/client';
 import type { Message } from '../../api/payload';
 import { noCounts } from '../../parts/counts';
 import { errorTextFilter, type Filter, variantFilter } from '../../parts/filters';
+import { stateWord } from '../../words';
 
 /** An event or a command: both are written, tried, and settled or given up. */
 export interface Row {
@@ -83,7 +84,7 @@ const ofCommand = <T extends Schemas['Command']>({ commandType, ...rest }: T) =>
 export const events: Kind = {
   noun: 'event', path: 'events', typeField: 'eventType', permission: 'outbox:event', done: 'dispatched', busy: 'dispatching',
   filters: [
-    { name: 'status', word: 'Status', several: true, values: ['pending', 'dispatching', 'dispatched', 'failed', 'skipped'] },
+    { name: 'status', word: 'Status', several: true, show: stateWord, values: ['pending', 'dispatching', 'dispatched', 'failed', 'skipped'] },
     { ...common.consumer, several: true },
     { name: 'eventType', word: 'Type', several: true },
     common.aggregateId, common.idempotencyKey, common.traceId, common.createdFrom, common.createdTo,
@@ -91,7 +92,7 @@ export const events: Kind = {
     { name: 'errorCode', word: 'Error code', several: true, rare: true },
     { name: 'aggregateType', word: 'Aggregate type', several: true, rare: true },
     { name: 'failedFrom', word: 'Failed since', kind: 'time', rare: true },
-    { name: 'fingerprint', word: 'Same failure as', several: true, rare: true, show: (v) => `group ${v.slice(0, 6)}` },
+    { name: 'fingerprint', word: 'Failure group', several: true, rare: true, show: (v) => v.slice(0, 6) },
     variantFilter,
   ],
   list: async (query, signal) => {

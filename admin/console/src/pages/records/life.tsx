@@ -55,7 +55,7 @@ function One({ m }: { m: Moment }): JSX.Element {
         {m.quote && <span class="who"> <q>{m.quote}</q></span>}
         {m.dead?.map((seq) => <span key={seq} class="dim"> · <a href={link('dead-letters', seq)}>dead letter {seq}</a></span>)}
         {m.error && <pre class="error-text soft">{m.error}</pre>}
-        {m.stack && <details><summary>Stack</summary><pre class="error-text soft">{m.stack}</pre></details>}
+        {m.stack && <details><summary>Stack trace</summary><pre class="error-text soft">{m.stack}</pre></details>}
       </div>
       <span class="took">{m.took !== undefined && span(m.took)}</span>
     </li>
@@ -71,7 +71,7 @@ function Alike({ all }: { all: readonly Moment[] }): JSX.Element {
       <Sign shape="failed" />
       <div>
         <details>
-          <summary>{a.about && `${a.about.name}: `}{a.row} failed the same way, attempts {a.attempt} {all.length === 2 ? 'and' : 'to'} {z.attempt}</summary>
+          <summary>{a.about && `${a.about.name}: `}{a.row} failed with the same error, attempts {a.attempt} {all.length === 2 ? 'and' : 'to'} {z.attempt}</summary>
           <span class="dim">{all.map((m) => `${clock(m.at)} ${m.text ?? ''}`.trim()).join(', ')}</span>
         </details>
       </div>

@@ -5,6 +5,7 @@ import { type Live, useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { copy } from '../../parts/copy';
+import { failingText } from '../../parts/counts';
 import { Takeaway } from '../../parts/export';
 import { asked, Filters, Pager, Segments } from '../../parts/filters';
 import { Freshness } from '../../parts/freshness';
@@ -13,7 +14,7 @@ import { Icon, Sign } from '../../parts/icon';
 import { Part, State } from '../../parts/states';
 import { Table, useSelection } from '../../parts/table';
 import { link, place, refine } from '../../router';
-import { capital, count, number } from '../../words';
+import { capital, count, stateWord } from '../../words';
 import { Bulk, exhaustedAsked } from './bulk';
 import { columns, ColumnsMenu } from './columns';
 import { decide, nameOf, whyNot, type What } from './deeds';
@@ -24,10 +25,10 @@ import { Write } from './write';
 import '../../style/records.css';
 
 const ofEvents = [
-  { word: 'All', query: {} }, { word: <><Sign shape="dead" />Exhausted</>, query: { exhausted: 'true' } }, { word: <><Sign shape="failed" />Retried</>, query: { exhausted: 'false' } },
+  { word: 'All', query: {} }, { word: <><Sign shape="dead" />Exhausted</>, query: { exhausted: 'true' } }, { word: <><Sign shape="failed" />Retrying</>, query: { exhausted: 'false' } },
 ];
 
-const ofCommands = [{ word: 'All', query: {} }, ...['failed', 'pending', 'running', 'succeeded', 'skipped'].map((status) => ({ word: capital(status), query: { status } }))];
+const ofCommands = [{ word: 'All', query: {} }, ...['failed', 'pending', 'running', 'succeeded', 'skipped'].map((status) => ({ word: capital(stateWord(status)), query: { status } }))];
 
 /** Where is it? All events, or all commands, with filters. */
 export function RecordList({ kind }: { kind: Kind }): JSX.Element {
@@ -56,11 +57,11 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
       </Head>
       <section class="sec" aria-label="Filters">
         {kind.noun === 'event'
-          ? <Filters filters={filters} end={takeaway}><Segments label="Trouble" choices={ofEvents} /></Filters>
+          ? <Filters filters={filters} end={takeaway}><Segments label="State" choices={ofEvents} /></Filters>
           : <Filters filters={filters.filter((f) => f.name !== 'status')} end={takeaway}><Segments label="Status" choices={ofCommands} /></Filters>}
       </section>
       <section class="sec" aria-labelledby="rows">
-        <h2 class="vh" id="rows">What matches</h2>
+        <h2 class="vh" id="rows">Results</h2>
         <Freshness of={live.value?.freshness} what={`These ${noun}`} />
         <Part live={live} what={`the ${noun}`} rows={12}>{(page) => {
           listed(kind, page.items.map((r) => r.id));
@@ -69,7 +70,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
             <>
               <Table
                 label={noun} rows={page.items} columns={columns(kind)} id={(r) => r.id} name={nameOf} href={(r) => link(kind.path, r.id)} selection={selection}
-                keys={selection.size > 0 ? {} : { r: alone('replay'), s: alone('skip'), y: (r) => void copy(r.id, `the ${kind.noun}'s id`) }}
+                keys={selection.size > 0 ? {} : { r: alone('replay'), s: alone('skip'), y: (r) => void copy(r.id, `the ${kind.noun} id`) }}
               />
               <Pager next={page.nextCursor}>{kind.noun === 'event' ? <Order /> : 'Newest first'}</Pager>
             </>
@@ -91,16 +92,16 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
   const t = live.value;
   if (!t) return null;
   const failed = (exhausted: boolean) => link(kind.path, kind.noun === 'event' ? { exhausted } : { status: 'failed' });
-  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'None fails.' : 'What undoes something. None fails.'}</>;
+  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'No failing events.' : 'Compensation commands undo earlier work. None are failing.'}</>;
   if (kind.noun === 'command') {
     const all = t.exhausted + t.retried;
-    return <><a class="link" href={failed(true)}>{count(all, 'command')}</a> failed: {t.exhausted === all ? (all === 1 ? 'it waits for a person.' : 'they wait for a person.') : t.exhausted === 0 ? 'tried again by themselves.' : `${number(t.exhausted)} of them wait for a person.`}</>;
+    return <><a class="link" href={failed(true)}>{count(all, 'command')}</a> {all === 1 ? 'is' : 'are'} failing: {failingText({ exhausted: t.exhausted, retrying: t.retried })}.</>;
   }
   return (
     <>
-      {t.exhausted > 0 && <><a class="link" href={failed(true)}>{count(t.exhausted, 'event')}</a> {t.exhausted === 1 ? 'waits' : 'wait'} for a person. </>}
-      {t.retried > 0 && <><a class="link" href={failed(false)}>{count(t.retried, 'event')}</a> failed and {t.retried === 1 ? 'is' : 'are'} tried again by {t.retried === 1 ? 'itself' : 'themselves'}. </>}
-      {!!t.elsewhere && <>Failing at taps, webhook endpoints or in other outboxes: <a class="link" href={link('failures')}>{count(t.elsewhere, 'event')}</a>.</>}
+      {t.exhausted > 0 && <><a class="link" href={failed(true)}>{count(t.exhausted, 'event')}</a> {t.exhausted === 1 ? 'is' : 'are'} exhausted. </>}
+      {t.retried > 0 && <><a class="link" href={failed(false)}>{count(t.retried, 'event')}</a> {t.retried === 1 ? 'is' : 'are'} retrying. </>}
+      {!!t.elsewhere && <>Failing in taps, webhook endpoints or other outboxes: <a class="link" href={link('failures')}>{count(t.elsewhere, 'event')}</a>.</>}
     </>
   );
 }
@@ -109,8 +110,8 @@ function Order(): JSX.Element {
   const failed = place.value.query.get('sort') === 'failed';
   return (
     <>
-      {failed ? 'The latest failure first. ' : 'Newest first. '}
-      <button class="link" type="button" onClick={() => refine({ sort: failed ? undefined : 'failed' })}>{failed ? 'Newest first' : 'Latest failure first'}</button>
+      {failed ? 'Sorted by latest failure. ' : 'Newest first. '}
+      <button class="link" type="button" onClick={() => refine({ sort: failed ? undefined : 'failed' })}>{failed ? 'Sort by newest' : 'Sort by latest failure'}</button>
     </>
   );
 }
@@ -118,16 +119,16 @@ function Order(): JSX.Element {
 /** Why there is nothing to see, and which filter to leave out. */
 function Empty({ kind, more }: { kind: Kind; more: string | undefined }): JSX.Element {
   const query = place.value.query;
-  const set = [...kind.filters.filter((f) => query.has(f.name)).map((f) => ({ name: f.name, word: f.word.toLowerCase() })), ...(query.has('exhausted') ? [{ name: 'exhausted', word: query.get('exhausted') === 'true' ? 'exhausted' : 'retried' }] : [])];
-  if (more) return <State icon="search" title="None of those that were looked at match"><button class="btn" type="button" onClick={() => refine({ cursor: more })}>Look further</button></State>;
-  if (query.has('cursor')) return <State icon="search" title="There are no older ones"><button class="btn" type="button" onClick={() => refine({})}>To the newest</button></State>;
-  if (set.length === 0) return <State icon={kind.path} title={`There are no ${kind.noun}s`}><p>Nobody has written one yet, or they were purged after their retention.</p></State>;
+  const set = [...kind.filters.filter((f) => query.has(f.name)).map((f) => ({ name: f.name, word: f.word.toLowerCase() })), ...(query.has('exhausted') ? [{ name: 'exhausted', word: query.get('exhausted') === 'true' ? 'exhausted' : 'retrying' }] : [])];
+  if (more) return <State icon="search" title="No matches in the records searched so far"><button class="btn" type="button" onClick={() => refine({ cursor: more })}>Search older records</button></State>;
+  if (query.has('cursor')) return <State icon="search" title="No older records"><button class="btn" type="button" onClick={() => refine({})}>Back to newest</button></State>;
+  if (set.length === 0) return <State icon={kind.path} title={`No ${kind.noun}s`}><p>None have been written yet, or all have been purged.</p></State>;
   return (
-    <State icon="search" title={set.length === 1 ? `No ${kind.noun} matches this filter` : `No ${kind.noun} matches all of these filters`}>
-      <p>Settled {kind.noun}s are purged after their retention.</p>
+    <State icon="search" title={set.length === 1 ? `No ${kind.noun}s match this filter` : `No ${kind.noun}s match these filters`}>
+      <p>Handled and skipped {kind.noun}s are purged after the retention period.</p>
       <div class="btns">
-        {set.map((f) => <button key={f.name} class="btn" type="button" onClick={() => refine({ [f.name]: undefined })}><Icon name="x" />Without {f.word}</button>)}
-        {set.length > 1 && <a class="btn btn-quiet" href={link(kind.path)}>Show all</a>}
+        {set.map((f) => <button key={f.name} class="btn" type="button" onClick={() => refine({ [f.name]: undefined })}><Icon name="x" />Remove filter: {f.word}</button>)}
+        {set.length > 1 && <a class="btn btn-quiet" href={link(kind.path)}>Clear filters</a>}
       </div>
     </State>
   );

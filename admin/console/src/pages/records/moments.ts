@@ -1,5 +1,7 @@
 import type { Schemas } from '../../api/client';
 import type { IconName, Shape } from '../../parts/icon';
+import { displayName } from '../../parts/names';
+import { sagaWord } from '../../words';
 
 type Trace = Schemas['Trace'];
 type Item = Trace['items'][number];
@@ -23,7 +25,7 @@ export interface Moment {
   stack?: string;
   /** Dead letters that it left. */
   dead?: readonly number[];
-  /** The row of the strip: "Outbox", a subscription, a saga, "People". */
+  /** The row of the strip: "Outbox", a subscription, a saga, "Operators". */
   row: string;
   /** Attempts of one event at one subscription: those that failed alike are told at once. */
   attempt?: number;
@@ -40,12 +42,12 @@ interface Known {
 }
 
 const byPeople: Record<string, string> = {
-  replayEvent: 'replayed it', skipEvent: 'skipped it', failEvent: 'marked it as failed', dispatchEvent: 'marked it as dispatched', enqueueEvent: 'wrote it by hand',
-  replayEvents: 'replayed it with others', skipEvents: 'skipped it with others', failEvents: 'marked it as failed, with others', dispatchEvents: 'marked it as dispatched, with others',
-  replayCommand: 'replayed it', skipCommand: 'skipped it', failCommand: 'marked it as failed', succeedCommand: 'marked it as succeeded', runCommand: 'took it to do it by hand', enqueueCommand: 'wrote it by hand',
-  replayCommands: 'replayed it with others', skipCommands: 'skipped it with others', failCommands: 'marked it as failed, with others', succeedCommands: 'marked it as succeeded, with others',
+  replayEvent: 'replayed it', skipEvent: 'skipped it', failEvent: 'marked it as failed', dispatchEvent: 'marked it as handled', enqueueEvent: 'wrote it manually',
+  replayEvents: 'replayed it in bulk', skipEvents: 'skipped it in bulk', failEvents: 'marked it as failed in bulk', dispatchEvents: 'marked it as handled in bulk',
+  replayCommand: 'replayed it', skipCommand: 'skipped it', failCommand: 'marked it as failed', succeedCommand: 'marked it as handled', runCommand: 'took it over', enqueueCommand: 'wrote it manually',
+  replayCommands: 'replayed it in bulk', skipCommands: 'skipped it in bulk', failCommands: 'marked it as failed in bulk', succeedCommands: 'marked it as handled in bulk',
   replaySaga: 'replayed the saga', skipSagaStep: 'skipped a step of the saga', replayDeadLetter: 'replayed its dead letter', discardDeadLetter: 'discarded its dead letter',
-  replayDeadLetters: 'replayed its dead letter, with others', discardDeadLetters: 'discarded its dead letter, with others', redeliverToWebhookEndpoint: 'sent it again to a webhook endpoint',
+  replayDeadLetters: 'replayed its dead letter in bulk', discardDeadLetters: 'discarded its dead letter in bulk', redeliverToWebhookEndpoint: 'resent it to a webhook endpoint',
 };
 
 /** Where an event still waits: "pending at webhook endpoint acme, which is disabled". */
@@ -63,7 +65,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
   const told = new Set(trace.items.filter((i) => i.kind === 'webhook-delivery').map((i) => i.subscription ?? ''));
   const decided = new Set(trace.items.filter((i) => i.kind === 'audit').flatMap((i) => [idOf(i), said(i, 'target')]));
   const finished = new Set(trace.items.filter((i) => (i.kind === 'attempt' || i.kind === 'command-attempt') && i.status === 'succeeded' && !i.subscription).map(idOf));
-  const add = (i: Item, m: Omit<Moment, 'at' | 'iso'>) => { out.push({ at: Date.parse(i.at), iso: i.at, about: records.size > 1 ? records.get(idOf(i)) : undefined, ...m }); };
+  const add = (i: Item, m: Omit<Moment, 'at' | 'iso'>) => { out.push({ at: Date.parse(i.at), iso: i.at, about: records.size > 1 ? records.get(idOf(i)) : undefined, ...m, title: displayName(m.title), row: displayName(m.row) }); };
 
   for (const i of trace.items) {
     const owner = owners.get(idOf(i)) ?? '';
@@ -72,7 +74,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
     switch (i.kind) {
       case 'event':
       case 'command':
-        add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `to ${owner}, in the transaction that ended the saga` : `to ${owner}`, row: i.kind === 'event' ? 'Outbox' : owner });
+        add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `for ${owner}, in the saga's final transaction` : `for ${owner}`, row: i.kind === 'event' ? 'Outbox' : owner });
         break;
       case 'published':
         add(i, { icon: 'stream', title: 'Published', took: since(out.filter(ofIt), i), row: 'Outbox' });
@@ -92,35 +94,35 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         const n = number(i, 'attempt') ?? Number(/^attempt (\d+)/.exec(i.summary)?.[1] ?? 1);
         const ok = i.status === 'succeeded';
         add(i, {
-          shape: ok ? 'done' : 'failed', title: ok ? `${where} handled it` : `${where} failed, attempt ${n}${known.maxRetries && !i.subscription && n <= known.maxRetries ? ` of ${known.maxRetries}` : ''}`,
+          shape: ok ? 'done' : 'failed', title: ok ? `Handled by ${where}` : `${where} failed, attempt ${n}${known.maxRetries && !i.subscription && n <= known.maxRetries ? ` of ${known.maxRetries}` : ''}`,
           text: said(i, 'instance') && `on ${said(i, 'instance')}`, took: number(i, 'durationMs'), row: where, attempt: n, ...(ok ? {} : { error: whole?.errorMessage || whole?.errorCode || error, stack: whole?.stack }),
         });
         break;
       }
       case 'dead-letter': {
-        const last = out.findLast((m) => ofIt(m) && m.row === (i.subscription ?? owner) && m.attempt !== undefined) ?? out.findLast((m) => ofIt(m) && m.shape === 'failed');
+        const last = out.findLast((m) => ofIt(m) && m.row === displayName(i.subscription ?? owner) && m.attempt !== undefined) ?? out.findLast((m) => ofIt(m) && m.shape === 'failed');
         const seq = number(i, 'seq') ?? 0;
-        if (last) Object.assign(last, { shape: 'dead', title: last.title.includes('gave it up') ? last.title : `${last.title}: gave it up`, dead: [...(last.dead ?? []), seq] });
-        else add(i, { shape: 'dead', title: `${i.subscription ?? owner} gave it up`, error, dead: [seq], row: i.subscription ?? owner });
+        if (last) Object.assign(last, { shape: 'dead', title: last.title.includes(': exhausted') ? last.title : `${last.title}: exhausted`, dead: [...(last.dead ?? []), seq] });
+        else add(i, { shape: 'dead', title: `Exhausted in ${i.subscription ?? owner}`, error, dead: [seq], row: i.subscription ?? owner });
         break;
       }
       case 'record': // of decisions, where the audit log may not be seen
         if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Pending at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook endpoint /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
-        if (said(i, 'decidedBy') && !decided.has(idOf(i)) && !decided.has(said(i, 'jobId'))) add(i, { icon: 'person', title: `${said(i, 'decidedBy')} decided about it`, quote: said(i, 'reason'), row: 'People' });
+        if (said(i, 'decidedBy') && !decided.has(idOf(i)) && !decided.has(said(i, 'jobId'))) add(i, { icon: 'person', title: `${said(i, 'decidedBy')} changed its status`, quote: said(i, 'reason'), row: 'Operators' });
         break;
       case 'audit': {
         const refused = i.status !== 'ok';
-        add(i, { icon: 'person', title: `${said(i, 'actor') || 'Somebody'} ${refused ? 'tried in vain: ' : ''}${byPeople[said(i, 'action')] ?? said(i, 'action')}`, quote: said(i, 'reason'), row: 'People' });
+        add(i, { icon: 'person', title: `${said(i, 'actor') || 'An operator'} ${refused ? '(not applied) ' : ''}${byPeople[said(i, 'action')] ?? said(i, 'action')}`, quote: said(i, 'reason'), row: 'Operators' });
         break;
       }
       case 'settled':
         if (i.sagaId && !i.eventId && !i.commandId) {
           const saga = out.find((m) => m.to?.[1] === i.sagaId);
-          if (saga) Object.assign(saga, { took: Date.parse(i.at) - saga.at, shape: i.status === 'dead' ? 'dead' : undefined, text: `${saga.text ? `${saga.text}: ` : ''}${i.status ?? ''}`, error: i.status === 'dead' ? error : undefined });
+          if (saga) Object.assign(saga, { took: Date.parse(i.at) - saga.at, shape: i.status === 'dead' ? 'dead' : undefined, text: `${saga.text ? `${saga.text}: ` : ''}${sagaWord(i.status ?? '')}`, error: i.status === 'dead' ? error : undefined });
         } else if (i.details?.['unowned']) {
-          add(i, { shape: 'done', title: 'Dispatched to taps only', text: `because ${owner} had no owner`, row: 'Outbox' });
+          add(i, { shape: 'done', title: 'Delivered to taps only', text: `because ${owner} had no owner`, row: 'Outbox' });
         } else if (!finished.has(idOf(i)) && !decided.has(idOf(i))) {
-          add(i, { shape: i.status === 'skipped' ? 'skipped' : 'done', title: i.status === 'skipped' ? 'Skipped' : `${owner} handled it`, row: owner });
+          add(i, { shape: i.status === 'skipped' ? 'skipped' : 'done', title: i.status === 'skipped' ? 'Skipped' : `Handled by ${owner}`, row: owner });
         }
         break;
       case 'saga':
@@ -136,7 +138,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         const name = endpointName(i);
         const ok = i.status === 'succeeded', status = number(i, 'status');
         add(i, {
-          shape: ok ? 'done' : 'failed', title: ok ? `${name} took it` : `${name} did not take it`, to: ['webhooks', said(i, 'endpointId')], text: status ? `(${status})` : '',
+          shape: ok ? 'done' : 'failed', title: ok ? `Delivered to ${name}` : `Delivery to ${name} failed`, to: ['webhooks', said(i, 'endpointId')], text: status ? `(${status})` : '',
           took: number(i, 'durationMs'), row: name, attempt: number(i, 'attempt'), ...(ok ? {} : { error }),
         });
         break;
@@ -144,14 +146,14 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
       case 'notification': {
         const [, rule, to] = /by rule (.*) to (.*?) (?:succeeded|failed)/.exec(i.summary) ?? [];
         const ok = i.status === 'succeeded';
-        add(i, { icon: 'bell', title: ok ? 'Somebody was told' : 'Nobody could be told', to: ['notifications', said(i, 'ruleId')], text: `by rule ${rule ?? ''}, to ${to ?? ''}`, row: 'People', ...(ok ? {} : { error }) });
+        add(i, { icon: 'bell', title: ok ? 'Notification sent' : 'Notification failed', to: ['notifications', said(i, 'ruleId')], text: `by rule ${rule ?? ''}, to ${to ?? ''}`, row: 'Operators', ...(ok ? {} : { error }) });
         break;
       }
     }
   }
   out.sort((a, b) => a.at - b.at);
   const last = known.exhausted && out.findLast((m) => m.attempt !== undefined);
-  if (last && last.shape === 'failed') Object.assign(last, { shape: 'dead', title: `${last.title}: gave it up` });
+  if (last && last.shape === 'failed') Object.assign(last, { shape: 'dead', title: `${last.title}: exhausted` });
   return out;
 }
 
@@ -162,7 +164,7 @@ function endpointName(i: Item): string {
 /** What a subscription is called: of webhook endpoints that is their name. */
 export function tapName(trace: Trace | undefined, subscription: string): string {
   const delivery = trace?.items.find((i) => i.kind === 'webhook-delivery' && i.subscription === subscription);
-  return delivery ? endpointName(delivery) : subscription;
+  return delivery ? endpointName(delivery) : displayName(subscription);
 }
 
 function idOf(i: Item): string {
@@ -208,11 +210,11 @@ export function folded(moments: readonly Moment[]): Told[] {
       chains.set(name, { error, rest: [] });
       out.push(m);
     } else if (m.shape === 'dead') {
-      out.push({ ...m, error: undefined, text: [m.text, 'the same error'].filter(Boolean).join(', ') });
+      out.push({ ...m, error: undefined, text: [m.text, 'same error'].filter(Boolean).join(', ') });
     } else {
       if (chain.rest.length === 0) out.push({ alike: chain.rest });
       chain.rest.push(m);
     }
   }
-  return out.map((t) => ('alike' in t && t.alike.length === 1 && t.alike[0] ? { ...t.alike[0], error: undefined, text: [t.alike[0].text, 'the same error'].filter(Boolean).join(', ') } : t));
+  return out.map((t) => ('alike' in t && t.alike.length === 1 && t.alike[0] ? { ...t.alike[0], error: undefined, text: [t.alike[0].text, 'same error'].filter(Boolean).join(', ') } : t));
 }

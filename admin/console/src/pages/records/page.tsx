@@ -19,7 +19,7 @@ import { go, link } from '../../router';
 import { may } from '../../session';
 import { now, second, span } from '../../time';
 import { list } from '../../words';
-import { NotAlone } from './alone';
+import { SimilarFailures } from './alone';
 import { decide, nameOf, stands, type What, whyNot } from './deeds';
 import { Facts } from './facts';
 import type { Detail, Kind } from './kind';
@@ -57,7 +57,7 @@ export function RecordPage({ kind, id }: { kind: Kind; id: string }): JSX.Elemen
     return (
       <>
         <Head tab={kind.noun === 'event' ? 'Event' : 'Command'} title={<span class="mono">{id}</span>} />
-        <section class="sec"><h2 class="vh">What is known of it</h2><Part live={live} what={`this ${kind.noun}`}>{() => null}</Part></section>
+        <section class="sec"><h2 class="vh">Details</h2><Part live={live} what={`this ${kind.noun}`}>{() => null}</Part></section>
       </>
     );
   }
@@ -84,7 +84,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   const state = stands(kind, r);
   const moments = trace instanceof Problem ? [] : momentsOf(trace, { ...r, exhausted: state === 'waits' });
   if (r.status === 'failed' && r.errorMessage && moments.length > 0 && !moments.some((m) => m.error)) { // it was put off without an attempt
-    moments.push({ at: Date.parse(r.updatedAt), iso: r.updatedAt, shape: shapeOf(r), title: `${r.consumer} did not take it`, error: r.errorMessage, row: r.consumer });
+    moments.push({ at: Date.parse(r.updatedAt), iso: r.updatedAt, shape: shapeOf(r), title: `Postponed by ${r.consumer}`, error: r.errorMessage, row: r.consumer });
   }
   const after = (refused?: Problem) => {
     setBefore(refused?.status === 412 ? r : undefined);
@@ -92,7 +92,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
   };
   const act = (what: What) => () => decide(kind, what, r, { etag, after, paused: owner?.paused ? owner.name : undefined });
   const key = (what: What) => () => { if (!whyNot(kind, what, r) && may(permissionOf(kind, what))) act(what)(); };
-  useKeys({ r: key('replay'), s: key('skip'), y: () => void copy(r.id, `the ${kind.noun}'s id`) });
+  useKeys({ r: key('replay'), s: key('skip'), y: () => void copy(r.id, `the ${kind.noun} id`) });
   const button = (what: What, word: string, more: { icon?: 'replay' | 'skip' | 'person'; main?: boolean } = {}) => (
     <ActButton {...more} permission={permissionOf(kind, what)} not={whyNot(kind, what, r)} onClick={act(what)}>{word}</ActButton>
   );
@@ -108,10 +108,10 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
     <>
       <Head
         tab={`${nameOf(r)}: ${wordOf(r)}`} shape={shapeAtTaps(r, trace) ?? shapeOf(r)} live={pace(kind, { record: r, trace }) > 0 ? live : undefined} text={<span role="status">{sentence(kind, r, subscriptions, trace instanceof Problem ? undefined : trace)}</span>}
-        title={<>{r.type} {r.aggregateId && <span class="faint">of {r.aggregateType} {r.aggregateId}</span>}</>}
+        title={<>{r.type} {r.aggregateId && <span class="faint">for {r.aggregateType} {r.aggregateId}</span>}</>}
       >
-        {beside.above && <a class="btn btn-quiet btn-icon" href={beside.above} aria-label="The one above in the list" title="The one above, k"><Icon name="left" /></a>}
-        {beside.below && <a class="btn btn-quiet btn-icon" href={beside.below} aria-label="The one below in the list" title="The one below, j"><Icon name="right" /></a>}
+        {beside.above && <a class="btn btn-quiet btn-icon" href={beside.above} aria-label="Previous in list" title="Previous (k)"><Icon name="left" /></a>}
+        {beside.below && <a class="btn btn-quiet btn-icon" href={beside.below} aria-label="Next in list" title="Next (j)"><Icon name="right" /></a>}
       </Head>
       <Replacement of={r} />
       {before && <Changed before={before} now={r} close={() => setBefore(undefined)} />}
@@ -119,28 +119,28 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
       <div class="cols cols-side">
         <div class="stack">
           <section class="sec" aria-labelledby="life">
-            <h2 class="vh" id="life">Its life</h2>
+            <h2 class="vh" id="life">Timeline</h2>
             {trace instanceof Problem
-              ? <Failed what="its life" error={trace} again={live.again} />
+              ? <Failed what="the timeline" error={trace} again={live.again} />
               : <><Life moments={moments} end={endOf(state, r)} /><Incomplete what={trace.incomplete} /></>}
           </section>
           <Payload of={r} />
         </div>
         <aside class="stack">
           <section class="sec acts" aria-labelledby="do">
-            <h2 class="vh" id="do">What you can do</h2>
+            <h2 class="vh" id="do">Actions</h2>
             {button('replay', 'Replay', { icon: 'replay', main: state === 'waits' && !owner?.paused })}
             {button('skip', 'Skip…', { icon: 'skip' })}
           </section>
-          <section class="sec acts-more" aria-label="More that you can do">
+          <section class="sec acts-more" aria-label="More actions">
             {kind.noun === 'event' && <ReplaceButton event={r} etag={etag} after={after} />}
-            {kind.noun === 'command' && button('running', 'Do it by hand…', { icon: 'person' })}
-            {button('done', `Mark as ${kind.done}…`)}
+            {kind.noun === 'command' && button('running', 'Take over…', { icon: 'person' })}
+            {button('done', `Mark as handled…`)}
             {button('fail', 'Mark as failed…')}
-            <ActButton permission={`${kind.permission}:create`} not={noCopy} onClick={() => show(<Write kind={kind} like={r} />)}>Write it again with changes…</ActButton>
+            <ActButton permission={`${kind.permission}:create`} not={noCopy} onClick={() => show(<Write kind={kind} like={r} />)}>Write a copy…</ActButton>
             {[...reasons].map((why) => <small key={why}>{why}</small>)}
           </section>
-          {(r.status === 'failed' || (r.status === 'skipped' && r.errorCode)) && <NotAlone kind={kind} of={r} />}
+          {(r.status === 'failed' || (r.status === 'skipped' && r.errorCode)) && <SimilarFailures kind={kind} of={r} />}
           <Facts kind={kind} of={r} owner={owner} />
         </aside>
       </div>
@@ -149,9 +149,9 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
 }
 
 function endOf(state: ReturnType<typeof stands>, r: Detail): string | undefined {
-  if (state === 'waits') return 'Nothing more happens by itself.';
+  if (state === 'waits') return 'No more retries.';
   const wait = r.status === 'failed' && r.nextRetryAt ? Date.parse(r.nextRetryAt) - now.value : 0;
-  return wait > 0 ? `Tried again in ${span(wait)}` : undefined;
+  return wait > 0 ? `Next attempt in ${span(wait)}` : undefined;
 }
 
 function permissionOf(kind: Kind, what: What): string {
@@ -161,18 +161,18 @@ function permissionOf(kind: Kind, what: What): string {
 /** What is different from what somebody decided about, so that they can decide anew. */
 function Changed({ before, now: r, close }: { before: Detail; now: Detail; close: () => void }): JSX.Element {
   const changes = [
-    wordOf(before) !== wordOf(r) && `it was ${wordOf(before)} and is ${wordOf(r)} now`,
-    before.retryCount !== r.retryCount && `it has failed ${r.retryCount} times instead of ${before.retryCount}`,
-    before.errorMessage !== r.errorMessage && r.errorMessage && `its error is another one`,
+    wordOf(before) !== wordOf(r) && `its state changed from ${wordOf(before)} to ${wordOf(r)}`,
+    before.retryCount !== r.retryCount && `its failed attempts went from ${before.retryCount} to ${r.retryCount}`,
+    before.errorMessage !== r.errorMessage && r.errorMessage && `its error changed`,
   ].filter(Boolean);
   return (
-    <Bar shape="failed" end={<button class="link" type="button" onClick={close}>I see</button>}>
-      Nothing was done, since it changed while you decided: {changes.length > 0 ? changes.join(', ') : 'somebody or something was at work on it'}.
+    <Bar shape="failed" end={<button class="link" type="button" onClick={close}>Dismiss</button>}>
+      Nothing was done, because the record changed in the meantime: {changes.length > 0 ? changes.join(', ') : 'it was updated elsewhere'}.
     </Bar>
   );
 }
 
 /** What could not be asked for the story. */
 export function Incomplete({ what }: { what: readonly string[] | undefined }): JSX.Element | null {
-  return what?.length ? <p class="faint">Not all is known. Missing: {what.join('; ')}.</p> : null;
+  return what?.length ? <p class="faint">This timeline is incomplete. Missing: {what.join('; ')}.</p> : null;
 }

@@ -5,7 +5,7 @@ import { away, overview } from '../../frame/status';
 import { exhausted } from '../../parts/status';
 import { link } from '../../router';
 import { clock, now, second, span } from '../../time';
-import { list } from '../../words';
+import { capital, list } from '../../words';
 import type { Detail, Kind } from './kind';
 import { tapName, waitsOf } from './moments';
 
@@ -20,37 +20,37 @@ export function ownerOf(r: Pick<Detail, 'consumer'>, subscriptions: readonly Sub
 export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscription[] | undefined, trace: Schemas['Trace'] | undefined): ComponentChildren {
   const owner = kind.noun === 'event' ? ownerOf(r, subscriptions) : undefined;
   const ago = (iso: string | undefined) => `${span(now.value - Date.parse(iso ?? r.updatedAt))} ago`;
-  const paused = owner?.paused && <> <a class="link" href={link('subscriptions', owner.name)}>{owner.name}</a> is paused{owner.pausedUntil && ` until ${clock(owner.pausedUntil)}`}: it waits for that.</>;
+  const paused = owner?.paused && <> <a class="link" href={link('subscriptions', owner.name)}>{owner.name}</a> is paused{owner.pausedUntil && ` until ${clock(owner.pausedUntil)}`}, and the event will wait for it.</>;
   switch (r.status) {
     case kind.done: {
       const taps = r.records?.filter((t) => t.status === 'failed' && t.subscription !== owner?.name) ?? [];
       const at = (state: string, which: typeof taps) => which.length > 0 && `It is ${state} at ${list(which.map((t) => tapName(trace, t.subscription)))}.`;
       const left = [at('exhausted', taps.filter((t) => t.exhausted)), at('retrying', taps.filter((t) => !t.exhausted)), ...waitsOf(trace, r.id).map((wait) => `It is ${wait}.`)].filter(Boolean).join(' ');
-      if (r.unowned && isEmptied(r)) return <>No owner has handled it, and none will: its payload was erased. It went to taps only, {ago(r.settledAt)}. {left}</>;
+      if (r.unowned && isEmptied(r)) return <>No owner has handled this event, and none will, because its payload was erased. It went to taps only, {ago(r.settledAt)}. {left}</>;
       if (r.unowned) {
-        const next = owner ? `It waits for its handover to ${owner.name}.` : `An owner of ${r.consumer} that starts within its retention gets it.`;
-        return <>No owner has handled it: it went to taps only, {ago(r.settledAt)}. {next}{paused} {left}</>;
+        const next = owner ? `It is waiting to be handed over to ${owner.name}.` : `An owner of ${r.consumer} will receive it if one starts within the retention period.`;
+        return <>No owner has handled this event. It went to taps only, {ago(r.settledAt)}. {next}{paused} {left}</>;
       }
       return (
         <>
-          {r.decidedBy ? `${r.decidedBy} marked it as ${r.status}` : `${r.consumer} handled it`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(r.createdAt))} after it was written.{' '}
-          {left || (trace && !trace.incomplete?.length && 'Nothing is left to do.')}
+          {r.decidedBy ? `Marked as handled by ${r.decidedBy}` : `Handled by ${r.consumer}`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(r.createdAt))} after it was written.{' '}
+          {left || (trace && !trace.incomplete?.length && 'No action is needed.')}
         </>
       );
     }
     case 'skipped': {
       const by = r.records?.find((x) => x.status === 'skipped');
       const who = r.decidedBy || by?.decidedBy, why = r.reason || by?.reason, did = r.replacedBy ? 'edited and replayed' : 'skipped';
-      return <>{who ? `${who} ${did} it` : `It was ${did}`} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}.{!r.replacedBy && ' It can be replayed until its retention ends.'}</>;
+      return <>{who ? `${capital(did)} by ${who}` : capital(did)} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}.{!r.replacedBy && ' It can be replayed until its retention period ends.'}</>;
     }
     case 'failed':
       if (exhausted(r)) {
-        const times = r.retryCount < 2 ? 'once' : `${r.retryCount} times, the last time`;
-        const early = r.retryCount > 0 && r.retryCount < r.maxRetries && ', with an error that no retry mends';
-        return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. It waits for a person.{paused}</>;
+        const times = r.retryCount < 2 ? 'once' : `${r.retryCount} times, most recently`;
+        const early = r.retryCount > 0 && r.retryCount < r.maxRetries && ', with a permanent error';
+        return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. No attempts are left: replay or skip it.{paused}</>;
       }
-      if (r.retryCount === 0) return <>{r.consumer} takes nothing now. {paused || `It is offered again by itself${comes(r)}, and spends no retries.`}</>;
-      return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && `, of ${r.maxRetries} allowed`}. {paused || `It is tried again by itself${comes(r)}.`}</>;
+      if (r.retryCount === 0) return <>{r.consumer} is not accepting events. {paused || `The next delivery is${comes(r)} and does not use up a retry.`}</>;
+      return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && ` (limit ${r.maxRetries})`}. {paused || `The next attempt is${comes(r)}.`}</>;
     case 'pending':
     default:
       return <>{waiting(kind, r, owner)}{paused}</>;
@@ -64,23 +64,23 @@ function isEmptied(r: Detail): boolean {
 
 function comes(r: Detail): string {
   const wait = Date.parse(r.nextRetryAt ?? '') - now.value;
-  return wait > 0 ? ` in ${span(wait)}` : ' any moment';
+  return wait > 0 ? ` in ${span(wait)}` : ' due now';
 }
 
 /** Why something that was written has not been handled yet. */
 function waiting(kind: Kind, r: Detail, owner: Subscription | undefined): ComponentChildren {
   const age = now.value - Date.parse(r.createdAt);
   const known = overview.value?.value;
-  if (r.status === 'running') return `${r.decidedBy ? `${r.decidedBy} does it by hand` : `${r.consumer} works on it${r.lockedBy ? `, on ${r.lockedBy}` : ''}`}, since ${span(now.value - Date.parse(r.updatedAt))}.`;
+  if (r.status === 'running') return `${r.decidedBy ? `Taken over by ${r.decidedBy}` : `In flight at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
   if (kind.noun === 'event' && owner?.blockedKeys?.some((k) => k === `${r.aggregateType ?? ''}/${r.aggregateId ?? ''}`)) {
-    return <>It is blocked behind an <a class="link" href={link('events', { aggregateId: r.aggregateId, status: 'failed' })}>event of the same {r.aggregateType} that is retrying</a>, to keep their order.</>;
+    return <>Blocked behind an <a class="link" href={link('events', { aggregateId: r.aggregateId, status: 'failed' })}>earlier event for the same {r.aggregateType} that is retrying</a>.</>;
   }
-  if (owner?.paused) return 'It was written, and is not handled yet.';
+  if (owner?.paused) return 'Not handled yet.';
   if (age > 5 * second) {
     const cause = known?.causes.find((c) => c.kind === (kind.noun === 'event' ? 'events' : 'commands') && c.consumer === r.consumer && !c.needsPerson && (!c.eventType || c.eventType === r.type));
-    if (cause || (kind.noun === 'event' && r.status === 'pending' && known && away().length === 0 && !owner)) return `It has waited for ${span(age)}: nobody handles what is written to ${r.consumer}, or whoever does lags. It goes on when somebody does.`;
-    if (away().some((s) => s.name === 'NATS')) return `It has waited for ${span(age)}, until NATS answers again. It is kept in Postgres and goes on by itself.`;
-    if (kind.noun === 'command') return `It has waited for ${span(age)}: nobody executes the commands of ${r.consumer}, or whoever does lags. It goes on when somebody does.`;
+    if (cause || (kind.noun === 'event' && r.status === 'pending' && known && away().length === 0 && !owner)) return `Pending for ${span(age)}: ${r.consumer} has no running handler, or its handler is behind.`;
+    if (away().some((s) => s.name === 'NATS')) return `Pending for ${span(age)} because NATS is down. It is stored in Postgres and will be delivered when NATS is back.`;
+    if (kind.noun === 'command') return `Pending for ${span(age)}: ${r.consumer} has no running executor, or its executor is behind.`;
   }
-  return r.status === 'pending' ? 'It was written and is on its way.' : `It is published, and ${r.consumer} has not answered yet.`;
+  return r.status === 'pending' ? 'Written and waiting for delivery.' : `In flight: published, and waiting for a result from ${r.consumer}.`;
 }

@@ -16,7 +16,7 @@ const ends = (m: Moment) => (m.title === 'Published' ? m.at : m.at + (m.took ?? 
 /** The life of a record at a glance: a row for each who had to do with it. The list beside it says the same. */
 export function Strip({ moments, until }: { moments: readonly Moment[]; until?: number | undefined }): JSX.Element | null {
   if (moments.length < 2) return null;
-  const rows = [...new Set(moments.map((m) => m.row))].sort((a, b) => Number(a === 'People') - Number(b === 'People'));
+  const rows = [...new Set(moments.map((m) => m.row))].sort((a, b) => Number(a === 'Operators') - Number(b === 'Operators'));
   const stretches = place(stretchesOf(moments), until !== undefined);
   const height = top + rows.length * rowHeight;
   const lastEnd = stretches.at(-1);
@@ -27,8 +27,8 @@ export function Strip({ moments, until }: { moments: readonly Moment[]; until?: 
     return true;
   };
   return (
-    <section class="strip not-small" aria-label="Time scale" tabIndex={0}>
-      <svg viewBox={`0 0 ${width} ${height}`} role="img" aria-label="The life on a time scale; the list below says the same">
+    <section class="strip not-small" aria-label="Timeline chart" tabIndex={0}>
+      <svg viewBox={`0 0 ${width} ${height}`} role="img" aria-label="Chart of the timeline listed below">
         {rows.map((row, r) => <text key={row} class="name" x="0" y={top + r * rowHeight + 4}>{row.length > 22 ? `${row.slice(0, 21)}…` : row}</text>)}
         {stretches.map((s, i) => {
           const before = stretches[i - 1];
@@ -59,9 +59,9 @@ function Mark({ m, s, y }: { m: Moment; s: Stretch; y: number }): JSX.Element {
   return (
     <g>
       <title>{`${clock(m.at)} ${m.title}${m.took ? `, ${span(m.took)}` : ''}`}</title>
-      {m.row !== 'People' && <rect class={`bar ${m.shape ? `is-${m.shape}` : ''}`} x={from} y={y - 4} width={to - from} height="8" rx="1.5" />}
+      {m.row !== 'Operators' && <rect class={`bar ${m.shape ? `is-${m.shape}` : ''}`} x={from} y={y - 4} width={to - from} height="8" rx="1.5" />}
       {m.shape && put(Sign({ shape: m.shape }), to + 3, y)}
-      {m.row === 'People' && put(Icon({ name: m.icon ?? 'person' }), from, y)}
+      {m.row === 'Operators' && put(Icon({ name: m.icon ?? 'person' }), from, y)}
     </g>
   );
 }

@@ -18,11 +18,11 @@ const erased = 'application/vnd.jetmesh.erased';
 
 /** Why something cannot be written again from what is known here. */
 export function whyNoCopy(r: Detail): string | undefined {
-  if (r.withheld) return `Your token lacks ${r.withheld}, which its payload needs.`;
-  if (r.trimmed || r.contentType === erased) return 'Its payload is no longer stored.';
-  if (textOf(r) === undefined) return 'Its payload is binary: use the command line.';
+  if (r.withheld) return `Your token lacks ${r.withheld}, which is needed to read the payload.`;
+  if (r.trimmed || r.contentType === erased) return 'The payload is no longer stored.';
+  if (textOf(r) === undefined) return 'The payload is binary. Use the command line.';
   const secret = Object.entries(r.headers ?? {}).some(([name, value]) => value.includes(hidden) || name.toLowerCase() === 'webhook.endpoint');
-  return secret ? 'Its headers have secrets, which are hidden here: use the command line.' : undefined;
+  return secret ? 'The headers contain hidden secrets. Use the command line.' : undefined;
 }
 
 interface Form { consumer: string; type: string; aggregateType: string; aggregateId: string; idempotencyKey: string; maxRetries: string; payload: string }
@@ -55,7 +55,7 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
       const { record, existing, differs } = await write(kind, form, like, key.current);
       done();
       go(link(kind.path, record.id));
-      say({ text: !existing ? `Wrote ${form.type}` : differs ? 'Nothing was written: another one has this key, and differs. You see that one' : 'Nothing was written: it exists already. You see it' });
+      say({ text: !existing ? `Wrote ${form.type}` : differs ? 'Nothing was written: a different record already has this key. Showing that record' : 'Nothing was written: this record already exists. Showing it' });
     } catch (e) {
       if (!(e instanceof Problem)) throw e;
       if (e.status >= 400 && e.status < 500) key.current = newKey();
@@ -81,17 +81,17 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
   };
   return (
     <Dialog
-      class="wide" title={like ? `Write ${like.type} again` : `Write ${noun}`} onSubmit={() => void send()}
-      text={like ? `A new ${kind.noun} with the changes that you make. The first one stays as it is.` : `It is handled like any other ${kind.noun}, and stands in the audit log.`}
-      foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main" disabled={busy}>{busy ? 'Writing…' : 'Write it'}</button></>}
+      class="wide" title={like ? `Write a copy of ${like.type}` : `Write ${noun}`} onSubmit={() => void send()}
+      text={like ? `Writes a new ${kind.noun} with your changes. The original is not changed.` : `It is handled like any other ${kind.noun}, and recorded in the audit log.`}
+      foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main" disabled={busy}>{busy ? 'Writing…' : 'Write'}</button></>}
     >
       <div class="pairs">
         {text('consumer', 'Consumer', { values: known['consumer'] ?? [], first: true })}
         {text('type', kind.noun === 'event' ? 'Type' : 'Command', { values: known[kind.typeField] ?? [], field: kind.typeField })}
         {text('aggregateType', 'Aggregate type', { values: known['aggregateType'] ?? [] })}
         {text('aggregateId', 'Aggregate id')}
-        {text('idempotencyKey', 'Idempotency key', { hint: '(optional; written once only)' })}
-        {text('maxRetries', 'Retries', { hint: '(optional; else as usual)' })}
+        {text('idempotencyKey', 'Idempotency key', { hint: '(optional; prevents duplicates)' })}
+        {text('maxRetries', 'Max attempts', { hint: '(optional)' })}
       </div>
       <PayloadEditor text={form.payload} contentType={like?.contentType} fault={faults['payload']} onInput={(payload) => setForm({ ...form, payload })} />
       {problem && problem.fields.length === 0 && <Refused problem={problem} />}
@@ -102,10 +102,10 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
 function check(form: Form, like: Detail | undefined): Partial<Record<string, string>> {
   const faults: Partial<Record<string, string>> = {};
   for (const name of ['consumer', 'type', 'aggregateType', 'aggregateId'] as const) {
-    if (!form[name].trim()) faults[name === 'type' ? 'eventType' : name] = 'Is needed.';
+    if (!form[name].trim()) faults[name === 'type' ? 'eventType' : name] = 'Required.';
   }
   if (faults['eventType']) faults['commandType'] = faults['eventType'];
-  if (!/^\d*$/.test(form.maxRetries.trim()) || Number(form.maxRetries) > 1000) faults['maxRetries'] = 'A number up to 1000';
+  if (!/^\d*$/.test(form.maxRetries.trim()) || Number(form.maxRetries) > 1000) faults['maxRetries'] = 'Enter a number up to 1000.';
   const masked = like && maskedField(form.payload);
   const payload = masked ? `The value of ${masked} is hidden from you: enter it, or remove the field.` : payloadFault(form.payload, like?.contentType);
   if (payload) faults['payload'] = payload;

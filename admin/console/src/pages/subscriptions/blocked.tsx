@@ -42,7 +42,7 @@ function Item({ sub, aggregate: a, again }: { sub: Subscription; aggregate: Aggr
         <p class="dim">
           <a class="link" href={link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers })}>{a.blocked ? count(a.blocked, 'event') : 'Later events'}</a> blocked
         </p>
-        {allowed && !elsewhere && <Part live={live} what="its first event" rows={1}>{(head) => head && <Head sub={sub} event={head.value} etag={head.etag} again={() => { live.again(); again(); }} />}</Part>}
+        {allowed && !elsewhere && <Part live={live} what="the blocking event" rows={1}>{(head) => head && <Head sub={sub} event={head.value} etag={head.etag} again={() => { live.again(); again(); }} />}</Part>}
       </div>
     </li>
   );
@@ -58,11 +58,11 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
     <>
       <p class="dim">
         <a class="link" href={link('events', event.id)}>{event.eventType}</a> is retrying: {record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode}.{' '}
-        Attempt {attempt}{attempt <= most && ` of ${most}`}{wait > 0 ? `, the next in ${span(wait)}` : ''}.
+        Attempt {attempt}{attempt <= most && ` of ${most}`}{wait > 0 ? `, next attempt in ${span(wait)}` : ''}.
       </p>
       {sub.kind === 'owner' && (
         <div class="btns">
-          <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>Try now…</ActButton>
+          <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>Retry now…</ActButton>
           <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>Skip and unblock…</ActButton>
         </div>
       )}

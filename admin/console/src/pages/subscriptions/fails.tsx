@@ -20,10 +20,10 @@ export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
   const mine = live.value?.groups.filter((g) => g.status === 'failed' && g.handler === sub.name) ?? [];
   if (live.value && mine.length === 0) return null;
   return (
-    <section class="sec" aria-label="What fails">
+    <section class="sec" aria-label="Failures">
       <div class="sec-head">
-        <h3>What fails</h3>
-        <a class="link end" href={link('failures', { handler: sub.name })}>{mine.length > most ? `All ${number(mine.length)} causes` : 'Failures'}</a>
+        <h3>Failures</h3>
+        <a class="link end" href={link('failures', { handler: sub.name })}>{mine.length > most ? `View all ${number(mine.length)} groups` : 'View all'}</a>
       </div>
       <Part live={live} what="the failures" rows={2}>{() => (
         <ul class="stack-s">{mine.slice(0, most).map((g) => (

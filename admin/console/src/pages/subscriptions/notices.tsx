@@ -8,7 +8,7 @@ import type { Subscription } from './condition';
 
 /** Trouble that no count shows: handlers that do not return, and types that a tap has no handler for. */
 export function Notices({ sub }: { sub: Subscription }): JSX.Element {
-  const types = (needsRefill: boolean) => list((sub.passedOver ?? []).filter((p) => p.needsRefill === needsRefill).map((p) => `${p.eventType === '*' ? 'further types' : p.eventType} of ${p.consumer}`));
+  const types = (needsRefill: boolean) => list((sub.passedOver ?? []).filter((p) => p.needsRefill === needsRefill).map((p) => `${p.eventType === '*' ? 'other types' : p.eventType} from ${p.consumer}`));
   const [missed, ignored] = [types(true), types(false)];
   return (
     <>
@@ -18,8 +18,8 @@ export function Notices({ sub }: { sub: Subscription }): JSX.Element {
           The oldest started on <a class="link" href={link('events', h.eventId)}>this event</a> <Ago at={h.since} /> ago. Restart the process.
         </Bar>
       ))}
-      {missed && <Bar shape="failed">This tap passed over {missed} before it had a handler. Run <code>jetmesh doctor</code> for the refill command.</Bar>}
-      {ignored && <Bar kind="is-info" shape="skipped">This tap has no handler for {ignored}, and passes over those events.</Bar>}
+      {missed && <Bar shape="failed">This tap ignored {missed} before it had a handler. Run <code>jetmesh doctor</code> for the refill command.</Bar>}
+      {ignored && <Bar kind="is-info" shape="skipped">This tap has no handler for {ignored}, and ignores those events.</Bar>}
     </>
   );
 }

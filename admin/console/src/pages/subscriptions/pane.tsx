@@ -8,8 +8,10 @@ import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
 import { staleSince } from '../../parts/freshness';
 import { CountList, failingText } from '../../parts/counts';
+import { displayName } from '../../parts/names';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
+import { endpointOf } from '../../parts/subscriptions';
 import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
@@ -34,9 +36,9 @@ export function SubscriptionPane({ name, endpoint, changed }: Props): JSX.Elemen
   };
   const row = live.value && rowOf(live.value, endpoint);
   return (
-    <Pane name={endpoint?.name ?? name} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '' }), word: 'Subscriptions' }} live={live}>
+    <Pane name={displayName(name)} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '' }), word: 'Subscriptions' }} live={live}>
       {live.error?.status === 404 && !live.value
-        ? <p class="dim">There is no subscription of this name.</p>
+        ? <p class="dim">Subscription not found.</p>
         : <Part live={live} what="this subscription">{() => row && <Whole row={row} again={again} />}</Part>}
     </Pane>
   );
@@ -57,10 +59,10 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         {row.counts.exhausted > 0 && <a class={`btn ${sub.paused ? '' : 'btn-main'}`} href={link('failures', { handler: sub.name, show: 'exhausted' })}>Review and replay</a>}
         {sub.paused
           ? <ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
-          : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'It was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
-        {endpoint && <a class="btn" href={link('webhooks', endpoint.id)}>Its endpoint</a>}
-        {sub.kind === 'owner' && <a class="btn btn-quiet" href={link('events', { consumer: sub.consumers })}>Its events</a>}
-        <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>Its dead letters</a>
+          : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'This subscription was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
+        {endpoint && <a class="btn" href={link('webhooks', endpoint.id)}>View endpoint</a>}
+        {sub.kind === 'owner' && <a class="btn btn-quiet" href={link('events', { consumer: sub.consumers })}>View events</a>}
+        <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
       </div>
       {sub.blockedAggregates && <Blocked sub={sub} aggregates={sub.blockedAggregates} total={row.counts.blockedAggregates} again={again} />}
       {may('outbox:event:view') && <Fails sub={sub} />}
@@ -76,7 +78,7 @@ function Matter({ row }: { row: Row }): JSX.Element {
   return (
     <>
       <p><Mark shape={row.condition.shape}>{row.condition.word}</Mark></p>
-      <p class="dim">{row.sub.title && `It ${row.sub.title}. `}{matter(row)}</p>
+      <p class="dim">{row.sub.title && !endpointOf(row.sub.name) && `It ${row.sub.title}. `}{matter(row)}</p>
     </>
   );
 }
@@ -86,10 +88,10 @@ function matter({ sub, endpoint, counts }: Row): string {
   const { waiting, blockedAggregates } = counts;
   const failing = failingText(counts) && `${failingText(counts)}. `;
   const wait = failing + (waiting > 0 ? `${count(waiting, 'event')} ${waiting === 1 ? 'is' : 'are'} waiting.` : 'No events are waiting.');
-  if (!sub.exists) return 'It was removed; nobody gets its events.';
-  if (sub.paused) return `It is paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, then it goes on by itself` : ''}. ${wait}`;
+  if (!sub.exists) return 'This subscription was removed and receives no events.';
+  if (sub.paused) return `Paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, when it resumes automatically` : ''}. ${wait}`;
   if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
-  if (!sub.processes && sub.lag > 0) return `No process runs it. ${wait}`;
+  if (!sub.processes && sub.lag > 0) return `No process is running this subscription. ${wait}`;
   if (blockedAggregates > 0) return `${count(blockedAggregates, 'aggregate')} ${blockedAggregates === 1 ? 'is' : 'are'} blocked. ${wait}`;
   return failing || waiting > 0 ? wait : 'All events are handled.';
 }
@@ -103,21 +105,21 @@ function useAudit(name: string): Live<Audit> {
 
 function PausedBy({ audit }: { audit: Live<Audit> }): JSX.Element | null {
   const last = audit.value?.items.find((e) => e.action === 'pauseSubscription');
-  return last ? <p class="who">{capital(last.actor || 'somebody')} paused it <Ago at={last.at} /> ago{last.reason ? <>: <q>{last.reason}</q></> : ', without a reason.'}</p> : null;
+  return last ? <p class="who">{capital(last.actor || 'an operator')} paused it <Ago at={last.at} /> ago{last.reason ? <>: <q>{last.reason}</q></> : '.'}</p> : null;
 }
 
 export function LastHour({ subscription }: { subscription: string }): JSX.Element {
   const live = useLive(`rates ${subscription}`, (signal) => ask(api.GET('/api/v1/admin/outbox/rates', { params: { query: { subscription } }, signal })), { every: 15 * second });
   return (
-    <section class="sec" aria-label="The last hour">
+    <section class="sec" aria-label="Last hour">
       <Part live={live} what="the last hour" rows={2}>{({ items }) => {
         const last = items.at(-1);
-        if (!last) return <p class="dim">Its first minute is being counted.</p>;
+        if (!last) return <p class="dim">Collecting the first minute of data.</p>;
         return (
           <Chart
-            label="Events handled in each minute of the last hour, and how many were not yet delivered at its end" unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
-            title={<><a><b>{number(last.handled)}</b> handled</a> <a><b>{number(last.lag)}</b> not yet delivered</a></>}
-            lines={[{ word: 'handled', values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'not yet delivered', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
+            label="Events handled and pending per minute in the last hour" unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
+            title={<><a><b>{number(last.handled)}</b> handled</a> <a><b>{number(last.lag)}</b> pending</a></>}
+            lines={[{ word: 'handled', values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'pending', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
           />
         );
       }}</Part>
@@ -128,23 +130,23 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
 function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
   const facts: [string, ComponentChildren][] = [
     ['Consumers', sub.consumers.join(', ')],
-    ['Handles', (endpoint ? endpoint.eventTypes : (sub.eventTypes ?? [])).map((t) => (t === '*' ? 'all types' : t)).join(', ')],
-    ['Kind', sub.kind === 'owner' ? 'owner: its answer settles the event' : 'tap: it listens; its answer does not settle the event'],
+    ['Event types', (endpoint ? endpoint.eventTypes : (sub.eventTypes ?? [])).map((t) => (t === '*' ? 'all types' : t)).join(', ')],
+    ['Kind', sub.kind === 'owner' ? 'Owner: its result sets the event status' : 'Tap: its result does not affect the event status'],
     ['Processes', number(sub.processes ?? 0)],
     ['Version', sub.versions && `jetmesh ${sub.versions.join(', ')}`],
-    ['Answered up to', sub.floor ? `message ${number(sub.floor)}` : ''],
-    ['Name', endpoint && sub.name],
+    ['Acknowledged up to', sub.floor ? `message ${number(sub.floor)}` : ''],
+    ['Internal name', endpoint && sub.name],
   ];
   return <dl class="kv">{facts.filter(([, value]) => value).map(([word, value]) => <><dt key={word}>{word}</dt><dd>{value}</dd></>)}</dl>;
 }
 
 function People({ audit, name }: { audit: Live<Audit>; name: string }): JSX.Element {
   return (
-    <section class="sec" aria-label="What people did">
-      <div class="sec-head"><h3>What people did</h3><a class="link end" href={link('audit', { target: name })}>Audit</a></div>
+    <section class="sec" aria-label="Recent activity">
+      <div class="sec-head"><h3>Recent activity</h3><a class="link end" href={link('audit', { target: name })}>Audit log</a></div>
       <Part live={audit} what="the audit log" rows={2}>{({ items }) => items.length
         ? <ul class="log">{items.map((e) => <li key={e.seq}><At at={e.at} /><span>{sentenceOf({ ...e, target: '' })}</span></li>)}</ul>
-        : <p class="dim">Nobody has paused it.</p>}
+        : <p class="dim">No activity yet.</p>}
       </Part>
     </section>
   );

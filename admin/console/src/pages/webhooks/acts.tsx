@@ -20,7 +20,7 @@ const headers = (key: string, etag: string | undefined) => ({ 'Idempotency-Key':
 
 export function enable({ endpoint: { id, name }, etag, again }: Target): void {
   act({
-    title: `Enable ${name}?`, text: 'It is sent the events that have waited, then those that come.', button: 'Enable it',
+    title: `Enable ${name}?`, text: 'Waiting events are sent first, followed by new ones.', button: 'Enable',
     run: ({ reason, key }) => ask(api.POST(`${base}/enable`, { params: { path: { id }, header: headers(key, etag) }, body: reason ? { reason } : {} })),
     done: { text: `Enabled ${name}` }, after: again,
   });
@@ -29,7 +29,7 @@ export function enable({ endpoint: { id, name }, etag, again }: Target): void {
 export function disable({ endpoint, etag, again }: Target): void {
   const { id, name } = endpoint;
   act({
-    title: `Disable ${name}?`, text: 'Its events wait, and spend no retries, until somebody enables it.', button: 'Disable it', reason: 'required',
+    title: `Disable ${name}?`, text: 'Events wait without using up retries until the endpoint is enabled again.', button: 'Disable', reason: 'required',
     run: ({ reason, key }) => ask(api.POST(`${base}/disable`, { params: { path: { id }, header: headers(key, etag) }, body: reason ? { reason } : {} })),
     done: { text: `Disabled ${name}`, then: { word: 'Undo: enable', go: () => enable({ endpoint, etag: undefined, again }) } }, after: again,
   });
@@ -37,7 +37,7 @@ export function disable({ endpoint, etag, again }: Target): void {
 
 export function remove({ endpoint: { id, name }, etag, again }: Target): void {
   act({
-    title: `Delete ${name}?`, text: 'What waits for it is not sent any more. This cannot be undone.', button: 'Delete it', danger: true, reason: 'none', confirm: name,
+    title: `Delete ${name}?`, text: 'Waiting events will not be sent. This cannot be undone.', button: 'Delete endpoint', danger: true, reason: 'none', confirm: name,
     run: async ({ key }) => {
       await ask(api.DELETE(base, { params: { path: { id }, header: headers(key, etag) } }));
       go(link('webhooks'));
@@ -50,9 +50,9 @@ export function remove({ endpoint: { id, name }, etag, again }: Target): void {
 export function sendAgain(endpoint: Endpoint, eventId: string, eventType: string, again: () => void): void {
   const { id, name } = endpoint;
   act({
-    title: `Send ${eventType} again?`, text: endpoint.enabled ? `${name} gets it once more, whatever it answered before. Nobody else does.` : `${name} is disabled: the event waits until somebody enables it.`, button: 'Send it again',
+    title: `Resend ${eventType}?`, text: endpoint.enabled ? `The event is sent again to ${name} only, even if it was already delivered.` : `${name} is disabled. The event will wait until it is enabled.`, button: 'Resend',
     run: ({ reason, key }) => ask(api.POST(`${base}/redeliver`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body: { eventId, ...(reason ? { reason } : {}) } })),
-    done: { text: `${eventType} is on its way to ${name}` }, after: again,
+    done: { text: `Resending ${eventType} to ${name}` }, after: again,
   });
 }
 
@@ -67,13 +67,13 @@ function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
   const send = async (key: string) => {
     const body = { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
     const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body }));
-    if ('id' in job) say({ text: `Sending ${count(job.total, 'event')} to ${name} again`, then: { word: 'Show the job', go: () => go(link('jobs', job.id)) } });
+    if ('id' in job) say({ text: `Replaying ${count(job.total, 'event')} to ${name}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
     again();
   };
   return (
-    <FormDialog title={`Send events to ${name} again`} text="No other endpoint or handler gets them." button="Send them" send={send}>
-      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[['failed', 'Those that were given up'], ['all', 'All, also those that arrived']]} />
-      <Pick name="from" label="Of the last" value={seconds} change={setSeconds} choices={[3600, 28_800, 86_400, 604_800].map((s) => [String(s), span(s * second)])} />
+    <FormDialog title={`Replay events to ${name}`} text="Other endpoints and handlers are not affected." button="Replay events" send={send}>
+      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[['failed', 'Exhausted only'], ['all', 'All, including delivered']]} />
+      <Pick name="from" label="From the last" value={seconds} change={setSeconds} choices={[3600, 28_800, 86_400, 604_800].map((s) => [String(s), span(s * second)])} />
     </FormDialog>
   );
 }
@@ -91,15 +91,15 @@ function Rotate({ endpoint: { id, name }, etag, again }: Target): JSX.Element {
     const { warnings = [] } = await ask(api.POST(`${base}/rotate`, {
       params: { path: { id }, header: headers(key, etag) }, body: { secret, ...(now ? { expireNow: true } : { overlapSeconds: Number(overlap) }), ...(reason.trim() ? { reason: reason.trim() } : {}) },
     }));
-    const old = now ? 'The old one has ended' : `The old one signs, too, for ${span(Number(overlap) * second)}`;
+    const old = now ? 'The old secret has expired' : `The old secret stays valid for ${span(Number(overlap) * second)}`;
     say({ text: [`${name} has a new secret. ${old}`, ...warnings].join('. Warning: '), bad: warnings.length > 0 });
     again();
   };
   return (
-    <FormDialog title={`A new secret for ${name}`} text="Requests are signed with both until the old one ends: give the partner the new one meanwhile." button="Use the new secret" send={send}>
+    <FormDialog title={`Rotate the secret for ${name}`} text="Requests are signed with both secrets until the old one expires. Share the new secret with the receiver before then." button="Rotate secret" send={send}>
       <SecretField value={secret} change={setSecret} />
-      <Pick name="overlapSeconds" label="The old one ends after" value={overlap} change={setOverlap} choices={[0, 3600, 86_400, 604_800, 2_592_000].map((s) => [String(s), s ? span(s * second) : 'No time: it ends now'])} />
-      <Text name="reason" label="Why" value={reason} change={setReason} placeholder="Stands in the audit log" />
+      <Pick name="overlapSeconds" label="Old secret expires in" value={overlap} change={setOverlap} choices={[0, 3600, 86_400, 604_800, 2_592_000].map((s) => [String(s), s ? span(s * second) : 'Expire now'])} />
+      <Text name="reason" label="Reason" value={reason} change={setReason} placeholder="Recorded in the audit log" />
     </FormDialog>
   );
 }

@@ -24,7 +24,7 @@ export function shapeOf(a: Attempt): Shape {
 
 /** "503", "no answer". */
 export function answerOf(a: Attempt): string {
-  return a.status ? String(a.status) : 'no answer';
+  return a.status ? String(a.status) : 'no response';
 }
 
 interface Props { live: Live<Schemas['WebhookAttemptPage']>; endpoint: Endpoint; open: string | undefined; again: () => void }
@@ -34,23 +34,23 @@ export function Deliveries({ live, endpoint, open, again }: Props): JSX.Element 
   const outcome = place.value.query.get('outcome') ?? '';
   const hrefOf = (a: Attempt) => link('webhooks', endpoint.id, { cursor, outcome, delivery: a.startedAt });
   const columns: Column<Attempt>[] = [
-    { head: 'Answer', class: 'c3', width: 'w-st', cell: (a) => <Mark shape={shapeOf(a)}>{answerOf(a)}</Mark> },
+    { head: 'Response', class: 'c3', width: 'w-st', cell: (a) => <Mark shape={shapeOf(a)}>{answerOf(a)}</Mark> },
     { head: 'Event', class: 'main-cell c1', cell: (a) => <OpenLink href={hrefOf(a)}>{a.eventType}</OpenLink> },
     { head: 'Attempt', class: 'num dim', width: 'w-n', cell: (a) => a.attempt },
-    { head: 'Took', class: 'num dim c5', width: 'w-n', cell: (a) => span(a.durationMs) },
+    { head: 'Duration', class: 'num dim c5', width: 'w-n', cell: (a) => span(a.durationMs) },
     { head: 'Sent', class: 'num dim c2', width: 'w-ago', cell: (a) => <Ago at={a.startedAt} /> },
   ];
   const keys = {
     r: (a: Attempt) => a.eventType !== 'webhook.ping' && !a.halvedEventIds && may('outbox:webhook-endpoint:update') && sendAgain(endpoint, a.eventId, a.eventType, again),
-    y: (a: Attempt) => void copy(a.eventId, "the event's id"),
+    y: (a: Attempt) => void copy(a.eventId, "the event id"),
   };
   return (
     <Part live={live} what="the deliveries">{({ items, nextCursor }) => (
       <>
         {items.length > 0
           ? <Table label="Deliveries" rows={items} columns={columns} id={(a) => a.startedAt + a.eventId} name={(a) => `${a.eventType}, ${answerOf(a)}`} href={hrefOf} open={items.filter((a) => a.startedAt === open).map((a) => a.startedAt + a.eventId)[0] ?? ''} keys={keys} />
-          : <p class="dim">{outcome ? 'The log holds no failed request to it.' : 'The log holds no request to it.'}</p>}
-        <Pager next={nextCursor}>{items.length > 0 && (outcome ? 'Failed requests only' : 'At most the latest 1,000')}</Pager>
+          : <p class="dim">{outcome ? 'No failed deliveries.' : 'No deliveries yet.'}</p>}
+        <Pager next={nextCursor}>{items.length > 0 && (outcome ? 'Failed deliveries only' : 'The latest 1,000 are kept')}</Pager>
       </>
     )}</Part>
   );

@@ -15,28 +15,28 @@ import type { Endpoint } from './endpoints';
 /** One request, and what came back. */
 export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; attempt: Attempt | undefined; again: () => void }): JSX.Element {
   const back = { href: link('webhooks', endpoint.id, { cursor: place.value.query.get('cursor') ?? '', outcome: place.value.query.get('outcome') ?? '' }), word: endpoint.name };
-  if (!a) return <Pane name="A delivery" back={back}><p class="dim">Newer ones have moved it to an older page, or it is not kept any more.</p><p><a class="btn" href={back.href}>Close</a></p></Pane>;
+  if (!a) return <Pane name="Delivery" back={back}><p class="dim">This delivery is on an older page, or is no longer stored.</p><p><a class="btn" href={back.href}>Close</a></p></Pane>;
   return (
     <Pane
-      name={a.status ? `It answered ${a.status}` : 'It did not answer'} back={back}
+      name={a.status ? `Response ${a.status}` : 'No response'} back={back}
       text={<>
-        <p><Mark shape={shapeOf(a)}>{a.succeeded ? 'taken' : 'not taken'}</Mark></p>
-        <p class="dim">{a.eventType === 'webhook.ping' ? 'A ping' : a.halvedEventIds ? `A batch of ${String(a.halvedEventIds.length)} events` : <a class="link" href={link('events', a.eventId)}>{a.eventType}</a>}, attempt {a.attempt}, sent <Ago at={a.startedAt} /> ago at <At at={a.startedAt} />.</p>
+        <p><Mark shape={shapeOf(a)}>{a.succeeded ? 'delivered' : 'failed'}</Mark></p>
+        <p class="dim">{a.eventType === 'webhook.ping' ? 'Ping' : a.halvedEventIds ? `Batch of ${String(a.halvedEventIds.length)} events` : <a class="link" href={link('events', a.eventId)}>{a.eventType}</a>}, attempt {a.attempt}, sent <Ago at={a.startedAt} /> ago at <At at={a.startedAt} />.</p>
       </>}
     >
       <div class="btns">
-        <ActButton icon="replay" main={!a.succeeded && endpoint.enabled} permission="outbox:webhook-endpoint:update" not={a.halvedEventIds ? 'This batch was already sent again in halves.' : a.eventType === 'webhook.ping' && 'It was a ping: ping it again.'} onClick={() => sendAgain(endpoint, a.eventId, a.eventType, again)}>Send again…</ActButton>
+        <ActButton icon="replay" main={!a.succeeded && endpoint.enabled} permission="outbox:webhook-endpoint:update" not={a.halvedEventIds ? 'This batch was already split and resent.' : a.eventType === 'webhook.ping' && 'Pings cannot be resent. Send a new ping.'} onClick={() => sendAgain(endpoint, a.eventId, a.eventType, again)}>Resend…</ActButton>
         <a class="btn btn-quiet" href={back.href}>Close</a>
       </div>
-      <section class="sec" aria-label="Its answer">
-        <div class="sec-head"><h3>It answered</h3><span class="faint">{timings(a)}</span></div>
-        {a.answer ? <Answer text={a.answer} /> : <p class="dim">{a.status ? `${answerOf(a)}, without a text.` : 'Nothing.'}</p>}
+      <section class="sec" aria-label="Response">
+        <div class="sec-head"><h3>Response</h3><span class="faint">{timings(a)}</span></div>
+        {a.answer ? <Answer text={a.answer} /> : <p class="dim">{a.status ? `${answerOf(a)}, with an empty body.` : 'No response'}</p>}
       </section>
-      {a.error && <section class="sec" aria-label="Why it failed"><div class="sec-head"><h3>Why it counts as failed</h3><span class="faint">{a.errorCode}</span></div><p class="error-text">{a.error}</p></section>}
+      {a.error && <section class="sec" aria-label="Error"><div class="sec-head"><h3>Error</h3><span class="faint">{a.errorCode}</span></div><p class="error-text">{a.error}</p></section>}
       {a.requestHeaders && <section class="sec" aria-label="Request headers"><div class="sec-head"><h3>Request headers</h3></div><Json value={a.requestHeaders} /></section>}
       <dl class="kv">
-        {!a.halvedEventIds && <><dt>Event</dt><dd class="mono">{a.eventId} <Copy text={a.eventId} what="the event's id" /></dd></>}
-        {a.batchId && <><dt>Batch</dt><dd class="mono">{a.batchId} <Copy text={a.batchId} what="the batch's id" /></dd></>}
+        {!a.halvedEventIds && <><dt>Event</dt><dd class="mono">{a.eventId} <Copy text={a.eventId} what="the event id" /></dd></>}
+        {a.batchId && <><dt>Batch</dt><dd class="mono">{a.batchId} <Copy text={a.batchId} what="the batch id" /></dd></>}
       </dl>
     </Pane>
   );
@@ -44,7 +44,7 @@ export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; 
 
 /** "84 ms: 12 ms to connect, 71 ms to the first byte". */
 function timings(a: Attempt): string {
-  const parts = [a.connectedMs !== undefined && `${span(a.connectedMs)} to connect`, a.firstByteMs !== undefined && `${span(a.firstByteMs)} to the first byte`].filter(Boolean);
+  const parts = [a.connectedMs !== undefined && `${span(a.connectedMs)} to connect`, a.firstByteMs !== undefined && `${span(a.firstByteMs)} to first byte`].filter(Boolean);
   return span(a.durationMs) + (parts.length ? `: ${parts.join(', ')}` : '');
 }
 

@@ -41,13 +41,13 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
     sent.again();
     changed();
   };
-  if (live.error?.status === 404 && !live.value) return <State icon="webhooks" title="There is no such endpoint"><a class="btn" href={link('webhooks')}>All endpoints</a></State>;
+  if (live.error?.status === 404 && !live.value) return <State icon="webhooks" title="Endpoint not found"><a class="btn" href={link('webhooks')}>All endpoints</a></State>;
   return (
     <Part live={live} what="this endpoint">{({ value: endpoint, etag }) => {
       const delivery = open && <Delivery key={open} endpoint={endpoint} attempt={sent.value?.items.find((a) => a.startedAt === open)} again={again} />;
       const list = (
         <section class="sec" aria-label="Deliveries">
-          <div class="sec-head"><h2>Sent to {endpoint.name}</h2><a class="link" href={link('webhooks', id, { outcome: outcome ? '' : 'failed' })}>{outcome ? 'Show all' : 'Show failures'}</a>{sent.newer > 0 && !cursor && <button class="link end" type="button" onClick={sent.again}>{sent.newer >= limit ? `${limit} or more` : sent.newer} newer</button>}</div>
+          <div class="sec-head"><h2>Deliveries to {endpoint.name}</h2><a class="link" href={link('webhooks', id, { outcome: outcome ? '' : 'failed' })}>{outcome ? 'Show all' : 'Show failures'}</a>{sent.newer > 0 && !cursor && <button class="link end" type="button" onClick={sent.again}>{sent.newer >= limit ? `${limit} or more` : sent.newer} newer</button>}</div>
           <Deliveries live={sent} endpoint={endpoint} open={open} again={again} />
         </section>
       );
@@ -81,20 +81,20 @@ export function EndpointView({ id, changed }: { id: string; changed: () => void 
 /** Does it take its events, and if not, why? */
 function Matter({ endpoint: e, last }: { endpoint: Endpoint; last: Attempt | undefined }): JSX.Element {
   const { shape, word } = conditionOf(e);
-  const answer = last && <> Its last answer was {last.status ?? 'none'}, <Ago at={last.startedAt} /> ago.</>;
+  const answer = last && <> Last response: {last.status ?? 'none'}, <Ago at={last.startedAt} /> ago.</>;
   return (
     <>
       <p><Mark shape={shape}>{word}</Mark></p>
       <p class="dim">
-        {!e.enabled && <>{capital(e.enabledChangedBy || 'somebody')} disabled it <Ago at={e.enabledChangedAt} /> ago{e.enabledReason && `: ${e.enabledReason}`}. Its events wait until somebody enables it.</>}
-        {e.enabled && e.pausedUntil && <>It has asked for a pause until <At at={e.pausedUntil} />. Its events wait.{answer}</>}
-        {e.enabled && !e.pausedUntil && (e.failingSince ? <>It has taken nothing for <Ago at={e.failingSince} />. Events are retried by themselves.{answer}</> : <>It takes its events.{answer}</>)}
+        {!e.enabled && <>{capital(e.enabledChangedBy || 'an operator')} disabled it <Ago at={e.enabledChangedAt} /> ago{e.enabledReason && `: ${e.enabledReason}`}. Events wait until it is enabled.</>}
+        {e.enabled && e.pausedUntil && <>The endpoint asked for a pause until <At at={e.pausedUntil} />. Events wait until then.{answer}</>}
+        {e.enabled && !e.pausedUntil && (e.failingSince ? <>Failing for <Ago at={e.failingSince} />. Deliveries are retried automatically.{answer}</> : <>The endpoint is accepting events.{answer}</>)}
       </p>
     </>
   );
 }
 
-const configured = 'It stands in the settings of a process: change it there, and start the process anew.';
+const configured = 'This endpoint is set in the configuration of a process. Edit it there and restart the process.';
 
 function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string | undefined; again: () => void }): JSX.Element {
   const [answer, setAnswer] = useState<Attempt>();
@@ -107,20 +107,20 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
   return (
     <div class="stack-s">
       <div class="btns">
-        <ActButton icon="ping" main={!gaveUp(endpoint)} permission={right} not={not} onClick={() => void press()}>Ping it</ActButton>
+        <ActButton icon="ping" main={!gaveUp(endpoint)} permission={right} not={not} onClick={() => void press()}>Send ping</ActButton>
         {endpoint.enabled
           ? <ActButton permission={right} onClick={() => disable(target)}>Disable…</ActButton>
           : <ActButton main={gaveUp(endpoint)} permission={right} onClick={() => enable(target)}>Enable…</ActButton>}
-        <ActButton icon="replay" permission={right} not={not || (endpoint.owner !== undefined && 'It owns its consumer: replay the events themselves.')} onClick={() => replay(target)}>Replay…</ActButton>
-        <ActButton permission={right} not={not} onClick={() => edit(endpoint, etag, again)}>Settings…</ActButton>
-        <ActButton icon="key" permission={right} not={not || (!endpoint.signingEnabled && 'Its requests are not signed. Settings can change that.')} onClick={() => rotate(target)}>New secret…</ActButton>
+        <ActButton icon="replay" permission={right} not={not || (endpoint.owner !== undefined && 'This endpoint owns its consumer. Replay its events from the Events page.')} onClick={() => replay(target)}>Replay…</ActButton>
+        <ActButton permission={right} not={not} onClick={() => edit(endpoint, etag, again)}>Edit…</ActButton>
+        <ActButton icon="key" permission={right} not={not || (!endpoint.signingEnabled && 'Signing is off. Edit the endpoint to turn it on.')} onClick={() => rotate(target)}>Rotate secret…</ActButton>
         <ActButton danger permission={right} not={not} onClick={() => remove(target)}>Delete…</ActButton>
       </div>
-      {endpoint.configured && <p class="faint">{configured} Here it can be enabled and disabled.</p>}
+      {endpoint.configured && <p class="faint">{configured} You can only enable or disable it here.</p>}
       {answer && (
         <div class="stack-s" role="status">
-          <Bar kind={answer.succeeded ? 'is-info' : 'is-bad'} shape={answer.succeeded ? 'done' : 'dead'} end={<button class="btn btn-quiet btn-icon" type="button" aria-label="Hide the answer" onClick={() => setAnswer(undefined)}><Icon name="x" /></button>}>
-            {answer.status ? `The ping was answered with ${answer.status} within ${span(answer.durationMs)}.` : `The ping was not answered: ${answer.error ?? answer.errorCode ?? ''}`}
+          <Bar kind={answer.succeeded ? 'is-info' : 'is-bad'} shape={answer.succeeded ? 'done' : 'dead'} end={<button class="btn btn-quiet btn-icon" type="button" aria-label="Hide response" onClick={() => setAnswer(undefined)}><Icon name="x" /></button>}>
+            {answer.status ? `The ping returned ${answer.status} in ${span(answer.durationMs)}.` : `The ping got no response: ${answer.error ?? answer.errorCode ?? ''}`}
           </Bar>
           {answer.answer && <Answer text={answer.answer} />}
         </div>
@@ -140,20 +140,20 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
   const ends = e.secrets?.map((s) => s.endsAt).find(Boolean);
   const facts: [string, ComponentChildren][] = [
     ['URL', e.url],
-    ['Is sent', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} of ${e.consumers.join(', ')}`],
-    ['Owns', e.owner],
+    ['Event types', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} from ${e.consumers.join(', ')}`],
+    ['Owner of', e.owner],
     ['Tenant', e.tenant],
-    ['Only with', Object.entries(e.match ?? {}).map(([name, value]) => `${name}=${value}`).join(', ')],
+    ['Header filter', Object.entries(e.match ?? {}).map(([name, value]) => `${name}=${value}`).join(', ')],
     ['Delivery', [e.ordered && 'ordered by aggregate', (e.batchSize ?? 1) > 1 && `batches of up to ${e.batchSize ?? 1}`].filter(Boolean).join(', ')],
     ['Transformation', e.transform && <span class="mono">{e.transform}</span>],
-    ['Credentials', [e.tls?.ca && 'own CA', e.tls?.certificate && 'client certificate', e.oauth && `OAuth as ${e.oauth.clientId ?? ''}`].filter(Boolean).join(', ')],
-    ['Signed', e.signingEnabled ? <>with {e.signatureScheme === 'both' ? 'Standard Webhooks and sha256' : e.signatureScheme || 'sha256'}{ends && <>; the old secret ends at <Until at={ends} /></>}</> : 'not at all'],
+    ['Credentials', [e.tls?.ca && 'custom CA', e.tls?.certificate && 'client certificate', e.oauth && `OAuth as ${e.oauth.clientId ?? ''}`].filter(Boolean).join(', ')],
+    ['Signature', e.signingEnabled ? <>{e.signatureScheme === 'both' ? 'Standard Webhooks and sha256' : e.signatureScheme || 'sha256'}{ends && <>; the old secret expires at <Until at={ends} /></>}</> : 'none'],
     ['Headers', headers.join(', ')],
     ['Request', [e.method, e.contentType].filter(Boolean).join(', ')],
-    ['Success is', e.successStatusMin || e.successStatusMax ? `${e.successStatusMin ?? 200} to ${e.successStatusMax ?? 299}` : ''],
-    ['Answers of 4xx', e.retryClientErrors === false && 'are not retried'],
-    ['Bounds', [e.requestTimeoutSeconds && `${e.requestTimeoutSeconds} s for an answer`, e.concurrency && `${number(e.concurrency)} at once`, e.ratePerSecond && `${number(e.ratePerSecond)} a second`, e.maxRetries && count(e.maxRetries, 'retry', 'retries')].filter(Boolean).join(', ')],
-    ['Changed', e.updatedAt && <><Ago at={e.updatedAt} /> ago{e.updatedBy && ` by ${e.updatedBy}`}</>],
+    ['Success statuses', e.successStatusMin || e.successStatusMax ? `${e.successStatusMin ?? 200} to ${e.successStatusMax ?? 299}` : ''],
+    ['4xx responses', e.retryClientErrors === false && 'not retried'],
+    ['Limits', [e.requestTimeoutSeconds && `${e.requestTimeoutSeconds} s timeout`, e.concurrency && `${number(e.concurrency)} concurrent`, e.ratePerSecond && `${number(e.ratePerSecond)} per second`, e.maxRetries && count(e.maxRetries, 'attempt')].filter(Boolean).join(', ')],
+    ['Updated', e.updatedAt && <><Ago at={e.updatedAt} /> ago{e.updatedBy && ` by ${e.updatedBy}`}</>],
   ];
   return (
     <>
@@ -171,7 +171,7 @@ function Stats({ id }: { id: string }): JSX.Element | null {
 }
 
 function Queue({ endpoint: { waiting, subscription } }: { endpoint: Endpoint }): JSX.Element {
-  return <p>{waiting ? `Its queue holds ${count(waiting, 'event')}.` : 'Nothing waits for it.'} <a class="link" href={link('dead-letters', { subscription })}>Its dead letters</a></p>;
+  return <p>{waiting ? `${count(waiting, 'event')} queued.` : 'No events are waiting.'} <a class="link" href={link('dead-letters', { subscription })}>View dead letters</a></p>;
 }
 
 function Until({ at }: { at: string }): JSX.Element {
@@ -180,13 +180,13 @@ function Until({ at }: { at: string }): JSX.Element {
 
 function Waiting({ subscription: name }: { subscription: string }): JSX.Element {
   const live = useLive(`subscription ${name}`, (signal) => ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal })));
-  if (live.error?.status === 404 && !live.value) return <p class="dim">Nothing has been sent to it yet.</p>;
+  if (live.error?.status === 404 && !live.value) return <p class="dim">No events have been sent yet.</p>;
   return (
-    <section class="sec" aria-label="What waits">
-      <Part live={live} what="what waits for it" rows={1}>{(s) => (
+    <section class="sec" aria-label="Waiting events">
+      <Part live={live} what="the waiting events" rows={1}>{(s) => (
         <p>
-          {s.lag + s.ackPending === 0 ? 'Nothing waits for it.' : <><a class="link" href={link('subscriptions', name)}>{count(s.lag + s.ackPending, 'event')}</a> {s.lag + s.ackPending === 1 ? 'waits' : 'wait'} for it{s.parked > 0 && `, ${number(s.parked)} of them for a retry`}.</>}{' '}
-          <a class="link" href={link('dead-letters', { subscription: name })}>Its dead letters</a>
+          {s.lag + s.ackPending === 0 ? 'No events are waiting.' : <><a class="link" href={link('subscriptions', name)}>{count(s.lag + s.ackPending, 'event')}</a> {s.lag + s.ackPending === 1 ? 'is waiting' : 'are waiting'} for delivery{s.parked > 0 && ` (${number(s.parked)} retrying)`}.</>}{' '}
+          <a class="link" href={link('dead-letters', { subscription: name })}>View dead letters</a>
         </p>
       )}</Part>
       <LastHour subscription={name} />

@@ -32,9 +32,9 @@ export function gaveUp(e: Endpoint): boolean {
 export function conditionOf(e: Endpoint): Condition {
   if (gaveUp(e)) return { shape: 'dead', word: 'disabled', rank: 3 };
   if (e.enabled && e.pausedUntil) return { shape: 'failed', word: 'paused', rank: 2 };
-  if (e.enabled && e.failingSince) return { shape: 'failed', word: 'fails', rank: 2 };
+  if (e.enabled && e.failingSince) return { shape: 'failed', word: 'failing', rank: 2 };
   if (!e.enabled) return { shape: 'skipped', word: 'disabled', rank: 1 };
-  return { shape: 'done', word: 'answers', rank: 0 };
+  return { shape: 'done', word: 'healthy', rank: 0 };
 }
 
 /** Trouble first. */

@@ -77,46 +77,46 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
     const body = inputOf(v);
     if (endpoint) {
       await ask(api.PUT(`${base}/{id}`, { params: { path: { id: endpoint.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } }, body }));
-      say({ text: `Changed ${body.name}` });
+      say({ text: `Saved ${body.name}` });
     } else {
       const made = await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
-      say({ text: `Made ${made.name}. It is sent what is published from now on`, then: { word: 'Ping it', go: () => void ping(made.id, made.name) } });
+      say({ text: `Created ${made.name}. It receives events published from now on`, then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
       go(link('webhooks', made.id));
     }
     again();
   };
   return (
-    <FormDialog title={endpoint ? `Settings of ${endpoint.name}` : 'New endpoint'} text={!endpoint && 'Events are sent to it by HTTP, and again until it takes them.'} button={endpoint ? 'Keep these' : 'Make it'} send={send}>
+    <FormDialog title={endpoint ? `Edit ${endpoint.name}` : 'New endpoint'} text={!endpoint && 'The endpoint receives events as HTTP requests. Failed deliveries are retried.'} button={endpoint ? 'Save changes' : 'Create endpoint'} send={send}>
       <Text name="name" label="Name" first value={v.name} change={put('name')} placeholder="Fulfilment partner" />
-      <Text name="url" label="URL" keyboard="url" value={v.url} change={put('url')} placeholder="https://hooks.example.com/orders" hint={endpoint && 'Only its host is shown. Left as it is, it stays the same.'} />
+      <Text name="url" label="URL" keyboard="url" value={v.url} change={put('url')} placeholder="https://hooks.example.com/orders" hint={endpoint && 'Only the host is shown. Leave it as is to keep the current URL.'} />
       <Text
-        name="consumers" label="Sent the events of these consumers" value={v.consumers} change={put('consumers')} placeholder="webhook" readOnly={endpoint !== undefined}
-        hint={endpoint ? 'They cannot be changed. Make another endpoint for others.' : `With commas. They cannot be changed later.${known.length ? ` There are ${list(known)}.` : ''}`}
+        name="consumers" label="Consumers" value={v.consumers} change={put('consumers')} placeholder="webhook" readOnly={endpoint !== undefined}
+        hint={endpoint ? 'Cannot be changed. Create another endpoint for other consumers.' : `Comma-separated. Cannot be changed later.${known.length ? ` Available: ${list(known)}.` : ''}`}
       />
-      <Text name="eventTypes" label="Of these types" value={v.eventTypes} change={put('eventTypes')} placeholder="All" hint="With commas: order.created, or order.* for all that begin so." />
+      <Text name="eventTypes" label="Event types" value={v.eventTypes} change={put('eventTypes')} placeholder="All" hint="Comma-separated, such as order.created or order.*" />
       {!endpoint && v.signingEnabled && <SecretField value={v.secret} change={put('secret')} />}
       <details class="more-settings">
-        <summary>More settings</summary>
+        <summary>Advanced settings</summary>
         <div class="stack">
-          <Text name="tenant" label="Tenant" value={v.tenant} change={put('tenant')} placeholder="All" readOnly={endpoint !== undefined} hint="Only events whose header tenant has this value. It cannot be changed later." />
-          <Check label="Sign requests" value={v.signingEnabled} change={put('signingEnabled')} hint="Lets the partner know that they are yours." />
+          <Text name="tenant" label="Tenant" value={v.tenant} change={put('tenant')} placeholder="All" readOnly={endpoint !== undefined} hint="Sends only events whose tenant header has this value. Cannot be changed later." />
+          <Check label="Sign requests" value={v.signingEnabled} change={put('signingEnabled')} hint="Lets the receiver verify that requests come from you." />
           {endpoint && !endpoint.signingEnabled && v.signingEnabled && <SecretField value={v.secret} change={put('secret')} />}
           <div class="cols cols-2">
             <Pick name="signatureScheme" label="Signature" value={v.signatureScheme} change={put('signatureScheme')} choices={[['', 'Default'], ['sha256', 'sha256'], ['standard', 'Standard Webhooks'], ['both', 'Both']]} />
             <Pick name="method" label="Method" value={v.method} change={put('method')} choices={[['', 'POST (default)'], ['PUT', 'PUT'], ['PATCH', 'PATCH'], ['DELETE', 'DELETE']]} />
           </div>
-          <Text name="contentType" label="Content type" value={v.contentType} change={put('contentType')} placeholder="The event's own" />
-          <Text name="headers" label="Headers" lines={3} value={v.headers} change={put('headers')} placeholder="Authorization: Bearer …" hint={endpoint?.headers ? 'One a line. … stands for a value that is not shown, and stays.' : 'One a line. Their values are not shown afterwards.'} />
+          <Text name="contentType" label="Content type" value={v.contentType} change={put('contentType')} placeholder="Same as the event" />
+          <Text name="headers" label="Headers" lines={3} value={v.headers} change={put('headers')} placeholder="Authorization: Bearer …" hint={endpoint?.headers ? 'One per line. Leave … in place to keep a hidden value.' : 'One per line. Values are hidden after saving.'} />
           <div class="cols cols-2">
-            <Text name="successStatusMin" label="Success from status" keyboard="numeric" value={v.successStatusMin} change={put('successStatusMin')} placeholder="200" />
-            <Text name="successStatusMax" label="to status" keyboard="numeric" value={v.successStatusMax} change={put('successStatusMax')} placeholder="299" />
-            <Text name="requestTimeoutSeconds" label="Waits for an answer, in seconds" keyboard="numeric" value={v.requestTimeoutSeconds} change={put('requestTimeoutSeconds')} placeholder="15" />
-            <Text name="maxRetries" label="Retries" keyboard="numeric" value={v.maxRetries} change={put('maxRetries')} placeholder="300" />
-            <Text name="concurrency" label="Requests at once" keyboard="numeric" value={v.concurrency} change={put('concurrency')} placeholder="16" />
-            <Text name="ratePerSecond" label="Requests a second" keyboard="numeric" value={v.ratePerSecond} change={put('ratePerSecond')} placeholder="No bound" />
+            <Text name="successStatusMin" label="Lowest success status" keyboard="numeric" value={v.successStatusMin} change={put('successStatusMin')} placeholder="200" />
+            <Text name="successStatusMax" label="Highest success status" keyboard="numeric" value={v.successStatusMax} change={put('successStatusMax')} placeholder="299" />
+            <Text name="requestTimeoutSeconds" label="Timeout (seconds)" keyboard="numeric" value={v.requestTimeoutSeconds} change={put('requestTimeoutSeconds')} placeholder="15" />
+            <Text name="maxRetries" label="Max attempts" keyboard="numeric" value={v.maxRetries} change={put('maxRetries')} placeholder="300" />
+            <Text name="concurrency" label="Concurrent requests" keyboard="numeric" value={v.concurrency} change={put('concurrency')} placeholder="16" />
+            <Text name="ratePerSecond" label="Requests per second" keyboard="numeric" value={v.ratePerSecond} change={put('ratePerSecond')} placeholder="No limit" />
           </div>
-          <Text name="disableAfterSeconds" label="Disabled after nothing but failures for, in seconds" keyboard="numeric" value={v.disableAfterSeconds} change={put('disableAfterSeconds')} placeholder="432000" hint="The default is 5 days; -1 is never." />
-          <Check label="Retry after an answer of 4xx" value={v.retryClientErrors} change={put('retryClientErrors')} hint="Otherwise such an event is given up at once." />
+          <Text name="disableAfterSeconds" label="Disable after failing for (seconds)" keyboard="numeric" value={v.disableAfterSeconds} change={put('disableAfterSeconds')} placeholder="432000" hint="Defaults to 5 days. Enter -1 to never disable." />
+          <Check label="Retry 4xx responses" value={v.retryClientErrors} change={put('retryClientErrors')} hint="If off, a 4xx response exhausts the event immediately." />
         </div>
       </details>
     </FormDialog>

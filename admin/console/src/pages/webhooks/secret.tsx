@@ -12,7 +12,7 @@ export function newSecret(): string {
 /** A secret that is shown this once. */
 export function SecretField({ value, change }: { value: string; change: (value: string) => void }): JSX.Element {
   return (
-    <Field name="secret" label="Secret" hint="Requests are signed with it. Copy it now: it is never shown again.">{(control) => (
+    <Field name="secret" label="Secret" hint="Used to sign requests. Copy it now: it will not be shown again.">{(control) => (
       <div class="secret">
         <input {...control} class="input mono" type="text" autocomplete="off" spellcheck={false} value={value} onInput={(e) => change(e.currentTarget.value)} />
         <button class="btn" type="button" onClick={() => void copy(value, 'the secret')}><Icon name="copy" />Copy</button>
