@@ -25,7 +25,7 @@ export function stateWord(status: string): string {
   return states[status] ?? status;
 }
 
-const outcomes: Record<string, string> = { aborting: 'undoing', compensated: 'undone', dead: 'undo failed' };
+const outcomes: Record<string, string> = { aborting: 'undoing', compensated: 'undone' };
 
 export function sagaWord(outcome: string): string {
   return outcomes[outcome] ?? outcome;

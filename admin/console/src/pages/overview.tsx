@@ -63,7 +63,7 @@ function Nothing({ error, again }: { error: Problem | undefined; again: (() => v
 function verdict(o: Answer, causes: readonly Need[]): string {
   const first = causes[0];
   if (o.state !== 'attention' || !first) return o.verdict;
-  return `${headline(first)}${first.since ? ` since ${clock(first.since)}` : ''}.`;
+  return `${headline(first)}${first.since ? ` (since ${clock(first.since)})` : ''}`;
 }
 
 function explain(o: Answer): string {

@@ -26,7 +26,7 @@ const filters: readonly Filter[] = [
 
 const segments = [
   { word: 'All', query: { outcome: undefined } },
-  { word: <><Sign shape="dead" />Undo failed</>, query: { outcome: 'dead' } },
+  { word: <><Sign shape="dead" />Dead</>, query: { outcome: 'dead' } },
   { word: <><Sign shape="failed" />Undoing</>, query: { outcome: 'aborting' } },
   { word: <><Sign shape="skipped" />Undone</>, query: { outcome: 'compensated' } },
   { word: <><Sign shape="running" />Running</>, query: { outcome: 'running' } },
@@ -70,7 +70,7 @@ export function Sagas({ id }: { id: string | undefined }): JSX.Element {
                     </a>
                   ))}
                 </div>
-                <Pager next={nextCursor}>{address ? 'Newest first' : 'Failed undos first, then newest'}</Pager>
+                <Pager next={nextCursor}>{address ? 'Newest first' : 'Dead sagas first, then newest'}</Pager>
               </>
             )}
           </Part>

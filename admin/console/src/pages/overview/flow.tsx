@@ -34,7 +34,7 @@ export function Flow({ overview: { relay, causes, counts, servers }, subscriptio
   const old = staleSince(rate?.at);
   return (
     <section class="sec" aria-labelledby="flow">
-      <div class="sec-head"><h2 id="flow">Pipeline</h2><span class="faint">{nats?.since && nats.asOf ? `stream and subscriptions as of ${clock(nats.asOf)}` : 'now'}; select a number to see its list</span></div>
+      <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">stream and subscriptions as of {clock(nats.asOf)}</span>}</div>
       <div class="flow">
         <a class="stage" href={link('events', { status: 'pending' })}>
           <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending</span>

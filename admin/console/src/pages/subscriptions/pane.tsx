@@ -16,7 +16,7 @@ import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
 import { clock, second } from '../../time';
-import { capital, count, number } from '../../words';
+import { count, number } from '../../words';
 import { sentenceOf } from '../audit-words';
 import type { Endpoint } from '../webhooks/endpoints';
 import { Blocked } from './blocked';
@@ -105,7 +105,7 @@ function useAudit(name: string): Live<Audit> {
 
 function PausedBy({ audit }: { audit: Live<Audit> }): JSX.Element | null {
   const last = audit.value?.items.find((e) => e.action === 'pauseSubscription');
-  return last ? <p class="who">{capital(last.actor || 'an operator')} paused it <Ago at={last.at} /> ago{last.reason ? <>: <q>{last.reason}</q></> : '.'}</p> : null;
+  return last ? <p class="who">Paused by {last.actor || 'an operator'} <Ago at={last.at} /> ago{last.reason ? <>: <q>{last.reason}</q></> : '.'}</p> : null;
 }
 
 export function LastHour({ subscription }: { subscription: string }): JSX.Element {

@@ -15,7 +15,7 @@ import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
 import { second, span } from '../../time';
-import { capital, count, number } from '../../words';
+import { count, number } from '../../words';
 import { LastHour } from '../subscriptions/pane';
 import { disable, enable, remove, replay, rotate } from './acts';
 import { type Attempt, Deliveries } from './deliveries';
@@ -86,7 +86,7 @@ function Matter({ endpoint: e, last }: { endpoint: Endpoint; last: Attempt | und
     <>
       <p><Mark shape={shape}>{word}</Mark></p>
       <p class="dim">
-        {!e.enabled && <>{capital(e.enabledChangedBy || 'an operator')} disabled it <Ago at={e.enabledChangedAt} /> ago{e.enabledReason && `: ${e.enabledReason}`}. Events wait until it is enabled.</>}
+        {!e.enabled && <>Disabled by {e.enabledChangedBy || 'an operator'} <Ago at={e.enabledChangedAt} /> ago{e.enabledReason && `: ${e.enabledReason}`}. Events wait until it is enabled.</>}
         {e.enabled && e.pausedUntil && <>The endpoint asked for a pause until <At at={e.pausedUntil} />. Events wait until then.{answer}</>}
         {e.enabled && !e.pausedUntil && (e.failingSince ? <>Failing for <Ago at={e.failingSince} />. Deliveries are retried automatically.{answer}</> : <>The endpoint is accepting events.{answer}</>)}
       </p>
@@ -158,7 +158,7 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
   return (
     <>
       {!e.configured && <Stats id={e.id} />}
-      {e.queued ? <Queue endpoint={e} /> : may('outbox:subscription:view') && <Waiting subscription={e.subscription} />}
+      {e.queued ? <Queue endpoint={e} /> : may('outbox:subscription:view') && <Activity subscription={e.subscription} />}
       {!e.configured && <dl class="kv">{facts.filter(([, value]) => value).map(([word, value]) => <><dt key={word}>{word}</dt><dd>{value}</dd></>)}</dl>}
     </>
   );
@@ -167,7 +167,7 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
 function Stats({ id }: { id: string }): JSX.Element | null {
   const s = useLive(`stats ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/webhook-endpoints/{id}/stats', { params: { path: { id } }, signal })), { every: 10 * second }).value;
   if (!s?.attempts) return null;
-  return <p>{Math.floor((100 * s.succeeded) / s.attempts)}% of the last {count(s.attempts, 'attempt')} succeeded. Median {span(s.p50Ms)}, p99 {span(s.p99Ms)}.</p>;
+  return <p>Success rate {Math.floor((100 * s.succeeded) / s.attempts)}% over {count(s.attempts, 'recent attempt')}. Median {span(s.p50Ms)}, p99 {span(s.p99Ms)}.</p>;
 }
 
 function Queue({ endpoint: { waiting, subscription } }: { endpoint: Endpoint }): JSX.Element {
@@ -178,17 +178,12 @@ function Until({ at }: { at: string }): JSX.Element {
   return <time dateTime={at}>{at.slice(0, 16).replace('T', ' ')}</time>;
 }
 
-function Waiting({ subscription: name }: { subscription: string }): JSX.Element {
+function Activity({ subscription: name }: { subscription: string }): JSX.Element {
   const live = useLive(`subscription ${name}`, (signal) => ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal })));
   if (live.error?.status === 404 && !live.value) return <p class="dim">No events have been sent yet.</p>;
   return (
-    <section class="sec" aria-label="Waiting events">
-      <Part live={live} what="the waiting events" rows={1}>{(s) => (
-        <p>
-          {s.lag + s.ackPending === 0 ? 'No events are waiting.' : <><a class="link" href={link('subscriptions', name)}>{count(s.lag + s.ackPending, 'event')}</a> {s.lag + s.ackPending === 1 ? 'is waiting' : 'are waiting'} for delivery{s.parked > 0 && ` (${number(s.parked)} retrying)`}.</>}{' '}
-          <a class="link" href={link('dead-letters', { subscription: name })}>View dead letters</a>
-        </p>
-      )}</Part>
+    <section class="sec" aria-label="Activity">
+      <p><a class="link" href={link('dead-letters', { subscription: name })}>View dead letters</a></p>
       <LastHour subscription={name} />
     </section>
   );
