@@ -145,7 +145,7 @@ func New(cfg Config) (*Admin, error) {
 		proxies = append(proxies, network)
 	}
 	if (cfg.ProxyUserHeader == "") != (len(proxies) == 0) && len(cfg.TrustedProxies) == len(proxies) {
-		wrong("proxyUserHeader, trustedProxies", "belong together: give both or neither")
+		wrong("proxyUserHeader, trustedProxies", "go together: give both or neither")
 	}
 	if u, err := url.Parse(cfg.ConsoleURL); cfg.ConsoleURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
 		wrong("consoleURL", "must look like https://mesh.example.com")

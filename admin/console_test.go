@@ -134,7 +134,7 @@ func TestOverview(t *testing.T) {
 	env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 	meshtest.Await(t, "the failures to be shown", func() bool {
 		o := overview()
-		return o.State == "attention" && o.Verdict == "One thing needs a person." && o.Causes[0].Count == 2 && o.Causes[0].NeedsPerson && o.Causes[0].Consumer == "orders"
+		return o.State == "attention" && o.Verdict == "1 problem needs attention." && o.Causes[0].Count == 2 && o.Causes[0].NeedsPerson && o.Causes[0].Consumer == "orders"
 	})
 	var sub client.Subscription
 	meshtest.Await(t, "the process to have registered", func() bool {
@@ -152,7 +152,7 @@ func TestOverview(t *testing.T) {
 	server.Kill()
 	meshtest.Await(t, "NATS to be missed", func() bool {
 		o := overview()
-		return o.State == "away" && strings.HasPrefix(o.Verdict, "NATS does not answer.") && o.Causes[0].Kind == "server" && !o.Servers[1].Answers && !o.Servers[1].Since.IsZero() && len(o.Causes) == 2
+		return o.State == "away" && strings.HasPrefix(o.Verdict, "NATS is unreachable.") && o.Causes[0].Kind == "server" && !o.Servers[1].Answers && !o.Servers[1].Since.IsZero() && len(o.Causes) == 2
 	})
 }
 

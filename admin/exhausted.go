@@ -10,7 +10,7 @@ import (
 type exhausted struct{ commands *command.View }
 
 var exhaustedCommands = prometheus.NewDesc("jetmesh_exhausted_commands",
-	"Compensation commands without another attempt, which wait for a person to replay, skip or mark them.", nil, nil)
+	"Exhausted compensation commands. An operator must replay, skip or mark them.", nil, nil)
 
 // Describe implements [prometheus.Collector].
 func (e exhausted) Describe(to chan<- *prometheus.Desc) { to <- exhaustedCommands }

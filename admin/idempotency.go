@@ -104,7 +104,7 @@ func (r repeats) beginAt(ctx context.Context, name string, own outboxID, fingerp
 		case own.mark() != "" && !own.accepts(a.Outbox):
 			return nil, "", 0, errOtherOutbox
 		case a.Fingerprint != fingerprint:
-			return nil, "", 0, problemf(422, codeKeyReused, "this Idempotency-Key was used for another request: take a new one").field(headerIdempotency, "was used for another request")
+			return nil, "", 0, problemf(422, codeKeyReused, "this Idempotency-Key was used for another request: use a new one").field(headerIdempotency, "was used for another request")
 		case !a.Done:
 			return nil, "", 0, problemf(409, codeKeyInUse, "the request with this Idempotency-Key is still in progress: wait, and repeat it").header("Retry-After", "1")
 		case a.TooLarge:

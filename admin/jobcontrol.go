@@ -48,7 +48,7 @@ func (j *Jobs) pause(ctx context.Context, id string, paused bool) (job, error) {
 		return changed
 	})
 	if err == nil && !doc.CanPause {
-		err = problemf(409, codeConflict, "a job that was begun by an earlier release cannot be paused: cancel it, and begin another")
+		err = problemf(409, codeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
 	}
 	j.lookSoon()
 	return doc, err

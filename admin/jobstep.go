@@ -35,7 +35,7 @@ func (w *worker) step(ctx context.Context, todo []target, ended *jobChunkDoc) (r
 				case last && lasting(err):
 					w.log.Error().Err(err).Str("job", doc.ID).Str("target", refusedID(targets[i])).Msg("job refused a target that keeps failing")
 					ended.Done++
-					ended.refuse(targets[i], problemf(500, codeInternal, "fails again and again; the admin server's log says why"))
+					ended.refuse(targets[i], problemf(500, codeInternal, "keeps failing; see the admin server's log"))
 				default:
 					left, fault = append(left, targets[i]), err
 				}

@@ -28,7 +28,7 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 		since, away := seen.away[name]
 		o.Servers = append(o.Servers, seen.serverState(name))
 		if away {
-			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " does not answer.", NeedsPerson: true, Since: since, Command: "doctor"})
+			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"})
 		}
 	}
 	for _, part := range []struct {
@@ -44,6 +44,9 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 			o.Withheld = append(o.Withheld, part.permission)
 		}
 	}
+	if actorOf(ctx).may(viewEndpoints) {
+		nameEndpoints(o.Causes, seen.endpoints)
+	}
 	o.State, o.Verdict = verdict(&o, len(seen.away) > 0 || seen.at.IsZero())
 	noteSlow(&o)
 	slices.SortStableFunc(o.Causes, func(a, b client.Cause) int {
@@ -55,6 +58,21 @@ func (s *service) getOverview(ctx context.Context, _ in[none, none]) (out, error
 		o.Outboxes = []client.Outbox{}
 	}
 	return out{Body: o}, nil
+}
+
+// nameEndpoints replaces an endpoint's subscription by its name in texts. Commands keep the id, which is unique and safe in a shell.
+func nameEndpoints(causes []client.Cause, endpoints []client.WebhookEndpoint) {
+	names := map[string]string{}
+	for i := range endpoints {
+		if e := &endpoints[i]; !e.Configured {
+			names[e.Subscription] = "endpoint " + e.Name
+		}
+	}
+	for i := range causes {
+		if c := &causes[i]; names[c.Subscription] != "" {
+			c.Text = strings.Replace(c.Text, c.Subscription, names[c.Subscription], 1)
+		}
+	}
 }
 
 // rank orders causes: unreachable servers, then causes that need an operator, then the rest.
@@ -74,7 +92,7 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	for _, c := range o.Causes {
 		switch {
 		case c.Kind == "server":
-			servers = append(servers, strings.TrimSuffix(c.Text, " does not answer."))
+			servers = append(servers, strings.TrimSuffix(c.Text, " is unreachable."))
 		case c.NeedsPerson:
 			needed++
 		default:
@@ -83,19 +101,19 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	}
 	switch {
 	case len(servers) == 2:
-		return "away", "Postgres and NATS do not answer."
+		return "away", "Postgres and NATS are unreachable."
 	case len(servers) == 1 && servers[0] == natsServer:
-		return "away", "NATS does not answer. Events are kept in Postgres, and delivered when it is back."
+		return "away", "NATS is unreachable. Events are kept in Postgres, and delivered when it is back."
 	case len(servers) == 1:
-		return "away", "Postgres does not answer. Nothing new is written or published."
+		return "away", "Postgres is unreachable. Nothing new is written or published."
 	case away:
-		return "away", "The servers were not asked yet."
+		return "away", "The servers have not been checked yet."
 	case needed == 1:
-		return "attention", "One thing needs a person."
+		return "attention", "1 problem needs attention."
 	case needed > 1:
-		return "attention", fmt.Sprintf("%d things need a person.", needed)
+		return "attention", fmt.Sprintf("%d problems need attention.", needed)
 	case others > 0:
-		return "retrying", "Something fails or waits, and goes on by itself."
+		return "retrying", "Some work is retrying or waiting. No action is needed."
 	}
 	return "ok", "Everything works."
 }
@@ -103,12 +121,12 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 func (s *service) relayCauses(o *client.Overview, seen *sight) {
 	o.Relay = seen.relay
 	if r := seen.relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
-		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No relay is active. To be published: %s.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
+		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
 			Since: seen.at.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
 	}
 	owners := seen.owners()
 	for _, w := range seen.waiting {
-		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("The consumer %s has no owner, or its owner lags: %s.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
+		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, count(int(w.Rows), "event")), Count: int(w.Rows),
 			Since: seen.at.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
 }
@@ -148,14 +166,14 @@ func (s *service) eventCauses(o *client.Overview, seen *sight) {
 		default:
 			c.Command = "trace " + g.SampleId
 		}
-		var does []string
+		var states []string
 		if g.Exhausted > 0 {
-			does = append(does, "gave up "+count(g.Exhausted, "event"))
+			states = append(states, fmt.Sprint(g.Exhausted, " exhausted"))
 		}
 		if g.Retryable > 0 {
-			does = append(does, "retries "+count(g.Retryable, "event"))
+			states = append(states, fmt.Sprint(g.Retryable, " retrying"))
 		}
-		c.Text = fmt.Sprintf("%s %s of type %s: %s.", cmp.Or(g.Subscription, g.Consumer), strings.Join(does, " and "), g.EventType, cmp.Or(clip(g.SampleError, 200), g.Error, g.ErrorCode))
+		c.Text = fmt.Sprintf("%s is failing in %s (%s): %s.", g.EventType, cmp.Or(g.Subscription, g.Consumer), strings.Join(states, ", "), cmp.Or(clip(g.SampleError, 200), g.Error, g.ErrorCode))
 		if g.VariantCount > 1 {
 			c.Text += fmt.Sprintf(" The group mixes %d different errors.", g.VariantCount)
 		}
@@ -167,7 +185,7 @@ func (s *service) commandCauses(o *client.Overview, _ *sight) {
 	for _, g := range s.CommandView.Exhausted() {
 		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: g.Latest.ErrorMessage, SampleId: g.Latest.ID,
-			Text:    fmt.Sprintf("%s gave up %s of type %s.", g.Latest.Consumer, count(g.Total, "command"), g.Latest.Type),
+			Text:    fmt.Sprintf("Command %s is failing in %s (%d exhausted).", g.Latest.Type, g.Latest.Consumer, g.Total),
 			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type})
 	}
 }
@@ -176,7 +194,7 @@ func (s *service) sagaCauses(o *client.Overview, seen *sight) {
 	if n := len(seen.dead.Items); n > 0 {
 		more := ""
 		if seen.dead.NextCursor != "" {
-			more = "more than "
+			more = "More than "
 		}
 		oldest := &seen.dead.Items[n-1]
 		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
@@ -200,7 +218,7 @@ func (s *service) subscriptionCauses(o *client.Overview, seen *sight) {
 			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionPaused, Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)), Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
 		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && !strings.HasPrefix(sub.Name, "hook_"): // an endpoint that is disabled says so itself
 			o.Subscriptions.Unattended++
-			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process runs %s. It lags by %s.", sub.Name, count(int(d.Pending), "message")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
+			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
 		}
 	}
 }
@@ -212,13 +230,13 @@ func (s *service) webhookCauses(o *client.Overview, seen *sight) {
 		switch {
 		case !e.Enabled:
 			c.Code, c.Error = client.EndpointDisabled, e.EnabledReason
-			c.Text, c.Since, c.NeedsPerson = fmt.Sprintf("The endpoint %s is disabled: %s.", e.Name, cmp.Or(e.EnabledReason, "no reason was given")), e.EnabledChangedAt, e.EnabledChangedBy == "jetmesh"
+			c.Text, c.Since, c.NeedsPerson = fmt.Sprintf("Endpoint %s is disabled: %s.", e.Name, cmp.Or(e.EnabledReason, "no reason was given")), e.EnabledChangedAt, e.EnabledChangedBy == "jetmesh"
 		case !e.PausedUntil.IsZero():
 			c.Code, c.Since = client.EndpointFailing, e.FailingSince
-			c.Text = fmt.Sprintf("The endpoint %s has asked for a pause until %s.", e.Name, e.PausedUntil.UTC().Format(time.RFC3339))
+			c.Text = fmt.Sprintf("Endpoint %s asked for a pause until %s.", e.Name, e.PausedUntil.UTC().Format(time.RFC3339))
 		case !e.FailingSince.IsZero():
 			c.Code = client.EndpointFailing
-			c.Text, c.Since = fmt.Sprintf("Webhooks to the endpoint %s fail. They are retried.", e.Name), e.FailingSince
+			c.Text, c.Since = fmt.Sprintf("Endpoint %s is failing. Its webhooks are being retried.", e.Name), e.FailingSince
 		default:
 			continue
 		}

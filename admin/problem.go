@@ -110,7 +110,7 @@ func problemOf(err error) *problem {
 	case errors.Is(err, errPrecondition), errors.Is(err, saga.ErrStaleDecision):
 		return problemf(412, codePrecondition, plain(err)+": read it again")
 	case errors.Is(err, errCursor):
-		return problemf(422, codeCursor, plain(err)+": begin again without it").field("cursor", "was not returned by this list")
+		return problemf(422, codeCursor, plain(err)+": start again without it").field("cursor", "was not returned by this list")
 	case errors.Is(err, errNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
 		return problemf(404, codeNotFound, plain(err))
 	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
@@ -127,7 +127,7 @@ func problemOf(err error) *problem {
 	if f := (*fiber.Error)(nil); errors.As(err, &f) {
 		return ofFiber(f)
 	}
-	p := problemf(500, codeInternal, "the server has failed; its log says more under this request id")
+	p := problemf(500, codeInternal, "internal error; search the server's log for this request id")
 	p.cause = err
 	return p
 }
@@ -266,7 +266,7 @@ func ofFiber(f *fiber.Error) *problem {
 	case 431:
 		return problemf(431, codeTooLarge, "the headers are too large")
 	}
-	p := problemf(500, codeInternal, "the server has failed; its log says more under this request id")
+	p := problemf(500, codeInternal, "internal error; search the server's log for this request id")
 	p.cause = f
 	return p
 }

@@ -44,7 +44,7 @@ func (a *Admin) serve(c *fiber.Ctx) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			a.log.Error().Str("request_id", x.requestID).Str("panic", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("an operation panicked")
-			err = x.answer(problemf(500, codeInternal, "the server has failed; its log says more under this request id"))
+			err = x.answer(problemf(500, codeInternal, "internal error; search the server's log for this request id"))
 		}
 		a.metrics.observe(x.op, c.Response().StatusCode(), time.Since(began))
 	}()
@@ -180,7 +180,7 @@ func (x *exchange) authenticate(ctx context.Context) *problem {
 		scheme, text = "Bearer", cookie
 	}
 	if text == "" || !strings.EqualFold(scheme, "Bearer") {
-		return problemf(401, codeNoToken, "a token is missing: Authorization: Bearer mesh_…, made by `jetmesh token create`").
+		return problemf(401, codeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
 			header(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
 	}
 	token, err := x.a.Service.Tokens.authenticate(ctx, strings.TrimSpace(text))

@@ -115,7 +115,7 @@ func (s *service) trace(ctx context.Context, r in[none, none]) (out, error) {
 	}
 	if len(rows) == 0 && scheduled == 0 && commands == 0 && sagas == 0 {
 		if len(t.incomplete) > 0 {
-			return out{}, fmt.Errorf("%w: nothing was found, and %s could not be asked", errUnavailable, strings.Join(t.incomplete, ", "))
+			return out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", errUnavailable, strings.Join(t.incomplete, ", "))
 		}
 		if len(t.withheld) > 0 {
 			return out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", errNotFound, r.Id, strings.Join(t.withheld, ", "))
@@ -147,7 +147,7 @@ func (t *tracer) around(ctx context.Context, rows []outbox.Row) error {
 			t.since = at
 		}
 	}
-	if t.may(ctx, viewAudit, "what operators did") {
+	if t.may(ctx, viewAudit, "operator actions") {
 		if err := t.actions(ctx); err != nil {
 			return err
 		}
@@ -246,7 +246,7 @@ func (t *tracer) rows(ctx context.Context) (rows []outbox.Row, err error) {
 // events adds each event's history.
 func (t *tracer) events(ctx context.Context, rows []outbox.Row) error {
 	if _, fresh := t.s.Failures.Of(""); len(rows) > 0 && fresh.Stale {
-		t.lack("failure records and dead letters of the last moments")
+		t.lack("the latest failure records and dead letters")
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(traceAtOnce)
@@ -267,6 +267,9 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if r.IdempotencyKey != "" {
 		details["idempotencyKey"] = r.IdempotencyKey
 	}
+	if r.Status == outbox.StatusFailed && r.NextRetryAt != nil {
+		details["nextRetryAt"] = r.NextRetryAt.UTC()
+	}
 	add("", [3]int{0, stepWritten}, r.CreatedAt, traceItem{Kind: "event", SagaId: t.writers[r.ID], Status: outbox.StatusPending, Details: details,
 		Summary: fmt.Sprintf("written: %s of %s %s to %s", r.Type, r.AggregateType, r.AggregateID, r.Consumer)})
 	if r.PublishedAt != nil {
@@ -282,12 +285,12 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	for _, a := range deliveryLog(r, attempts) {
 		add("", [3]int{a.Generation, stepAttempt, a.Attempt}, a.StartedAt, traceItem{Kind: "attempt", Status: a.Outcome,
 			Details: map[string]any{"generation": a.Generation, "attempt": a.Attempt, "instance": a.Instance, "durationMs": a.DurationMs},
-			Summary: fmt.Sprintf("attempt %d of generation %d %s%s", a.Attempt, a.Generation, a.Outcome, because(a.ErrorCode, a.ErrorMessage))})
+			Summary: fmt.Sprintf("attempt %d%s %s%s", a.Attempt, inGeneration(a.Generation), a.Outcome, because(a.ErrorCode, a.ErrorMessage))})
 	}
 	if r.SettledAt != nil && (r.Status == outbox.StatusDispatched || r.Status == outbox.StatusSkipped) {
-		it := traceItem{Kind: "settled", Status: r.Status, Summary: r.Status}
+		it := traceItem{Kind: "settled", Status: r.Status, Summary: stateOfStatus(r.Status, false)}
 		if r.Unowned {
-			it.Summary, it.Details = "dispatched to taps only: no owner has handled it", map[string]any{"unowned": true}
+			it.Summary, it.Details = "delivered to taps only: no owner has handled it", map[string]any{"unowned": true}
 		}
 		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, it)
 	}
@@ -299,7 +302,12 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		chain := t.chain(rec.Subscription)
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
-			Summary: fmt.Sprintf("failure record: %s in generation %d after %d failures%s", rec.Status, rec.Generation, rec.RetryCount, because(rec.ErrorCode, rec.ErrorMessage))}
+			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), inGeneration(rec.Generation), count(rec.RetryCount, "failed attempt"), because(rec.ErrorCode, rec.ErrorMessage))}
+		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
+			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
+				delete(details, "nextRetryAt") // the row repeats its owner's record
+			}
+		}
 		if rec.DecidedBy != "" || rec.Reason != "" {
 			it.Details["decidedBy"], it.Details["reason"] = rec.DecidedBy, rec.Reason
 		}
@@ -312,14 +320,14 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		}
 		for _, a := range rec.Attempts {
 			add(chain, [3]int{0, stepAttempt, a.Number}, a.StartedAt, traceItem{Kind: "attempt", Subscription: rec.Subscription, Status: attemptOutcome(a.ErrorCode),
-				Summary: fmt.Sprintf("attempt %d of %s %s%s", a.Number, rec.Subscription, attemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
+				Summary: fmt.Sprintf("attempt %d %s%s", a.Number, attemptOutcome(a.ErrorCode), because(a.ErrorCode, a.ErrorMessage))})
 		}
 	}
 	dead, err := t.s.Failures.DeadLettersOf(t.nats, r.ID)
 	for _, d := range dead {
 		add(t.chain(d.Subscription), [3]int{d.Generation, stepDead}, d.DiedAt, traceItem{Kind: "dead-letter", Subscription: d.Subscription, Status: outbox.StatusFailed,
 			Details: map[string]any{"seq": d.Seq, "generation": d.Generation, "retryCount": d.RetryCount},
-			Summary: fmt.Sprintf("dead letter %d%s", d.Seq, because(d.ErrorCode, d.ErrorMessage))})
+			Summary: fmt.Sprintf("stored as dead letter %d%s", d.Seq, because(d.ErrorCode, d.ErrorMessage))})
 	}
 	if problem := t.lacks(err, "dead letters"); problem != nil {
 		return problem
@@ -330,7 +338,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	msg, generation, err := t.message(t.nats, r)
 	if msg != nil {
 		add("", [3]int{generation, stepPublished}, msg.Time, traceItem{Kind: "message", Details: map[string]any{"seq": msg.Sequence, "subject": msg.Subject, "generation": generation},
-			Summary: fmt.Sprintf("message %d on %s", msg.Sequence, msg.Subject)})
+			Summary: fmt.Sprintf("stored as message %d on %s", msg.Sequence, msg.Subject)})
 	}
 	return t.lacks(err, "the events stream")
 }

@@ -17,7 +17,7 @@ func (t *tracer) actions(ctx context.Context) error {
 		return problem
 	}
 	if !whole {
-		t.lack(fmt.Sprintf("what operators did before the latest %d entries of the audit log", auditScan))
+		t.lack(fmt.Sprintf("operator actions before the latest %d entries of the audit log", auditScan))
 	}
 	slices.Reverse(entries)
 	items := make([]tracedItem, len(entries))

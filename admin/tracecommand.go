@@ -26,7 +26,7 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 			return 0, err
 		}
 		if fresh.Stale {
-			t.lack("commands of the last moments")
+			t.lack("the latest commands")
 		}
 		if next != "" {
 			t.lack(fmt.Sprintf("commands beyond the latest %d", traceCommands))
@@ -59,6 +59,9 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		details := map[string]any{"consumer": c.Consumer, "commandType": c.Type, "status": c.Status, "retryCount": c.RetryCount, "traceId": c.TraceID}
 		if c.DecidedBy != "" || c.Reason != "" {
 			details["decidedBy"], details["reason"] = c.DecidedBy, c.Reason
+		}
+		if c.Status == command.StatusFailed && !c.NextRetryAt.IsZero() {
+			details["nextRetryAt"] = c.NextRetryAt.UTC()
 		}
 		add(stepWritten, 0, c.CreatedAt, traceItem{Kind: "command", Status: command.StatusPending, Details: details,
 			Summary: fmt.Sprintf("written: command %s of %s %s to %s", c.Type, c.AggregateType, c.AggregateID, c.Consumer)})

@@ -86,7 +86,7 @@ func (t *tracer) notifications(ctx context.Context) error {
 		return nil
 	}
 	rules, err := t.s.Notifier.Rules.List(ctx)
-	if problem := t.lacks(err, "rules of notifications"); problem != nil || err != nil {
+	if problem := t.lacks(err, "notification rules"); problem != nil || err != nil {
 		return problem
 	}
 	if len(rules) > traceLogs {

@@ -41,7 +41,7 @@ func (t *tracer) sagas(ctx context.Context) (int, error) {
 		switch {
 		case errors.Is(err, saga.ErrNotFound):
 		case err != nil:
-			if problem := t.lacks(err, "steps of sagas"); problem != nil {
+			if problem := t.lacks(err, "saga steps"); problem != nil {
 				return found, problem
 			}
 		default:
@@ -79,7 +79,7 @@ func (t *tracer) wrote(ctx context.Context, rows []outbox.Row) error {
 				continue
 			}
 			d, err := t.s.Sagas.Get(ctx, s.ID)
-			if problem := t.lacks(err, "steps of sagas"); problem != nil {
+			if problem := t.lacks(err, "saga steps"); problem != nil {
 				return problem
 			}
 			if err == nil {

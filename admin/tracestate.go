@@ -93,6 +93,30 @@ func stateOfEvent(r *outbox.Row, atTaps string) string {
 	return cmp.Or(atTaps, r.Status)
 }
 
+// stateOfStatus is the word for the status of a row or a failure record.
+func stateOfStatus(status string, exhausted bool) string {
+	switch {
+	case status == mesh.RecordFailed && exhausted:
+		return "exhausted"
+	case status == mesh.RecordFailed:
+		return "retrying"
+	case status == mesh.RecordDispatched:
+		return "handled"
+	case status == mesh.RecordReplaying:
+		return "replayed"
+	case status == mesh.RecordStarted:
+		return "in flight"
+	}
+	return status
+}
+
+func inGeneration(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" in generation %d", n)
+}
+
 // stalledTaps lists the disabled, paused and failing endpoints and the paused and unattended taps that take any of the rows.
 func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []stalledTap, err error) {
 	if t.s.lookout == nil || len(rows) == 0 {

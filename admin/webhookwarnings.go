@@ -47,7 +47,7 @@ func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (w
 		}
 	}
 	if slices.Sort(reset); len(reset) > 0 {
-		warnings = append(warnings, "PUT has reset to their defaults the fields that it left out: "+strings.Join(reset, ", "))
+		warnings = append(warnings, "PUT has reset the omitted fields to their defaults: "+strings.Join(reset, ", "))
 	}
 	return warnings
 }

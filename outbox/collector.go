@@ -42,7 +42,7 @@ func (r *Relay) Collector() prometheus.Collector {
 		tracked: desc("jetmesh_outbox_tracked_rows",
 			"Rows that left the fast path, by state, up to 100,000 of each: pending (their owner is absent or lags), dispatching (no outcome for 15 seconds), failed (tried again, or exhausted), skipped, replay, retry, republish, redeliver.", "state"),
 		exhausted: desc("jetmesh_outbox_exhausted_events",
-			"Failed events without another attempt, which wait for a person to replay or skip them; at most 100,000 are counted."),
+			"Exhausted events, which an operator must replay or skip; at most 100,000 are counted."),
 		transaction: desc("jetmesh_outbox_oldest_transaction_age_seconds",
 			"Age of the oldest open or prepared transaction of the database, in seconds; 0 if there is none. Includes other users' transactions only if the relay's user has pg_read_all_stats."),
 	}

@@ -87,7 +87,7 @@ func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	return &Alert{
 		ID: about.ID, Incident: digest(r.ID, about.Key), State: AlertBegan, Source: about.Source, Rule: r.Name, Mesh: n.m.Names.Prefix(),
 		Title: about.Title(), Count: 1, Since: about.At, At: about.At, Causes: []Cause{cause},
-		Advice: "What to do: look it up in the console. No further message follows about this failure.",
+		Advice: "What to do: look it up in the console. This is the only message about this failure.",
 	}
 }
 

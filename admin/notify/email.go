@@ -52,7 +52,7 @@ func (s *SMTP) complete() error {
 		wrong("smtpTls", "must be starttls, tls or none")
 	}
 	if a, err := netmail.ParseAddress(s.From); err != nil || strings.ContainsAny(s.From, "\r\n") {
-		wrong("smtpFrom", "must be an address of the sender, like jetmesh@example.com")
+		wrong("smtpFrom", "must be the sender's address, like jetmesh@example.com")
 	} else {
 		s.From = a.String()
 	}

@@ -249,7 +249,7 @@ func (s *survey) findRelay(ctx context.Context, f *findings) error {
 	}}
 	switch {
 	case !b.Lease.Held() && b.Pending > 0:
-		p.Text, p.Advice = "No relay is running", "start jetmesh serve, or read in its log why the relay stopped."
+		p.Text, p.Advice = "No active relay", "start jetmesh serve, or check its log for why the relay stopped."
 	case b.OldestUnpublished() > relayStuckAfter:
 		p.Text, p.Advice = "The relay is stuck or far behind", "read the relay's log. The stream may be full."
 	default:

@@ -93,7 +93,7 @@ func TestReceiversGetTheirDocumentedFormats(t *testing.T) {
 	odd := alert(AlertWorse, strings.Repeat("n", 300), "<!channel>\xff\n"+strings.Repeat("&", 9000), "/failures")
 	over := alert(AlertOver, "mail", "", "")
 	for format, schema := range documented {
-		for a, parts := range map[*Alert][]string{usual: {"mail gave up 21 events", "order 1: refused", "https://mesh.example.com/failures"}, odd: {"Worse"}, over: {"esolve"}} {
+		for a, parts := range map[*Alert][]string{usual: {"21 events exhausted in mail", "order 1: refused", "https://mesh.example.com/failures"}, odd: {"Worse"}, over: {"esolve"}} {
 			body, err := send(format, format, message{Alert: a})
 			if err == nil {
 				err = validate(schema, body)

@@ -80,10 +80,10 @@ func TestDiscardingATapsDeadLettersEndsItsIncident(t *testing.T) {
 	meshtest.Await(t, "two dead letters", func() bool { return must(m.DeadLetterDepths(ctx))["audit"] == 2 })
 	n, _ := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive)
 	create(t, n, notify.Rule{Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
-	awaitAlert(t, n, c, hook, "audit gave up 2 events")
+	awaitAlert(t, n, c, hook, "2 events exhausted in audit")
 
 	must(0, errors.Join(m.DiscardDeadLetter(ctx, 1), m.DiscardDeadLetter(ctx, 2)))
-	awaitAlert(t, n, c, hook, "Resolved: no event of audit")
+	awaitAlert(t, n, c, hook, "Resolved: audit has no exhausted events")
 	env.Write(meshtest.Event("orders"))
-	awaitAlert(t, n, c, hook, "audit gave up 1 event")
+	awaitAlert(t, n, c, hook, "1 event exhausted in audit")
 }

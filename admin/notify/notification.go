@@ -97,7 +97,7 @@ func (n *Notification) Text() string {
 		line("next attempt", n.NextRetryAt.UTC().Format(time.RFC3339))
 	}
 	if n.NoHandler {
-		line("handler", "there is none for this type")
+		line("handler", "none for this type")
 	}
 	line("error", n.ErrorCode)
 	line("message", n.ErrorMessage)

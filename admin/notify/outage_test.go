@@ -145,10 +145,10 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 		subjects, bodies = append(subjects, msg.Header.Get("Subject")), append(bodies, string(must(io.ReadAll(quotedprintable.NewReader(msg.Body)))))
 	}
 	t.Log(strings.Join(bodies, "\n"))
-	const want = `[jetmesh] mail gave up 500 events
-[jetmesh] Worse: mail gave up 5,000 events
-[jetmesh] Waiting for you: mail gave up 5,000 events
-[jetmesh] Resolved: no event of mail waits for a person`
+	const want = `[jetmesh] 500 events exhausted in mail
+[jetmesh] Worse: 5,000 events exhausted in mail
+[jetmesh] Still open: 5,000 events exhausted in mail
+[jetmesh] Resolved: mail has no exhausted events`
 	if got := strings.Join(subjects, "\n"); got != want {
 		t.Fatalf("the operator got:\n%s", got)
 	}

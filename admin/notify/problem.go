@@ -38,11 +38,11 @@ func (r *Rule) selects(p *problem) bool {
 type wording struct{ unit, broken, over, others string }
 
 var wordings = map[string]wording{
-	SourceDispatchFailed:       {"event", "%[1]s gave up %[2]s", "no event of %s waits for a person", "other consumers"},
-	SourceCommandFailed:        {"command", "%[1]s gave up %[2]s", "no command of %s waits for a person", "other consumers"},
-	SourceSagaDead:             {"saga", "%[2]s of %[1]s could not be undone", "no saga of %s waits for a person", "other kinds"},
-	SourceEndpointDisabled:     {"", "No webhook reaches %[1]s", "webhooks to %s no longer need a person", "other endpoints"},
-	SourceSubscriptionUnserved: {"event", "No process serves %[1]s: %[2]s waiting", "no event of %s waits for a process", "other subscriptions"},
+	SourceDispatchFailed:       {"event", "%[2]s exhausted in %[1]s", "%s has no exhausted events", "other consumers"},
+	SourceCommandFailed:        {"command", "%[2]s exhausted in %[1]s", "%s has no exhausted commands", "other consumers"},
+	SourceSagaDead:             {"saga", "%[2]s of %[1]s could not be undone", "%s has no dead sagas", "other sagas"},
+	SourceEndpointDisabled:     {"", "Webhooks to %[1]s are failing", "webhooks to %s no longer need attention", "other endpoints"},
+	SourceSubscriptionUnserved: {"event", "No process is running %[1]s: %[2]s waiting", "events of %s no longer wait for a process", "other subscriptions"},
 	SourceRelayStalled:         {"", "Events in %[1]s are not being published", "events in %s no longer wait for a relay", "other outboxes"},
 }
 
@@ -53,10 +53,10 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 	w, shown := wordings[a.Source], oneLine(name)
 	if a.State == AlertOver {
 		a.Title = "Resolved: " + fmt.Sprintf(w.over, shown)
-		a.Advice = "It began on " + moment(a.Since) + ". There is nothing more to do."
+		a.Advice = "It started on " + moment(a.Since) + ". No action is needed."
 		return
 	}
-	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Waiting for you: "}[a.State]
+	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Still open: "}[a.State]
 	a.Title = prefix + fmt.Sprintf(w.broken, shown, counted(a.Count, w.unit))
 
 	slices.SortFunc(problems, func(p, q *problem) int { return cmp.Or(q.Count-p.Count, strings.Compare(p.Name, q.Name)) })
@@ -81,7 +81,7 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 	}
 	a.MoreCauses, a.Advice = len(problems)-len(listed), "What to do: "+listed[0].Advice
 	if a.State == AlertWaiting {
-		a.Advice = "It has stopped growing, but will not go away by itself.\n" + a.Advice
+		a.Advice = "It has stopped growing, but will not resolve on its own.\n" + a.Advice
 	}
 }
 

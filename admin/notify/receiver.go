@@ -65,9 +65,9 @@ func (to *Receiver) complete() (field, reason string) {
 	case to.Kind == KindWebhook:
 		return to.completeWebhook()
 	case to.Format != "":
-		return "format", "is for webhooks alone"
+		return "format", "is only for webhooks"
 	case to.Secret != "":
-		return "secret", "is for webhooks alone"
+		return "secret", "is only for webhooks"
 	case to.Kind == KindSubject:
 		if to.Target != "" && !typeName.MatchString(to.Target) {
 			return "target", "must be empty, or words of A-Z a-z 0-9 _ - joined by dots: the subject behind notifications."
@@ -89,11 +89,11 @@ func (to *Receiver) completeWebhook() (field, reason string) {
 		to.Target = cmp.Or(to.Target, pagerDutyURL)
 	}
 	if strings.Contains(to.Target, hidden) {
-		return "target", "is hidden in part, and no receiver was shown like this: give the whole URL"
+		return "target", "is partly masked, and matches no existing receiver: give the whole URL"
 	}
 	u, err := url.Parse(to.Target)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.Fragment != "" {
-		return "target", "must be a URL of http or https, without a user or a fragment"
+		return "target", "must be an http or https URL, without a user or a fragment"
 	}
 	if to.Secret == hidden {
 		return "secret", "must be given again when the URL or the format changes"

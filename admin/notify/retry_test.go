@@ -98,7 +98,7 @@ func TestDelivery(t *testing.T) {
 		hook := newReceiver(t, func(int) int { return int(status.Load()) })
 		rule(t, "billing", formatted(hook, notify.FormatAlert))
 		record(t, m, exhausted("e1"))
-		awaitAlert(t, n, c, hook, "billing gave up")
+		awaitAlert(t, n, c, hook, "exhausted in billing")
 		age(t, 25*time.Hour)
 		calm(t, m, n)
 		refused := len(hook.alerts())

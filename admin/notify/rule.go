@@ -72,7 +72,7 @@ func (r *Rule) complete() error {
 		if field, reason := to.complete(); reason != "" {
 			wrong(fmt.Sprintf("receivers.%d.%s", i, field), "%s", reason)
 		} else if slices.ContainsFunc(r.Receivers[:i], func(o Receiver) bool { return o.id() == to.id() }) {
-			wrong(fmt.Sprintf("receivers.%d", i), "stands twice")
+			wrong(fmt.Sprintf("receivers.%d", i), "is listed twice")
 		}
 	}
 	return errors.Join(errs...)

@@ -219,7 +219,7 @@ func (s *survey) webhooks(context.Context) (found result, err error) {
 			p.ID, p.Since, p.Text = "disabled", st.ChangedAt, brief("It was disabled, and its events wait: "+st.Reason)
 			p.Advice = "ask the endpoint's owner to fix it. Then test and enable it on its page in the console."
 		case !st.Disabled && !st.FailingSince.IsZero():
-			p.ID, p.Since, p.Text = "failing", st.FailingSince, "Every request fails."
+			p.ID, p.Since, p.Text = "failing", st.FailingSince, "Every request is failing."
 			p.Early = s.now.Sub(p.Since) < failingAfter
 			p.Advice = "read the endpoint's responses in the console, and ask its owner to fix it."
 		default:
@@ -274,7 +274,7 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 		}
 		p := problem{
 			Key: d.Subscription, Name: d.Subscription, Consumers: d.Consumers, Early: s.now.Sub(since) < unservedAfter,
-			Advice: "start the service that runs the subscription. If it is gone for good:\njetmesh subs rm " + d.Subscription,
+			Advice: "start the service that runs the subscription. If it is permanently gone:\njetmesh subs rm " + d.Subscription,
 			Cause:  Cause{Text: counted(int(d.Lag()), "event") + " in the stream", Count: int(d.Lag()), Since: since, Link: s.link(nil, "subscriptions", d.Subscription)},
 		}
 		if _, isHook := endpoints.IDOf(d.Subscription); isHook || len(d.Consumers) == 1 && d.Subscription == endpoints.RouterOf(d.Consumers[0]) {

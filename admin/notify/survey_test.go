@@ -63,7 +63,7 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	}
 
 	id := env.Write(meshtest.Event("billing"))[0].Row.ID
-	expect("are not being published", "No relay is running: 1 event")
+	expect("are not being published", "No active relay: 1 event")
 	must(env.Pool.Exec(ctx, `update mesh.outbox set created_at = now() - interval '6 minutes'`))
 	must(env.Pool.Exec(ctx, `update mesh.meta set lease_holder = 'stuck', lease_until = now() + interval '1 hour'`))
 	late := newReceiver(t, nil)
@@ -73,14 +73,14 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	expect("no longer wait for a relay")
 
-	expect("No process serves billing: 1 event", "no subscription owns")
+	expect("No process is running billing: 1 event", "no subscription owns")
 	billing := mesh.OnRaw("billing", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	_, stop := env.Handle(billing)
 	env.AwaitStatus(id, outbox.StatusDispatched)
-	expect("Resolved: no event of billing waits for a process")
+	expect("Resolved: events of billing no longer wait for a process")
 	stop()
 	env.Write(meshtest.Event("billing"), meshtest.Event("billing"))
-	expect("No process serves billing: 2 events", console+"/subscriptions/billing")
+	expect("No process is running billing: 2 events", console+"/subscriptions/billing")
 
 	shop := env.Shop()
 	shop.Sell(ctx, "checkout")
@@ -91,18 +91,18 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	x.Handle(command.OnRaw("bank", "refund", func(context.Context, command.Delivery[[]byte]) error { return mesh.Permanent(bankClosed{}) }))
 	env.Run("executor", x.Run)
 	must(command.Commands{Mesh: m}.Enqueue(ctx, command.Command{Consumer: "bank", Type: "refund", AggregateType: "order", AggregateID: "7", IdempotencyKey: "k", Payload: []byte(`{}`)}))
-	expect("bank gave up 1 command", "order 7: closed", "/commands?commandType=refund")
+	expect("1 command exhausted in bank", "order 7: closed", "/commands?commandType=refund")
 
 	e := must(endpoints.NewRegistry(m).Create(ctx, endpoints.Endpoint{Name: "warehouse", Settings: hooks.Endpoint{URL: hook.URL, Secrets: []hooks.Secret{{Value: "a secret of the tests"}}}}, "test"))
 	tap := endpoints.SubscriptionOf(e.ID)
 	must(mesh.Documents{Mesh: m, Bucket: m.Names.FloorsBucket()}.Put(ctx, "endpoint."+tap+".default", must(json.Marshal(hooks.State{FailingSince: c.now()})), 0, 0))
-	expect("No webhook reaches endpoint warehouse", console+"/webhooks/"+e.ID)
+	expect("Webhooks to endpoint warehouse are failing", console+"/webhooks/"+e.ID)
 	must(hooks.NewStates(m).Disable(ctx, tap, "default", "operator", "they are moving"))
 	expect("Resolved: webhooks to endpoint warehouse")
 	atHook := exhausted("e0")
 	atHook.Subscription = tap
 	record(t, m, atHook)
-	for line := range strings.Lines(awaitAlert(t, n, c, hook, "endpoint warehouse gave up 1 event")) {
+	for line := range strings.Lines(awaitAlert(t, n, c, hook, "1 event exhausted in endpoint warehouse")) {
 		if anyUUID.MatchString(line) && !strings.HasPrefix(line, "Console: ") {
 			t.Errorf("an id outside of a link: %s", line)
 		}
@@ -115,7 +115,7 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	calm(t, m, n)
 	again(t, n.Survey)
 	record(t, m, exhausted("e1"))
-	expect("billing gave up 1 event", "Order O-1: no stock")
+	expect("1 event exhausted in billing", "Order O-1: no stock")
 }
 
 func exhausted(id string) mesh.Record {
@@ -157,7 +157,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 	rule.Consumer = ""
 	create(t, n, rule)
 	again(t, notifiers[1].Survey)
-	contains(t, awaitAlert(t, n, c, hook, "mail gave up 311 events"), "310 events of type order.created (outbox ", "no mailbox for")
+	contains(t, awaitAlert(t, n, c, hook, "311 events exhausted in mail"), "310 events of type order.created (outbox ", "no mailbox for")
 	calm(t, m, notifiers...)
 
 	stopSecond()

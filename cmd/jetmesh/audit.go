@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,8 +26,14 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	var actor, target, outcome string
 	var since, until operate.Moment
 	outcomes := []string{"ok", "refused", "failed"}
-	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		if strings.HasPrefix(target, endpointPrefix) {
+			var err error
+			if target, err = c.endpoints.id(target); err != nil {
+				return err
+			}
+		}
 		q := client.ListAuditParams{Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome),
 			From: since.Time, To: until.Time}
 		if file.given() {
@@ -53,8 +60,8 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	p.register(cmd)
 	file.register(cmd)
 	cmd.Flags().StringVar(&actor, "actor", "", "only actions by the token with this name")
-	cmd.Flags().StringVar(&target, "target", "", "only actions on this id")
-	cmd.Flags().StringVar(&outcome, "outcome", "", "with this outcome: "+oneOf(outcomes))
+	cmd.Flags().StringVar(&target, "target", "", "only actions on this id, or on endpoint:NAME")
+	cmd.Flags().StringVar(&outcome, "outcome", "", "only actions with this outcome: "+oneOf(outcomes))
 	cmd.Flags().Var(&since, "since", "at or after this time (from): 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	cmd.Flags().Var(&until, "until", "before this time (to), in the same form")
 	argument(cmd, "actor", "target", "outcome", "since", "until")

@@ -26,8 +26,8 @@ func newBench(s *settings) *cobra.Command {
 	cmd.Use, cmd.Short = "bench", "Measure throughput, latency and memory on this machine"
 	cmd.Long = `Measure throughput, latency and memory on this machine.
 
-NATS and the relay run as processes of their own, handlers in this one. Without a database URL a private Postgres
-is started; with one, a database of its own is created on that server and dropped afterwards. Postgres must be
+NATS and the relay run as separate processes, handlers in this one. Without a database URL a private Postgres
+is started; with one, a separate database is created on that server and dropped afterwards. Postgres must be
 durable: with fsync, synchronous_commit or full_page_writes off, bench refuses. Figures go to
 stdout, progress to stderr. Nothing else should run on the machine meanwhile.
 
@@ -45,7 +45,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
   start                        the first start of 20 subscriptions
   takeover, takeover_kill      the pause after the active relay is stopped, or killed`
 	f.choosePhases(cmd)
-	f.number(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "handlers at once; once and ordered use a subscription's default")
+	f.number(cmd, &f.concurrency, "concurrency", bench.DefaultConcurrency, 1, 10_000, "concurrent handlers; once and ordered use a subscription's default")
 	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each throughput phase")
 	f.number(cmd, &f.rate, "rate", 200, 1, 10_000, "events per second while latency is measured")
 	f.number(cmd, &f.seconds, "seconds", 10, 1, 600, "how long latency and write are measured; the limit for once and ordered")
@@ -61,7 +61,7 @@ func newBenchSteady(s *settings) *cobra.Command {
 	cmd.Use, cmd.Short = "steady", "Measure whether a mesh at half load stays as fast as it began"
 	cmd.Long = `Measure whether a mesh at half load stays as fast as it began: events settled per second, latency and backlog of
 each minute, and what they cost on Postgres's disk. The outbox keeps every row: ten minutes of 10,000 events per second
-take some 15 GB in the folder for temporary files, or on the given server.`
+take about 15 GB in the temporary folder, or on the given server.`
 	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events for measuring the full load first, and of each backlog")
 	f.number(cmd, &f.rounds, "rounds", 0, 0, 100, "backlogs to drain afterwards, in the used outbox and in a new one")
 	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
@@ -82,7 +82,7 @@ func newBenchAged(s *settings) *cobra.Command {
 	cmd := benchCommand(s, f, bench.RunAged)
 	cmd.Use, cmd.Short = "aged", "Measure whether many settled or waiting rows slow a backlog down"
 	cmd.Long = `Measure backlogs end to end in an outbox with many settled or waiting rows, then in a new one. The old rows have empty
-payloads. Allow 1 GB for each million in the folder for temporary files, or on the given server.`
+payloads. Allow 1 GB for each million in the temporary folder, or on the given server.`
 	f.number(cmd, &f.stored, "settled", 1_000_000, 0, 100_000_000, "settled rows in the outbox")
 	f.number(cmd, &f.waiting, "waiting", 0, 0, 10_000_000, "rows whose consumers have no subscription")
 	f.number(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each backlog")
@@ -119,7 +119,7 @@ func newBenchMemory(s *settings) *cobra.Command {
 	cmd := benchCommand(s, f, bench.RunMemory)
 	cmd.Use, cmd.Short = "memory", "Measure the relay's memory with a small and with a large backlog"
 	cmd.Long = `Measure the relay's memory with a small and with a large backlog, of which the small one is a tenth. No handlers
-run. A million events take some 4 GB in the folder for temporary files.`
+run. A million events take about 4 GB in the temporary folder.`
 	f.number(cmd, &f.events, "events", 1_000_000, 1000, 1_000_000, "rows of the large backlog")
 	f.fit = func() error { return f.checkStream(f.events) }
 	return cmd
@@ -141,14 +141,14 @@ func newBenchAdmin(s *settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAdmin)
 	cmd.Use, cmd.Short = "admin", "Measure the admin API over a large outbox, and what it costs"
-	cmd.Long = `Measure the admin API, a process of its own, over a large outbox: how long it takes to start, to answer, and to replay what
-failed; then, in rounds, what it costs a mesh at work. A million events take some 3 GB in the folder for temporary files, or on the
+	cmd.Long = `Measure the admin API, in a separate process, over a large outbox: how long it takes to start, to answer, and to replay what
+failed; then, in rounds, what it costs a busy mesh. A million events take about 3 GB in the temporary folder, or on the
 given server.`
 	f.number(cmd, &f.stored, "events", 1_000_000, 100, 10_000_000, "events in the outbox")
 	f.number(cmd, &f.failures, "failures", 100_000, 4, 400_000, "failed events, at most half of --events")
 	f.number(cmd, &f.commands, "commands", 100_000, 1, 400_000, "compensation commands, all failed")
 	f.number(cmd, &f.requests, "requests", 200, 1, 100_000, "requests of each kind")
-	f.number(cmd, &f.events, "backlog", 50_000, 1000, 1_000_000, "events that are worked off in each round without, and with, the admin API")
+	f.number(cmd, &f.events, "backlog", 50_000, 1000, 1_000_000, "events handled in each round, with and without the admin API")
 	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "number of rounds")
 	f.fit = func() error {
 		const ledger, dead, around = 512 << 20, 1 << 30, 1024
@@ -175,7 +175,7 @@ the business transaction alone.
 A saga with a log waits for one commit before each call, and for that of the business transaction. Each is required: a call must be on disk
 before it is made to survive a crash, and the decision must commit with the business data. A call's result is
 written with the next commit.`
-	f.number(cmd, &f.connections, "connections", 16, 1, 1000, "sagas at once")
+	f.number(cmd, &f.connections, "connections", 16, 1, 1000, "concurrent sagas")
 	f.number(cmd, &f.rounds, "rounds", 5, 1, 100, "rounds; each measures every variant once")
 	f.number(cmd, &f.seconds, "seconds", 4, 1, 60, "how long each variant is measured in a round")
 	return cmd
@@ -189,7 +189,7 @@ func newBenchWebhook(s *settings) *cobra.Command {
 client that sends the same requests, signed alike, on as many connections; then to ten endpoints that answer, and to ten of which one
 never does.`
 	f.number(cmd, &f.events, "events", 10_000, 1000, 200_000, "events that each variant delivers in a round")
-	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "requests at once")
+	f.number(cmd, &f.connections, "connections", 64, 1, 1000, "concurrent requests")
 	f.number(cmd, &f.rounds, "rounds", 7, 1, 100, "rounds; each measures every variant once")
 	f.fit = func() error { return f.checkStream(f.events) }
 	return cmd
@@ -199,11 +199,11 @@ func newBenchSize(s *settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSize)
 	cmd.Use, cmd.Short = "size", "Measure what many subscriptions, processes and databases cost"
-	cmd.Long = `Measure what many subscriptions, processes and databases cost while there is no event, and how long they take to start and to go on
+	cmd.Long = `Measure what many subscriptions, processes and databases cost while there is no event, and how long they take to start and to recover
 after a restart of NATS.
 
-Each process is a mesh on a connection of its own; a few processes of the system run them all, so that a small machine bears them. The
-figures are per mesh. It takes Linux, some 20 MB for each database, and 3 MB for each process.`
+Each process is a mesh on a connection of its own; a few processes of the system run them all, so that they fit a small machine. The
+figures are per mesh. It needs Linux, about 20 MB for each database, and 3 MB for each process.`
 	f.number(cmd, &f.subscriptions, "subscriptions", 1000, 1, 10_000, "subscriptions, each with its own consumer")
 	f.number(cmd, &f.ordered, "ordered", 0, 0, 10_000, "subscriptions that keep the order of their aggregates")
 	f.number(cmd, &f.processes, "processes", 100, 1, 1000, "processes that share the subscriptions")
@@ -227,7 +227,7 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nats-url") {
-				return usageError{errors.New("--nats-url has no meaning here: bench starts a NATS server of its own")}
+				return usageError{errors.New("--nats-url does not apply: bench starts its own NATS server")}
 			}
 			if f.sharedBuffers != 0 && s.databaseURL != "" {
 				return usageError{errors.New("--shared-buffers sets up the private Postgres: leave out the database URL, or set shared_buffers on your server")}

@@ -195,8 +195,8 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.jetmesh(operate.ExitNotFound, "no event for consumer", "subs", "give-up", "fox")
 	c.jetmesh(exitOK, "LAST WRITTEN order.created 2 2 2", "subs", "give-up", "fax", "--dry-run")
 	c.jetmesh(exitOK, "order.created 2 0 2", "subs", "give-up", "fax", "--before", "1d", "--yes")
-	c.jetmesh(exitOK, "2 events skipped, 0 of them in Postgres alone", "subs", "give-up", "fax", "--type", "order.created", "--yes")
-	c.jetmesh(exitOK, "3 events skipped, 3 of them in Postgres alone; 1 scheduled events cancelled", "subs", "give-up", "telex", "--yes")
+	c.jetmesh(exitOK, "2 events skipped, 0 of them only in Postgres", "subs", "give-up", "fax", "--type", "order.created", "--yes")
+	c.jetmesh(exitOK, "3 events skipped, 3 of them only in Postgres; 1 scheduled events cancelled", "subs", "give-up", "telex", "--yes")
 	c.Handle(fax)
 	c.eachOnce()
 	if skipped := c.Count(outbox.StatusSkipped); skipped != 5 || calls.Load() != 1 {

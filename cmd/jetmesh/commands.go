@@ -15,7 +15,7 @@ func newCommands(s *settings) *cobra.Command {
 	get := (*client.Client).GetCommand
 	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).RunCommand, (*actFlags).plain)}
-	cmd := s.group("commands", "Inspect, replay and skip compensation commands, by the admin API",
+	cmd := s.group("commands", "Inspect, replay and skip compensation commands",
 		newCommandsList(s),
 		newShow(s, ofCommands, "Show commands in full, with their attempts", get, showCommand),
 		newCommandsSummary(s),
@@ -33,7 +33,7 @@ func newCommands(s *settings) *cobra.Command {
 func newCommandsList(s *settings) *cobra.Command {
 	var f recordFilter
 	var p paging
-	cmd := &cobra.Command{Use: "ls", Short: "List commands, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Command]{
 			many: "commands",
@@ -44,7 +44,7 @@ func newCommandsList(s *settings) *cobra.Command {
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
 			row: func(e client.Command) []any {
-				return []any{e.Id, e.Status, e.CreatedAt, e.CommandType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.run(c, p)
 	})
@@ -55,16 +55,16 @@ func newCommandsList(s *settings) *cobra.Command {
 
 func newCommandsSummary(s *settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failed and skipped commands by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		var freshness client.Freshness
 		err := one(c, func(ctx context.Context) (client.CommandSummary, error) {
 			return c.SummarizeCommands(ctx, client.SummarizeCommandsParams{Consumer: f.consumer, CommandType: f.kind, AggregateType: f.aggregateType})
 		}, func(t *operate.Table, a operate.Answer[client.CommandSummary]) {
 			freshness = a.Value.Freshness
-			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", "RETRYABLE", "EXHAUSTED", "LAST UPDATED")
+			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED")
 			for _, g := range a.Value.Groups {
-				t.Row(g.Consumer, g.CommandType, g.AggregateType, g.Status, g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt)
+				t.Row(g.Consumer, g.CommandType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt)
 			}
 		})
 		c.noteFreshness(err, freshness)
@@ -79,6 +79,6 @@ func newCommandsEnqueue(s *settings) *cobra.Command {
 		e, err := c.EnqueueCommand(ctx, client.CommandNew{Consumer: n.consumer, CommandType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
 			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
 			client.EnqueueCommandParams{IdempotencyKey: key})
-		return enqueued{e.Existing, e.Differs, e.Record.Id, standingOf(e.Record)}, err
+		return enqueued{e.Existing, e.Differs, e.Record.Id, e.Record}, err
 	})
 }

@@ -42,7 +42,7 @@ func newCommandsSkip(s *settings) *cobra.Command {
 
 func newCommandsFail(s *settings) *cobra.Command {
 	var f recordFilter
-	one := action{name: "fail", short: "Mark commands failed; it counts like a failure of the handler", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailCommand, (*actFlags).fail)}
+	one := action{name: "fail", short: "Mark commands failed; this counts as a failed attempt", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailCommand, (*actFlags).fail)}
 	cmd := newMarks(s, ofCommands, many{verb: toFail, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewFailCommands, (*client.Client).FailCommands, func(r *bulkRequest) client.CommandFailBatch {
 		return client.CommandFailBatch{Ids: r.ids, Filter: f.commands(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
 	})})

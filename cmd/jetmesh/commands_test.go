@@ -36,7 +36,7 @@ func TestCommandsAreOperated(t *testing.T) {
 		t.Fatalf("%+v", written)
 	}
 	id := written[0].Record.Id
-	o.expect(exitOK, "existed already", "another payload", "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/1 --key refunds:payment:refund:P-1 --payload 1")
+	o.expect(exitOK, "already existed", "another payload", "commands enqueue --consumer refunds --type refund --aggregate-type Order --aggregate-id O/1 --key refunds:payment:refund:P-1 --payload 1")
 	o.await(id, "commands ls --consumer refunds --status pending --since 1h")
 	shown := answers[commandDocument](o, exitOK, "commands show "+id)
 	if len(shown) != 1 || shown[0].Id != id || shown[0].IdempotencyKey != "refunds:payment:refund:P-1" || !strings.Contains(string(shown[0].Payload), `12.50`) {

@@ -30,12 +30,12 @@ func newConfig(s *settings) *cobra.Command {
 	var o format
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Print the settings in force for every command, and where each comes from",
-		Long: `Print the settings in force for every command, and where each comes from. Passwords and tokens are masked.
+		Short: "Print the effective settings for every command, and where each comes from",
+		Long: `Print the effective settings for every command, and where each comes from. Passwords and tokens are masked.
 
-A setting is given as a flag (--max-lag 5000), or as a variable (JETMESH_MAX_LAG=5000; an empty one counts as none), or in
+A setting is given as a flag (--max-lag 5000), or as a variable (JETMESH_MAX_LAG=5000; an empty one is ignored), or in
 the YAML file that --config or JETMESH_CONFIG names, under the name of the flag (max-lag: 5000), in that order. Without
-either no file is read. DATABASE_URL counts, except for dev, where JETMESH_DATABASE_URL is not set.
+either no file is read. If JETMESH_DATABASE_URL is not set, DATABASE_URL is used, except by dev.
 
 One file serves all commands. A key that no command knows is an error, and so is a variable that differs by a letter or
 two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. Flags

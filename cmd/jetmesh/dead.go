@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
 // deadFilter are the flags that choose dead letters.
@@ -19,7 +20,7 @@ type deadFilter struct {
 
 func (f *deadFilter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription")
+	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription, or of endpoint:NAME")
 	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
 	flags.StringVar(&f.kind, "type", "", "only this event type (eventType)")
 	argument(cmd, "subscription", "consumer", "type")
@@ -40,7 +41,7 @@ func newDead(s *settings) *cobra.Command {
 	get := func(c *client.Client, ctx context.Context, id string) (client.DeadLetter, error) {
 		return c.GetDeadLetter(ctx, seqOf(id))
 	}
-	cmd := s.group("dead", "Inspect, replay and discard dead letters, by the admin API",
+	cmd := s.group("dead", "Inspect, replay and discard dead letters",
 		newDeadList(s),
 		newShow(s, ofDeadLetters, "Show dead letters in full", get, showDeadLetter),
 		newDeadReplay(s),
@@ -54,8 +55,9 @@ func newDeadList(s *settings) *cobra.Command {
 	var f deadFilter
 	var p paging
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+		died := c.table().Text(operate.Worded{Terminal: "EXHAUSTED", Piped: "DIED"})
 		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
 			Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
 		if file.given() {
@@ -67,10 +69,10 @@ func newDeadList(s *settings) *cobra.Command {
 				q.Limit, q.Cursor = p.limit, p.cursor
 				return c.ListDeadLetters(ctx, q)
 			},
-			header: []string{"SEQ", "SUBSCRIPTION", "DIED", "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT"},
-			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", "DIED"},
+			header: []string{"SEQ", "SUBSCRIPTION", died, "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT"},
+			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", died},
 			row: func(d client.DeadLetter) []any {
-				return []any{d.Seq, d.Subscription, d.DiedAt, d.EventType, what(d.AggregateType, d.AggregateId), failure(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId}
+				return []any{d.Seq, operate.Subscription(d.Subscription), d.DiedAt, d.EventType, what(d.AggregateType, d.AggregateId), failure(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId}
 			},
 		}.run(c, p)
 	})
@@ -88,7 +90,7 @@ func newDeadReplay(s *settings) *cobra.Command {
 		},
 		told: func(answer any) string {
 			r := answer.(client.Replayed)
-			return fmt.Sprintf("was replayed: event %s goes to subscription %s once more (generation %d)", r.EventId, r.Subscription, r.Generation)
+			return fmt.Sprintf("was replayed: event %s is sent to subscription %s again (generation %d)", r.EventId, r.Subscription, r.Generation)
 		}}
 	cmd := newReplay(s, ofDeadLetters, many{one: replayOne, filtered: f.given, batch: onMany((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
 		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.body(r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond}
@@ -103,7 +105,7 @@ func newDeadDiscard(s *settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.DiscardDeadLetter(ctx, seqOf(id), client.Action{Reason: a.reason}, client.DiscardDeadLetterParams{IdempotencyKey: a.keyOf(id)})
 		},
-		told: func(any) string { return "is removed" }}
+		told: func(any) string { return "was removed" }}
 	cmd := newMarks(s, ofDeadLetters, many{verb: toDiscard, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
 		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 	})})

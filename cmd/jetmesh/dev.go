@@ -27,12 +27,12 @@ func newDev(s *settings) *cobra.Command {
 	d := &dev{}
 	cmd := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a whole mesh on this machine, with nothing configured, until interrupted",
-		Long: `Run a whole mesh on this machine, with nothing configured, until interrupted: a NATS server, a Postgres, the
+		Short: "Run a whole mesh on this machine, without configuration, until interrupted",
+		Long: `Run a whole mesh on this machine, without configuration, until interrupted: a NATS server, a Postgres, the
 relay, and an example service that places orders and books them.
 
 It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
-binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL does not count here). Data is
+binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL is ignored). Data is
 kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -45,7 +45,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 			case d.postgresPort < 0 || d.postgresPort > 65535:
 				return usageError{fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("postgres-port"), d.postgresPort)}
 			case flags.Changed("nats-url"):
-				return usageError{errors.New("--nats-url is not for dev, which runs a NATS server of its own: jetmesh serve uses a given one")}
+				return usageError{errors.New("--nats-url is not for dev, which runs its own NATS server: use jetmesh serve with an existing one")}
 			}
 			if d.demo {
 				if s.schema != string(outbox.DefaultSchema) {
@@ -73,15 +73,15 @@ kept for the next start. Interrupt to drain and stop everything that was started
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&d.data, "data", "", "folder of all state (default $XDG_STATE_HOME/jetmesh or ~/.local/state/jetmesh; for root /var/lib/jetmesh)")
-	flags.BoolVar(&d.demo, "demo", false, "run a shop and a community platform instead, with customers, partners and an operator: every state that jetmesh knows, within two minutes")
-	flags.Float64Var(&d.rate, "rate", 5, "orders a second that the example service places; 0 for none. With --demo: customer actions per second, 1 by default")
+	flags.StringVar(&d.data, "data", "", "folder for all state (default $XDG_STATE_HOME/jetmesh or ~/.local/state/jetmesh; for root /var/lib/jetmesh)")
+	flags.BoolVar(&d.demo, "demo", false, "run a shop and a community platform instead, with customers, partners and an operator: shows every state within two minutes")
+	flags.Float64Var(&d.rate, "rate", 5, "orders per second that the example service places; 0 for none. With --demo: customer actions per second, 1 by default")
 	flags.Uint64Var(&d.seed, "seed", 1, "random seed for the customers of --demo")
 	flags.StringVar(&d.metrics, "listen", "", "address of GET /metrics, /livez and /readyz (default: only the admin API's address)")
 	d.adminSettings.register(flags)
 	d.webhookSettings.register(flags)
-	flags.IntVar(&d.postgresPort, "postgres-port", 0, "port of Postgres on 127.0.0.1 (default: that of the last start, else a free one)")
-	flags.IntVar(&d.natsPort, "nats-port", 0, "port of NATS on 127.0.0.1 (default as nats.conf says: 4222)")
+	flags.IntVar(&d.postgresPort, "postgres-port", 0, "Postgres port on 127.0.0.1 (default: the last one used, or a free one)")
+	flags.IntVar(&d.natsPort, "nats-port", 0, "NATS port on 127.0.0.1 (default: 4222, from nats.conf)")
 	return cmd
 }
 
@@ -154,7 +154,7 @@ func (d *dev) printReady(w io.Writer) {
 	}
 	fmt.Fprintf(w, "  export JETMESH_NATS_URL='%s'\n\n", d.roleURL(mesh.RoleHandler))
 	export := func(name, value string) { fmt.Fprintf(w, "  export %s='%s'\n", variableOf(name), value) }
-	fmt.Fprintf(w, "To operate, as by `jetmesh subs ls`, add these:\n\n")
+	fmt.Fprintf(w, "To operate, for example with `jetmesh subs ls`, add these:\n\n")
 	export("nats-url", d.roleURL(mesh.RoleAdmin))
 	if d.adminListener != nil {
 		export(adminURLFlag, "http://"+d.adminListener.Addr().String())

@@ -59,7 +59,7 @@ func (p platformDemo) handle(ctx context.Context) error { return p.Handle(ctx) }
 func (p platformDemo) live(ctx context.Context) error { return p.Live(ctx) }
 
 func (p platformDemo) line(_ context.Context, f figures) (string, error) {
-	return fmt.Sprintf("customers' actions %d  published %d  pending %s  failed %s", p.Actions(), f.published, f.pending, f.failed), nil
+	return fmt.Sprintf("customer actions %d  published %d  pending %s  failing %s", p.Actions(), f.published, f.pending, f.failed), nil
 }
 
 // check prints whether the handlers' effects match the platform's tables.
@@ -76,7 +76,7 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 
 // printDemo lists the demo's states, and the command that shows each.
 func printDemo(w io.Writer) {
-	fmt.Fprintf(w, "A shop and a community platform live on this mesh. Within two minutes it shows:\n\n")
+	fmt.Fprintf(w, "A shop and a community platform run on this mesh. Within two minutes it shows:\n\n")
 	const column, width = 44, 100
 	for _, s := range demo.States {
 		line := fmt.Sprintf("  %-*s  jetmesh %s", column, s.What, s.Command)

@@ -56,7 +56,7 @@ func readPasswords(file string, meshes ...mesh.Names) (map[string]string, error)
 		err = json.Unmarshal(text, &kept)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the passwords of NATS: %w (remove %s to have new ones)", err, file)
+		return nil, fmt.Errorf("read the NATS passwords: %w (remove %s to generate new ones)", err, file)
 	}
 	all := map[string]string{}
 	for _, names := range meshes {
@@ -70,7 +70,7 @@ func readPasswords(file string, meshes ...mesh.Names) (map[string]string, error)
 		err = os.WriteFile(file, text, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("keep the passwords of NATS: %w", err)
+		return nil, fmt.Errorf("save the NATS passwords: %w", err)
 	}
 	return all, nil
 }

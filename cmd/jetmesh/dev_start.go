@@ -44,7 +44,7 @@ func (d *dev) openData(context.Context) (err error) {
 		return err
 	}
 	if err := makeDataDir(d.data, os.Geteuid() == 0); err != nil {
-		return fmt.Errorf("folder of the state: %w (choose one with --data)", err)
+		return fmt.Errorf("state folder: %w (choose one with --data)", err)
 	}
 	lock := flock.New(filepath.Join(d.data, "dev.lock"))
 	locked, err := lock.TryLock()
@@ -69,7 +69,7 @@ func stateDir(root bool) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("no default folder for the state: %w: give --data", err)
+		return "", fmt.Errorf("no default state folder: %w: give --data", err)
 	}
 	return filepath.Join(home, ".local", "state", "jetmesh"), nil
 }
@@ -114,7 +114,7 @@ func (d *dev) startPostgres(ctx context.Context) error {
 	d.onStop(server.Stop)
 	d.postgres, d.databaseURL = server, server.URL("postgres")
 	if err := os.WriteFile(note, fmt.Appendln(nil, server.Port()), 0o600); err != nil {
-		return fmt.Errorf("note the port of Postgres: %w", err)
+		return fmt.Errorf("save the Postgres port: %w", err)
 	}
 	return nil
 }

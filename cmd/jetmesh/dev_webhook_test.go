@@ -30,7 +30,7 @@ func TestDevDeliversWebhooks(t *testing.T) {
 
 	dev := startDev(t, []string{"JETMESH_WEBHOOK_SECRET=a secret of the test"}, append(args, "--webhook-ssrf-allowed-hosts", "127.0.0.1",
 		"--webhook-enabled", "--webhook-consumer", "partners", "--webhook-endpoint", configured.URL)...)
-	out := o.expect(exitOK, "is made", "", create...)
+	out := o.expect(exitOK, "was created", "", create...)
 	r.knows(secretIn(t, out))
 	id := strings.Fields(out)[1] // endpoint ID is made
 	o.expect(exitOK, "answered 200", "", "webhooks", "ping", id)

@@ -26,7 +26,7 @@ func newDoctor(s *settings) *cobra.Command {
 		Short: "Check servers, schema, streams, permissions and backlogs, and suggest fixes",
 		Long: `Check servers, schema, streams, permissions and backlogs, and suggest fixes. Nothing is changed.
 
-Each check prints ok, warning or error, the finding, and the remedy. If one server does not answer,
+Each check prints ok, warning or error, the finding, and the remedy. If one server is unreachable,
 the other is still checked. A read-only Postgres user suffices (usage on the schema, select on its
 tables, pg_monitor). Some NATS checks need the admin user.
 
@@ -81,7 +81,7 @@ func printReport(w io.Writer, r doctor.Report) error {
 		lines = append(lines, operate.Wrap(fmt.Sprintf(columns, level, check, text), indent, width))
 	}
 	for _, f := range r.Findings {
-		if f.Subject != "" {
+		if f.Subject != "" && f.Facts[doctor.EndpointFact] == nil {
 			f.Found = f.Subject + ": " + f.Found
 		}
 		if add(f.Level, f.Check, f.Found); f.Advice != "" {

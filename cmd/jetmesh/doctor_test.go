@@ -19,7 +19,7 @@ func doctorWithRelay(t *testing.T, args ...string) (code int, stdout, stderr str
 	t.Helper()
 	meshtest.Await(t, "doctor to find the relay's lease held", func() bool {
 		code, stdout, stderr = runCommand(t, append([]string{"doctor", "--timeout", "1m"}, args...)...)
-		return !strings.Contains(stdout, "no relay is active")
+		return !strings.Contains(stdout, "no active relay")
 	})
 	return code, stdout, stderr
 }

@@ -25,14 +25,14 @@ func newErase(s *settings) *cobra.Command {
 keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. It cannot be undone,
-and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6: erased in part.`,
+and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6: partly erased.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if e.DB, err = s.pool(cmd.Context(), 2); err != nil {
 				return err
 			}
 			defer e.DB.Close()
 			if !yes && !e.DryRun {
-				if err := confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q for good?", args[0], args[1])); err != nil {
+				if err := confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q permanently?", args[0], args[1])); err != nil {
 					return err
 				}
 			}
@@ -41,12 +41,12 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
 				case errors.Is(err, admin.ErrUnfinished):
-					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet.\n--dry-run lists the ids. Wait, or give the work up with --skip-unfinished",
+					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet.\n--dry-run lists the ids. Wait, or skip them with --skip-unfinished",
 						operate.Count(len(report.Unfinished), "event or command is", "events or commands are")))
 				case report.Places == nil:
 					return err
 				case err != nil:
-					err = operate.Partial("erased in part, run the command again: " + err.Error())
+					err = operate.Partial("partly erased, run the command again: " + err.Error())
 				}
 				if output == "json" {
 					return cmp.Or(err, printJSON(cmd.OutOrStdout(), report))
@@ -55,9 +55,9 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 			})
 		}}
 	output.register(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only report what would be erased")
-	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "give up events and commands that are not handled yet")
+	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "skip events and commands that are not handled yet")
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
 	argument(cmd, "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd

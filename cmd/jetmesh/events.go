@@ -13,7 +13,7 @@ var eventStatuses = []string{"pending", "dispatching", "dispatched", "failed", "
 
 func newEvents(s *settings) *cobra.Command {
 	get := (*client.Client).GetEvent
-	cmd := s.group("events", "Inspect, replay and skip the outbox's events, by the admin API",
+	cmd := s.group("events", "Inspect, replay and skip the outbox's events",
 		newEventsList(s),
 		newShow(s, ofEvents, "Show events in full, with their attempts and failures", get, showEvent),
 		newEventsSummary(s),
@@ -34,8 +34,8 @@ func newEventsList(s *settings) *cobra.Command {
 	var sort string
 	var aggregateTypes repeated
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List events, the newest first", Args: usage(cobra.NoArgs),
-		Long: `List events, the newest first. --status, --consumer and --type take several values, with commas between them.
+	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: usage(cobra.NoArgs),
+		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
 --aggregate-type may be repeated.`}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
@@ -55,7 +55,7 @@ func newEventsList(s *settings) *cobra.Command {
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
 			row: func(e client.Event) []any {
-				return []any{e.Id, e.Status, e.CreatedAt, e.EventType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.run(c, p)
 	})
@@ -72,7 +72,7 @@ func newEventsList(s *settings) *cobra.Command {
 
 func newEventsSummary(s *settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failed and skipped events by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
 	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
 	argument(cmd, "errors")
 	var text searchText
@@ -92,9 +92,9 @@ func newEventsSummary(s *settings) *cobra.Command {
 			return c.SummarizeEvents(ctx, client.SummarizeEventsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType})
 		}, func(t *operate.Table, a operate.Answer[client.EventSummary]) {
 			freshness = a.Value.Freshness
-			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", "RETRYABLE", "EXHAUSTED", "LAST UPDATED", "POSTPONED", "SINCE", "NEXT RETRY")
+			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED", "POSTPONED", "SINCE", "NEXT RETRY")
 			for _, g := range a.Value.Groups {
-				t.Row(g.Consumer, g.EventType, g.AggregateType, g.Status, g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt, g.Postponed, g.FirstSeenAt, g.NextRetryAt)
+				t.Row(g.Consumer, g.EventType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt, g.Postponed, g.FirstSeenAt, g.NextRetryAt)
 			}
 		})
 		c.noteFreshness(err, freshness)
@@ -106,7 +106,7 @@ func newEventsSummary(s *settings) *cobra.Command {
 
 func (c *adminCall) noteFreshness(err error, f client.Freshness) {
 	if err == nil && !f.Complete {
-		c.note("The failure ledger could not be read completely; this is as of %s.", operate.Time(f.AsOf))
+		c.note("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
 	}
 }
 
@@ -115,6 +115,6 @@ func newEventsEnqueue(s *settings) *cobra.Command {
 		e, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: n.consumer, EventType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
 			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
 			client.EnqueueEventParams{IdempotencyKey: key})
-		return enqueued{e.Existing, e.Differs, e.Record.Id, standingOf(e.Record)}, err
+		return enqueued{e.Existing, e.Differs, e.Record.Id, e.Record}, err
 	})
 }

@@ -30,7 +30,7 @@ func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
 
 func newEventsSkip(s *settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "skip", short: "Skip events; a dispatched one cannot be skipped", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipEvent, (*actFlags).plain)}
+	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipEvent, (*actFlags).plain)}
 	cmd := newMarks(s, ofEvents, many{verb: toSkip, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
 	f.register(cmd, eventMarkable)
 	return cmd
@@ -38,7 +38,7 @@ func newEventsSkip(s *settings) *cobra.Command {
 
 func newEventsFail(s *settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "fail", short: "Mark events failed; it counts like a failure of the handler", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailEvent, (*actFlags).fail)}
+	one := action{name: "fail", short: "Mark events failed; this counts as a failed attempt", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailEvent, (*actFlags).fail)}
 	cmd := newMarks(s, ofEvents, many{verb: toFail, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
 		return client.EventFailBatch{Ids: r.ids, Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
 	})})
@@ -50,13 +50,13 @@ func newEventsFail(s *settings) *cobra.Command {
 func newEventsDispatch(s *settings) *cobra.Command {
 	cmd := newEventsMarkDispatched(s)
 	cmd.Use = strings.Replace(cmd.Use, cmd.Name(), "dispatch", 1)
-	cmd.Short = "The earlier name of mark-dispatched"
+	cmd.Short = "Former name of mark-dispatched"
 	return cmd
 }
 
 func newEventsMarkDispatched(s *settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "mark-dispatched", short: "Mark events as dispatched without running their handler", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).DispatchEvent, (*actFlags).plain)}
+	one := action{name: "mark-dispatched", short: "Mark events handled without running their handler", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).DispatchEvent, (*actFlags).plain)}
 	cmd := newMarks(s, ofEvents, many{verb: toDispatch, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
 	f.register(cmd, eventMarkable)
 	return cmd

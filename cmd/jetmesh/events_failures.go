@@ -18,6 +18,7 @@ type eventFilter struct {
 	errorFilter
 	codes       []string
 	exhausted   bool
+	states      eventStates
 	failedSince operate.Moment
 }
 
@@ -25,13 +26,16 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	f.recordFilter.register(cmd, "eventType", statuses)
 	f.cmd = cmd
 	flags := cmd.Flags()
+	f.states.statuses = &f.status
+	status := flags.Lookup("status")
+	status.Value, status.Usage = &f.states, status.Usage+"; states work too, such as retrying or exhausted"
 	code := "error-code"
 	if flags.Lookup(code) != nil { // events fail has called the new failure so since the first release
 		code = "last-error-code"
 	}
 	flags.StringArrayVar(&f.codes, code, nil, "failures with this code; may be repeated")
 	f.errorFilter.register(cmd)
-	flags.BoolVar(&f.exhausted, "exhausted", false, "failures that wait for an operator; =false: those with another attempt planned")
+	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
 	argument(cmd, code, "exhausted", "failed-since")
 }
@@ -42,8 +46,8 @@ func (f *eventFilter) given() bool {
 }
 
 func (f *eventFilter) isExhausted() *bool {
-	if !f.cmd.Flags().Changed("exhausted") {
-		return nil
+	if f.states.exhausted != nil || !f.cmd.Flags().Changed("exhausted") {
+		return f.states.exhausted
 	}
 	return &f.exhausted
 }
@@ -106,7 +110,7 @@ func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 		c.note("Some groups mix errors with different codes. --group with --variant selects one of them.")
 	}
 	if err == nil && list.More {
-		c.note("There are more groups: choose by --consumer or --type.")
+		c.note("There are more groups: filter by --consumer or --type.")
 	}
 	return err
 }

@@ -28,14 +28,14 @@ The copy keeps the consumer, type, aggregate, headers and trace id. It follows a
 		case err != nil:
 			return usageError{err}
 		case len(payload) == 0 || strings.TrimSpace(replace.flags.reason) == "":
-			return usageError{errors.New("give --reason, and the new payload by --payload or --payload-file")}
+			return usageError{errors.New("give --reason, and the new payload with --payload or --payload-file")}
 		}
 		return c.act(ofEvents, []string{input.ID(args[0])}, replace)
 	})
 	replace.flags.register(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&n.payload, "payload", "", "the new payload")
-	flags.StringVar(&n.payloadFile, "payload-file", "", "file of the new payload, sent byte for byte; - for stdin")
+	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the new payload, sent byte for byte; - for stdin")
 	flags.StringVar(&n.contentType, "content-type", "", "content type of the new payload (default: the original's)")
 	flags.StringVar(&n.key, "key", "", "idempotency key of the copy (default: the original's, with a suffix)")
 	argument(cmd, "payload", "payload-file", "content-type", "key")

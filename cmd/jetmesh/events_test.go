@@ -162,7 +162,7 @@ func TestSubscriptionsArePausedAndCompleted(t *testing.T) {
 	o.expect(exitOK, "paused until ", "", "subs ls")
 	o.expect(exitOK, "state      paused until ", "", "subs show mail")
 	o.expect(operate.ExitNotFound, "", "nobody", "subs show nobody")
-	o.expect(exitOK, "subscription mail goes on", "", "subs resume mail")
+	o.expect(exitOK, "subscription mail was resumed", "", "subs resume mail")
 	o.expect(operate.ExitNotFound, "", "subscription nobody", "subs resume nobody")
 	for _, line := range []string{"events ls --consumer", "events replay --consumer", "dead ls --subscription", "subs pause"} {
 		if out := o.expect(exitOK, "mail", "", "__complete "+line, ""); !strings.HasPrefix(out, "mail\n:4") {

@@ -32,7 +32,7 @@ func (f *errorFilter) given() bool { return len(f.groups)+len(f.variants) > 0 ||
 type searchText string
 
 func (t *searchText) register(cmd *cobra.Command) {
-	cmd.Flags().Var(t, "error-text", "only failures whose error contains this text, in any case")
+	cmd.Flags().Var(t, "error-text", "only failures whose error contains this text, ignoring case")
 	argument(cmd, "error-text")
 }
 
@@ -50,12 +50,12 @@ func (t *searchText) Set(value string) error {
 
 // showVariants prints a row for each variant of each group, with a real error.
 func showVariants(t *operate.Table, groups []client.FailureGroup) {
-	t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "VARIANT", "GROUP", "ERROR", "EXHAUSTED", "SUBSCRIPTION", "RETRYABLE", "SINCE", "LAST", "NEXT RETRY")
+	t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "VARIANT", "GROUP", "ERROR", "EXHAUSTED", "SUBSCRIPTION", "RETRYING", "SINCE", "LAST", "NEXT RETRY")
 	for _, g := range groups {
 		rest := client.FailureVariant{Total: g.Total, Exhausted: g.Exhausted, Retryable: g.Retryable}
 		row := func(v client.FailureVariant) {
-			t.Row(g.Consumer, g.EventType, g.Status, v.Total, v.Key, g.Fingerprint, operate.Clip(cmp.Or(v.SampleError, g.Error, g.ErrorCode), 200),
-				v.Exhausted, g.Subscription, v.Retryable, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt)
+			t.Row(g.Consumer, g.EventType, groupStateCell(g.Status), v.Total, v.Key, g.Fingerprint, operate.Clip(cmp.Or(v.SampleError, g.Error, g.ErrorCode), 200),
+				v.Exhausted, operate.Subscription(g.Subscription), v.Retryable, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt)
 		}
 		for _, v := range g.Variants {
 			row(v)

@@ -30,7 +30,7 @@ func readFile(path string) (file, error) {
 	f := file{path: path, entries: map[string]entry{}}
 	read, err := input.ReadYAML(path, input.Settings)
 	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
-		err = fmt.Errorf("read the file of settings: %w", err)
+		err = fmt.Errorf("read the settings file: %w", err)
 	}
 	errs := []error{err}
 	for _, e := range read.Entries {

@@ -39,7 +39,7 @@ func newJobs(s *settings) *cobra.Command {
 		}
 		return c.follow(ids[0])
 	})
-	cmd := s.group("jobs", "List, await, pause and cancel the admin server's bulk jobs",
+	cmd := s.group("jobs", "List, wait for, pause and cancel bulk jobs",
 		newJobsList(s), newShow(s, ofJobs, "Show jobs and their refused records", get, showJob), newJobsFailed(s), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
 	for _, c := range cmd.Commands() {
 		if c.Name() != "ls" {
@@ -51,7 +51,7 @@ func newJobs(s *settings) *cobra.Command {
 
 func newJobsList(s *settings) *cobra.Command {
 	var p paging
-	cmd := &cobra.Command{Use: "ls", Short: "List the latest jobs, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List the latest jobs, newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Job]{
 			many: "jobs",

@@ -52,7 +52,7 @@ func newJobsFailed(s *settings) *cobra.Command {
 			},
 			header: []string{"ID", "STATUS NOW", "TYPE", "AGGREGATE", "SUBSCRIPTION", "ERROR"},
 			row: func(f client.FailedAgain) []any {
-				return []any{cmp.Or(f.EventId, f.CommandId), f.Status, f.Type, f.AggregateId, f.Subscription, operate.Clip(f.ErrorMessage, 60)}
+				return []any{cmp.Or(f.EventId, f.CommandId), groupStateCell(f.Status), f.Type, f.AggregateId, operate.Subscription(f.Subscription), operate.Clip(f.ErrorMessage, 60)}
 			},
 		}.run(c, p)
 	})

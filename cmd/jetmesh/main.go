@@ -60,10 +60,10 @@ func newRoot() *cobra.Command {
 
 Each flag may be given as a variable instead (JETMESH_MAX_LAG for --max-lag), or in the YAML file that --config names,
 under the flag's name (max-lag: 5000). Flags override variables, and variables override the file. jetmesh config
-shows the settings in force.
+shows the effective settings.
 
 Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong. Commands of the admin API also
-use: 3 not found, 4 not permitted, 5 conflict, 6 done in part, 7 not reachable, 130 interrupted.`,
+use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130 interrupted.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       version.Read().String(), // of --version

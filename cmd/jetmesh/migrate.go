@@ -16,7 +16,7 @@ import (
 )
 
 func newMigrate(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Bring the outbox's Postgres schema to this program's version, or back", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema up or down", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	with := func(do func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error) func(*cobra.Command, []string) error {
 		return func(cmd *cobra.Command, _ []string) error {
@@ -40,7 +40,7 @@ func newMigrate(s *settings) *cobra.Command {
 			}
 			return printStatus(ctx, cmd, conn, schema)
 		})}
-	up.Flags().StringVar(&source, "source", "", "to repair an emptied table meta: the former source id, or new")
+	up.Flags().StringVar(&source, "source", "", "to repair an emptied meta table: the former source id, or new")
 	argument(up, "source")
 
 	var target int
@@ -48,7 +48,7 @@ func newMigrate(s *settings) *cobra.Command {
 	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: usage(cobra.NoArgs),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("to") {
-				return usageError{errors.New("migrate down: to which version? Give --to; 0 takes back everything")}
+				return usageError{errors.New("migrate down: to which version? Give --to; 0 rolls back everything")}
 			}
 			return nil
 		},
@@ -58,8 +58,8 @@ func newMigrate(s *settings) *cobra.Command {
 			}
 			return printStatus(ctx, cmd, conn, schema)
 		})}
-	down.Flags().IntVar(&target, "to", 0, "version to go back to; 0 takes back everything, events included")
-	down.Flags().BoolVar(&force, "force", false, "also when the outbox holds unsettled events")
+	down.Flags().IntVar(&target, "to", 0, "version to roll back to; 0 rolls back everything, events included")
+	down.Flags().BoolVar(&force, "force", false, "roll back even if the outbox holds unsettled events")
 	argument(down, "to", "force")
 
 	status := &cobra.Command{Use: "status", Short: "List the migrations and when they were applied", Args: usage(cobra.NoArgs), RunE: with(printStatus)}
@@ -81,7 +81,7 @@ func newMigrate(s *settings) *cobra.Command {
 		})}
 
 	var from int
-	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for a tool of your own", Args: usage(cobra.NoArgs),
+	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for your own migration tool", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			text, err := outbox.Schema(s.schema).MigrationSQL(from)
 			if err != nil {

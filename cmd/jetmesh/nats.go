@@ -35,14 +35,14 @@ func (n *natsSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.cert, "nats-cert", "", "client certificate file for NATS (JETMESH_NATS_CERT)")
 	flags.StringVar(&n.key, "nats-key", "", "private key file of the client certificate (JETMESH_NATS_KEY)")
 	flags.StringVar(&n.nkey, "nats-nkey", "", "NKEY seed file for logging in to NATS (JETMESH_NATS_NKEY)")
-	flags.StringVar(&n.creds, "nats-creds", "", "file of the credentials, a JWT and its seed (JETMESH_NATS_CREDS)")
+	flags.StringVar(&n.creds, "nats-creds", "", "NATS credentials file, with a JWT and its seed (JETMESH_NATS_CREDS)")
 	flags.StringVar(&n.inbox, "nats-inbox", "", "inbox prefix, such as _INBOX_relay, if the URL has no user (JETMESH_NATS_INBOX)")
 }
 
 func (n *natsSettings) check() error {
 	switch {
 	case (n.cert == "") != (n.key == ""):
-		return errors.New("--nats-cert and --nats-key go together")
+		return errors.New("--nats-cert and --nats-key must be given together")
 	case n.nkey != "" && n.creds != "":
 		return errors.New("--nats-nkey and --nats-creds exclude each other: give one of them")
 	case n.keys != "" && n.ca+n.nkey+n.creds+n.inbox != "":
@@ -80,7 +80,7 @@ func (n *natsSettings) read() ([]nats.Option, error) {
 	if n.nkey != "" {
 		opt, err := natsNkey(n.nkey)
 		if err != nil {
-			return nil, fmt.Errorf("--%snats-nkey: %s holds no seed of a user (a line that begins with SU): %w", n.flags, n.nkey, err)
+			return nil, fmt.Errorf("--%snats-nkey: %s holds no user seed (a line that begins with SU): %w", n.flags, n.nkey, err)
 		}
 		opts = append(opts, opt)
 	}

@@ -19,8 +19,8 @@ func (n *natsSettings) registerRoles(flags *pflag.FlagSet) {
 	for name, role := range map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin} {
 		k := &roleKey{flags: name + "-"}
 		n.roles[role] = k
-		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "file of the NKEY seed for the role "+name)
-		flags.StringVar(&k.creds, name+"-nats-creds", "", "file of the credentials for the role "+name)
+		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "NKEY seed file for the role "+name)
+		flags.StringVar(&k.creds, name+"-nats-creds", "", "credentials file for the role "+name)
 		flags.StringVar(&k.inbox, name+"-nats-inbox", "", "inbox prefix for the role's NKEY or credentials (default _INBOX_"+string(role)+")")
 	}
 }

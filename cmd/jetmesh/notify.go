@@ -20,8 +20,8 @@ type notifySettings struct {
 func (n *notifySettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.smtp.Address, "smtp-address", "", "host:port of the SMTP server for notifications (default: none, and no mail is sent)")
 	flags.StringVar(&n.smtp.TLS, "smtp-tls", notify.TLSStart, "encryption of the SMTP connection: starttls, tls (implicit) or none")
-	flags.StringVar(&n.smtp.From, "smtp-from", "", "sender of the mails, such as jetmesh@example.com")
-	flags.StringVar(&n.smtp.Username, "smtp-username", "", "user at the mail server (default: none)")
+	flags.StringVar(&n.smtp.From, "smtp-from", "", "sender address, such as jetmesh@example.com")
+	flags.StringVar(&n.smtp.Username, "smtp-username", "", "SMTP user (default: none)")
 	flags.StringVar(&n.smtp.Password, "smtp-password", "", "SMTP password; prefer JETMESH_SMTP_PASSWORD, since other users can see command lines")
 	flags.StringVar(&n.passwordFile, "smtp-password-file", "", "file that holds the SMTP password")
 }
@@ -33,7 +33,7 @@ func (n *notifySettings) config(client notify.HTTPClient) (notify.Config, error)
 		return cfg, nil
 	}
 	if n.smtp.Password != "" {
-		return cfg, usageError{errors.New("--smtp-password and --smtp-password-file are two passwords: give one of them")}
+		return cfg, usageError{errors.New("--smtp-password and --smtp-password-file are both set: give only one")}
 	}
 	password, err := input.ReadSecret(n.passwordFile, input.Password)
 	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {

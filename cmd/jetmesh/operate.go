@@ -36,7 +36,7 @@ func (a *askSettings) register(flags *pflag.FlagSet) {
 
 // exitCodes is part of the help of every command that calls the admin API.
 const exitCodes = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
-permission, 5 the record is in the wrong state or has changed, 6 done in part, 7 not reachable or no answer in time,
+permission, 5 the record is in the wrong state or has changed, 6 partly done, 7 unreachable or no answer in time,
 130 interrupted.`
 
 // adminCall is one command that asks the admin API. Answers go to out, everything else to errs.
@@ -46,6 +46,16 @@ type adminCall struct {
 	cmd       *cobra.Command
 	out, errs io.Writer
 	json      bool
+	endpoints endpointNames
+}
+
+// terminal reports whether a person reads the output.
+func (c *adminCall) terminal() bool { return !c.json && operate.Width(c.out) > 0 }
+
+func (c *adminCall) table(header ...string) *operate.Table {
+	t := operate.NewTable(c.out, header...)
+	t.Label = c.endpoints.label
+	return t
 }
 
 // note prints a remark for people. Programs find the same fact in the response.
@@ -67,6 +77,10 @@ func (s *settings) onAdmin(cmd *cobra.Command, do func(c *adminCall, args []stri
 		}
 		defer asked.Close()
 		c := &adminCall{Client: asked, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.admin.output == "json"}
+		c.endpoints.list = c.listEndpointNames
+		if err := c.resolveSubscriptionFlag(); err != nil {
+			return err
+		}
 		if err := do(c, args); err != nil {
 			return err
 		}
@@ -118,7 +132,7 @@ func (s *settings) adminToken() (string, error) {
 	case a.tokenFile == "", a.token != "" && s.from["token"] == "--token" && s.from["token-file"] != "--token-file":
 		return a.token, nil
 	case a.token != "" && (s.from["token-file"] != "--token-file" || s.from["token"] == "--token"):
-		return "", usageError{fmt.Errorf("%s and %s are two tokens: give one of them", s.origin("token"), s.origin("token-file"))}
+		return "", usageError{fmt.Errorf("%s and %s are both set: give only one", s.origin("token"), s.origin("token-file"))}
 	}
 	token, err := input.ReadSecret(a.tokenFile, input.Token)
 	if errors.Is(err, input.ErrNoSecret) {

@@ -117,7 +117,7 @@ func (a *actFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&a.key, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	argument(cmd, "reason", "idempotency-key")
 	if a.hasIfMatch {
-		flags.StringVar(&a.ifMatch, "if-match", "", "do it only if the record still has this etag, as show prints it")
+		flags.StringVar(&a.ifMatch, "if-match", "", "act only if the record still has this etag, as show prints it")
 		argument(cmd, "if-match")
 	}
 	if a.hasReset {

@@ -38,8 +38,8 @@ type bulkFlags struct {
 
 func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	flags := cmd.Flags()
-	flags.BoolVar(&b.yes, "yes", false, "do not ask")
-	flags.BoolVar(&b.dryRun, "dry-run", false, "say how many would be "+v.done+" and which would be refused, and do nothing")
+	flags.BoolVar(&b.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&b.dryRun, "dry-run", false, "show how many would be "+v.done+" and which would be refused; change nothing")
 	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
 	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
 	argument(cmd, "yes", "dry-run", "detach", "per-second")
@@ -197,7 +197,7 @@ func (c *adminCall) follow(id string) error {
 	if err != nil {
 		err = operate.About("job "+id, err)
 		if e := operate.Problem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
-			e.Advice = strings.TrimSpace(e.Advice + fmt.Sprintf(" jetmesh jobs wait %s follows it, jetmesh jobs cancel %s ends it.", id, id))
+			e.Advice = strings.TrimSpace(e.Advice + fmt.Sprintf(" jetmesh jobs wait %s follows it, jetmesh jobs cancel %s cancels it.", id, id))
 			return e
 		}
 		return err
@@ -209,7 +209,7 @@ func (c *adminCall) follow(id string) error {
 		}
 		return operate.Verdict(job.Value)
 	}
-	fmt.Fprintf(c.out, "job %s is over (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Counts(job.Value))
+	fmt.Fprintf(c.out, "job %s ended (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Counts(job.Value))
 	if job.Value.FailedAgainTotal > 0 {
 		c.note("jetmesh jobs failed %s lists those that failed again.", id)
 	}
@@ -238,7 +238,7 @@ Up to 100 ids are replayed one by one; - reads ids from stdin, one per line. Mor
 start a job on the admin server. The command shows the count and asks first; --yes skips the question
 and is required without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	if !k.numbered {
-		m.long += "\n\nWithout --status a filter chooses failed ones; --status skipped revives skipped ones."
+		m.long += "\n\nWithout --status a filter selects failing records; --status skipped replays skipped ones."
 	}
 	return newMany(s, k, m)
 }
@@ -250,7 +250,7 @@ func newMarks(s *settings, k kind, m many) *cobra.Command {
 admin server. The command shows the count and asks first; --yes skips the question and is required
 without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	if !k.numbered {
-		m.long += " Without --status a filter\nchooses failed ones."
+		m.long += " Without --status a filter\nselects failing records."
 	}
 	return newMany(s, k, m)
 }

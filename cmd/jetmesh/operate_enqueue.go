@@ -37,17 +37,17 @@ type newRecord struct {
 
 func (n *newRecord) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&n.consumer, "consumer", "", "consumer that handles it (required)")
-	flags.StringVar(&n.kind, "type", "", "its type (required)")
+	flags.StringVar(&n.consumer, "consumer", "", "consumer that handles the record (required)")
+	flags.StringVar(&n.kind, "type", "", "event or command type (required)")
 	flags.StringVar(&n.aggregateType, "aggregate-type", "", "aggregate type")
 	flags.StringVar(&n.aggregateID, "aggregate-id", "", "aggregate id")
 	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
 	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
-	flags.IntVar(&n.maxRetries, "max-retries", -1, "failures before retries stop (default: the handler's setting, or 10)")
+	flags.IntVar(&n.maxRetries, "max-retries", -1, "failed attempts before it is exhausted (default: the handler's setting, or 10)")
 	flags.Lookup("max-retries").DefValue = "0" // which help does not show
-	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be given several times")
+	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be repeated")
 	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")
-	flags.StringVar(&n.payloadFile, "payload-file", "", "file of the payload, - for stdin")
+	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the payload, - for stdin")
 	flags.StringVar(&n.contentType, "content-type", "", "content type of a payload that is not JSON")
 	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	n.notBefore.Ahead = true
@@ -94,7 +94,7 @@ func (n *newRecord) setPayload(payload []byte) error {
 	plainJSON := n.contentType == "" || n.contentType == "application/json"
 	media, _, _ := mime.ParseMediaType(n.contentType)
 	if len(payload) == 0 && plainJSON {
-		return errors.New("give the payload by --payload or --payload-file; use {} for an empty payload")
+		return errors.New("give the payload with --payload or --payload-file; use {} for an empty payload")
 	}
 	if len(payload) > 0 && (plainJSON || media == "application/json" || strings.HasSuffix(media, "+json")) {
 		text, err := input.JSON(payload)
@@ -152,7 +152,8 @@ If one with the same --key exists, that one is shown and nothing is written.`}
 // enqueued holds the fields common to the responses for new events and commands.
 type enqueued struct {
 	existing, differs bool
-	id, standing      string
+	id                string
+	record            any
 }
 
 func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueued, error)) error {
@@ -166,9 +167,9 @@ func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueued, 
 	a := answer.Value
 	existed := ""
 	if a.existing {
-		existed = ", it existed already"
+		existed = " (it already existed)"
 	}
-	if _, err := fmt.Fprintf(c.out, "%s %s is %s%s\n", noun, operate.Printable(a.id), operate.Printable(a.standing), existed); err != nil {
+	if _, err := fmt.Fprintf(c.out, "%s %s is %s%s\n", noun, operate.Printable(a.id), operate.Printable(c.standingOf(a.record)), existed); err != nil {
 		return err
 	}
 	if a.differs {

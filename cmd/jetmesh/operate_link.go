@@ -25,9 +25,16 @@ func newReads() *reads {
 	return &reads{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute}}
 }
 
+type unlinked struct{}
+
+// withoutLink marks a lookup that is not what the command shows.
+func withoutLink(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unlinked{}, true)
+}
+
 // RoundTrip sends a request.
 func (r *reads) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.Method == http.MethodGet {
+	if req.Method == http.MethodGet && req.Context().Value(unlinked{}) == nil {
 		r.mu.Lock()
 		r.list = append(r.list, req.URL)
 		r.mu.Unlock()

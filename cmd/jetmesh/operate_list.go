@@ -20,9 +20,9 @@ type paging struct {
 }
 
 func (p *paging) register(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&p.limit, "limit", 50, "records of a page, 1 to 200")
+	cmd.Flags().IntVar(&p.limit, "limit", 50, "records per page, 1 to 200")
 	cmd.Flags().StringVar(&p.cursor, "cursor", "", "nextCursor of the previous page")
-	cmd.Flags().BoolVar(&p.all, "all", false, "all pages")
+	cmd.Flags().BoolVar(&p.all, "all", false, "list all pages")
 	argument(cmd, "limit", "cursor", "all")
 }
 
@@ -59,7 +59,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 	if c.json {
 		return l.printJSON(c, p)
 	}
-	table, rows := operate.NewTable(c.out, l.header...), 0
+	table, rows := c.table(l.header...), 0
 	if l.piped != nil {
 		table.Piped(l.piped...)
 	}
@@ -77,13 +77,13 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		rows += len(page.Items)
 		next := page.NextCursor
 		if f := page.Freshness; f != nil && !f.Complete && (next == "" || !p.all) {
-			c.note("The failure ledger could not be read completely; this is as of %s.", operate.Time(f.AsOf))
+			c.note("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
 		}
 		switch {
 		case next == "":
 			return nil
 		case !p.all:
-			c.note("%s shown, there are more: --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
+			c.note("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
 			return nil
 		case next == p.cursor:
 			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
@@ -148,7 +148,7 @@ func one[T any](c *adminCall, get func(context.Context) (T, error), show func(ta
 	if c.json {
 		return operate.PrintJSON(c.out, answer.WithETag())
 	}
-	table := operate.NewTable(c.out)
+	table := c.table()
 	show(table, answer)
 	return table.Flush()
 }

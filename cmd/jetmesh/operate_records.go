@@ -55,18 +55,18 @@ type action struct {
 }
 
 // standingOf describes the state of an event or a command.
-func standingOf(record any) string {
+func (c *adminCall) standingOf(record any) string {
 	switch r := record.(type) {
 	case client.EventDetail:
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
 		}
-		return standing(string(r.Status), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+		return standing(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	case client.CommandDetail:
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
 		}
-		return standing(string(r.Status), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+		return standing(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	}
 	return ""
 }
@@ -88,7 +88,7 @@ func newAction(s *settings, k kind, a action) *cobra.Command {
 
 Ids are processed one by one; - reads them from stdin, one per line.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		ids, err := k.ids(cmd, args)
+		ids, err := c.ids(k, args)
 		if err != nil {
 			return err
 		}
@@ -104,6 +104,7 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 		return err
 	}
 	return c.each(k.noun, ids, flags.key, func(id string) error {
+		name := c.shown(k, id) // first, since the action may remove the record
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
 		if err != nil {
 			if refused := (*operate.Error)(nil); errors.As(err, &refused) && refused.Exit == operate.ExitConflict {
@@ -114,11 +115,11 @@ func (c *adminCall) act(k kind, ids []string, a action) error {
 		if c.json {
 			return operate.PrintJSON(c.out, answer.Body)
 		}
-		text := "is " + standingOf(answer.Value)
+		text := "is " + c.standingOf(answer.Value)
 		if a.told != nil {
 			text = a.told(answer.Value)
 		}
-		_, err = fmt.Fprintf(c.out, "%s %s %s\n", k.noun, operate.Printable(id), operate.Printable(text))
+		_, err = fmt.Fprintf(c.out, "%s %s %s\n", k.noun, operate.Printable(name), operate.Printable(text))
 		return err
 	})
 }
@@ -132,7 +133,7 @@ func (k kind) advice(id string) string {
 func newShow[T any](s *settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
 	cmd := &cobra.Command{Use: "show " + k.id + "...", Short: short, Args: k.oneOrMore()}
 	return s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		ids, err := k.ids(cmd, args)
+		ids, err := c.ids(k, args)
 		if err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("aggregate", what(e.AggregateType, e.AggregateId))
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
-	t.Field("status", e.Status)
+	t.Field("status", stateCell(e.Status, e.NextRetryAt))
 	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)
@@ -98,8 +98,9 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
 	for _, r := range e.Records {
-		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", r.Subscription, r.Status, r.Generation, outOf(r.RetryCount, " of ", r.MaxRetries))
-		if r.Exhausted {
+		name, state := t.Subscription(r.Subscription), t.Text(stateCell(r.Status, r.NextRetryAt))
+		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", name, state, r.Generation, outOf(r.RetryCount, " of ", r.MaxRetries))
+		if r.Exhausted && state != "exhausted" {
 			text += ", exhausted"
 		}
 		if !r.NextRetryAt.IsZero() {
@@ -115,7 +116,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 			text += " because: " + r.Reason
 		}
 		t.Field("at subscription", text)
-		showAttempts(t, r.Subscription+"'s attempt", r.Attempts)
+		showAttempts(t, name+"'s attempt", r.Attempts)
 	}
 	for _, seq := range e.DeadLetters {
 		t.Field("dead letter", seq)
@@ -131,7 +132,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	t.Field("aggregate", what(e.AggregateType, e.AggregateId))
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
-	t.Field("status", e.Status)
+	t.Field("status", stateCell(e.Status, e.NextRetryAt))
 	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("not before", e.NotBefore)
 	t.Field("next retry", e.NextRetryAt)
@@ -147,7 +148,7 @@ func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
 	t.Field("settled", e.SettledAt)
 	showWithheld(t, e.Withheld)
 	if e.Trimmed {
-		t.Field("dropped", "everything else, since the bucket of commands was half full")
+		t.Field("dropped", "everything else, because the commands bucket was half full")
 	}
 	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", e.Attempts)
@@ -157,7 +158,7 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	d := a.Value
 	t.Field("seq", d.Seq)
 	t.Field("event", d.EventId)
-	t.Field("subscription", d.Subscription)
+	t.Field("subscription", operate.Subscription(d.Subscription))
 	t.Field("consumer", d.Consumer)
 	t.Field("type", d.EventType)
 	t.Field("aggregate", what(d.AggregateType, d.AggregateId))
@@ -166,7 +167,7 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("retries", d.RetryCount)
 	t.Field("error", d.ErrorCode)
 	t.Field("message", d.ErrorMessage)
-	t.Field("died", d.DiedAt)
+	t.Field(t.Text(operate.Worded{Terminal: "exhausted", Piped: "died"}), d.DiedAt)
 	showWithheld(t, d.Withheld)
 	content{d.ContentType, d.Headers, d.Payload, d.PayloadBase64}.show(t)
 	showAttempts(t, "attempt", d.Attempts)

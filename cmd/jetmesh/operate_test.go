@@ -81,7 +81,7 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 		"events ls -o yaml":                                                       "-o must be table or json",
 		"events ls --admin-url 127.0.0.1:1":                                       "--admin-url must look like",
 		"events ls --admin-timeout -1s":                                           "--admin-timeout must not be negative",
-		"events ls --token s3cret --token-file " + empty:                          "are two tokens",
+		"events ls --token s3cret --token-file " + empty:                          "are both set",
 		"events ls --token-file " + empty:                                         "holds no token",
 		"events ls --token-file " + dir + "/missing":                              "no such file",
 		"events skip 1 2 --if-match 7":                                            "--if-match applies to one record",

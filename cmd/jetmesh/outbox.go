@@ -53,7 +53,7 @@ SOURCE names further ids under which this outbox has published. jetmesh doctor s
 				return printAdopted(cmd.OutOrStdout(), adoption)
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	argument(cmd, "yes")
 	return cmd
 }
@@ -61,14 +61,14 @@ SOURCE names further ids under which this outbox has published. jetmesh doctor s
 func adoptQuestion(a outbox.Adoption) string {
 	what := "read the outcomes of " + strings.Join(a.Takes, ", ") + " too, and purge their records and dead letters"
 	if a.Kept {
-		what = "go on as " + a.Source
+		what = "continue as " + a.Source
 	}
-	return fmt.Sprintf("This outbox is to take the place of its original, and %s. Is the original gone for good, with its relay and its writers?", what)
+	return fmt.Sprintf("This outbox will replace its original, and %s. Is the original permanently gone, with its relay and its writers?", what)
 }
 
 func printAdopted(w io.Writer, a outbox.Adoption) error {
 	if a.Kept {
-		_, err := fmt.Fprintf(w, "the outbox goes on as %s: start its relay\n", a.Source)
+		_, err := fmt.Fprintf(w, "the outbox continues as %s: start its relay\n", a.Source)
 		return err
 	}
 	_, err := fmt.Fprintf(w, "outbox %s has taken the place of %s; its relay restarts within a few seconds\n", a.Source, strings.Join(a.Takes, ", "))

@@ -20,7 +20,7 @@ func newOutboxDetach(s *settings) *cobra.Command {
 It skips unsettled events, ends compensation commands, deletes scheduled events, unfinished sagas
 and the backup of tokens, rules and webhook endpoints, and gives the outbox a new source id. Run it
 as the schema's owner before anything starts on the clone, also on a snapshot, which relays cannot
-recognise. Give the clone a NATS or a --prefix of its own.`,
+recognise. Give the clone its own NATS server or --prefix.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			pool, err := s.pool(cmd.Context(), 1)
 			if err != nil {
@@ -39,7 +39,7 @@ recognise. Give the clone a NATS or a --prefix of its own.`,
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the clone is detached: %d events skipped, %d commands ended, %d sagas deleted\n", done.Events, done.Commands, done.Sagas)
 			return err
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	argument(cmd, "yes")
 	return cmd
 }
@@ -56,7 +56,7 @@ func (s *settings) adoptSagas(cmd *cobra.Command, yes bool) (done bool, err erro
 		return false, nil // the usual adoption explains an error
 	}
 	if !yes {
-		if err := confirm(cmd, "Relays here will compensate the original's unfinished sagas. Is the original gone for good?"); err != nil {
+		if err := confirm(cmd, "Relays here will compensate the original's unfinished sagas. Is the original permanently gone?"); err != nil {
 			return false, err
 		}
 	}

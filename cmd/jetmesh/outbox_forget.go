@@ -16,7 +16,7 @@ import (
 func newOutboxForget(s *settings) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: usage(cobra.ExactArgs(1)),
-		Long: `Purge the outcomes of an outbox that is gone for good, and delete its durable. Unread outcomes fill
+		Long: `Purge the outcomes of an outbox that is permanently gone, and delete its durable. Unread outcomes fill
 a stream that all outboxes share. jetmesh doctor shows their SOURCE as outboxes.unread.
 
 It needs the NATS user admin, and refuses an outbox whose relay runs. If the outbox comes back after
@@ -24,7 +24,7 @@ all, its unsettled events are delivered again. If its database has moved, use je
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id := input.ID(args[0])
 			ask := func(messages uint64) error {
-				return confirm(cmd, fmt.Sprintf("This deletes %d messages with outcomes of outbox %s.\nIs its database gone for good?", messages, id))
+				return confirm(cmd, fmt.Sprintf("This deletes %d messages with outcomes of outbox %s.\nIs its database permanently gone?", messages, id))
 			}
 			if yes {
 				ask = nil
@@ -39,11 +39,11 @@ all, its unsettled events are delivered again. If its database has moved, use je
 				case err != nil:
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s is forgotten: %d messages purged\n", id, purged)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s was forgotten: %d messages purged\n", id, purged)
 				return err
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	argument(cmd, "yes")
 	return cmd
 }

@@ -57,7 +57,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 		t.Errorf("doctor: code %d\n%s%s", code, out, errs)
 	}
 	o.expect(exitUsage, "", "give --yes", "outbox", "adopt")
-	if code, _, errs := o.run("n\n", "outbox", "adopt"); code != exitFailure || !strings.Contains(errs, "Is the original gone for good") {
+	if code, _, errs := o.run("n\n", "outbox", "adopt"); code != exitFailure || !strings.Contains(errs, "Is the original permanently gone") {
 		t.Errorf("code %d, stderr %q", code, errs)
 	}
 	if code, out, errs := o.run("y\n", "outbox", "adopt"); code != exitOK || !strings.Contains(out, "outbox "+source(env)+" has taken the place of "+source(original)) {
@@ -72,5 +72,5 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	stop()
 	again := env.Copy()
 	o.env[1] = "JETMESH_DATABASE_URL=" + again.Pool.Config().ConnString()
-	o.expect(exitOK, "the outbox goes on as "+source(env), "", "outbox", "adopt", "--yes")
+	o.expect(exitOK, "the outbox continues as "+source(env), "", "outbox", "adopt", "--yes")
 }

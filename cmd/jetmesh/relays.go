@@ -20,7 +20,7 @@ func newRelays(s *settings) *cobra.Command {
 				state, pending := "works", operate.Number(r.Pending)
 				switch {
 				case r.LeaseHolder == "":
-					state = "none active"
+					state = "no active relay"
 				case r.Asleep:
 					state = "asleep"
 				}

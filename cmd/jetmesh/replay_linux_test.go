@@ -187,7 +187,7 @@ func TestManyAreReplayed(t *testing.T) {
 		t.Errorf("code %d, %q, %q, %v", code, out, errs, err)
 	}
 	id := strings.TrimSpace(o.expect(exitOK, "", "", fmt.Sprintf("events replay --yes --detach %s", ids[0])))
-	o.expect(operate.ExitConflict, id+" is over (all refused)", "all 1 were refused", "jobs wait "+id)
+	o.expect(operate.ExitConflict, id+" ended (all refused)", "all 1 were refused", "jobs wait "+id)
 	o.expect(exitOK, "all refused", "", "jobs show "+id)
 	o.expect(exitOK, id+"\n", "", "__complete jobs wait", "")
 	o.expect(operate.ExitNotFound, "", "job nobody", "jobs wait nobody")
@@ -211,10 +211,10 @@ func TestDeadLettersAreOperated(t *testing.T) {
 		t.Errorf("%+v", shown)
 	}
 	o.expect(exitOK, `no \x1b[2J template`, "", "dead ls")
-	o.expect(exitOK, "dead letter "+seq+" is removed", "", "dead discard "+seq+" --reason", "test order")
+	o.expect(exitOK, "dead letter "+seq+" was removed", "", "dead discard "+seq+" --reason", "test order")
 	o.expect(operate.ExitNotFound, "", "dead letter "+seq, "dead show "+seq)
 	mended.Store(true)
-	o.expect(exitOK, "goes to subscription mail once more", "", "dead replay "+strconv.FormatInt(letters[1].Seq, 10))
+	o.expect(exitOK, "is sent to subscription mail again", "", "dead replay "+strconv.FormatInt(letters[1].Seq, 10))
 	o.AwaitStatus(letters[1].EventId, "dispatched")
 	o.expect(exitOK, "1 replayed, 0 refused", "", "dead replay --subscription mail --yes")
 	o.AwaitStatus(letters[2].EventId, "dispatched")

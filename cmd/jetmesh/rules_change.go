@@ -18,7 +18,7 @@ import (
 
 const ruleHelp = `
 
-Receivers (--to) that get a few grouped alerts when something needs a person:
+Receivers (--to) that get a few grouped alerts when something needs attention:
   email:ADDRESS      through the admin server's --smtp-address
   slack:URL          an incoming webhook
   teams:URL          a workflow's webhook
@@ -48,12 +48,12 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.name, "name", "", "name of the rule")
 	flags.StringVar(&f.source, "source", "", "source to report, see above (default for a new rule: all)")
-	flags.StringVar(&f.consumer, "consumer", "", "only of this consumer")
-	flags.StringVar(&f.kind, "type", "", "only of this type of event or command")
+	flags.StringVar(&f.consumer, "consumer", "", "only failures of this consumer")
+	flags.StringVar(&f.kind, "type", "", "only failures of this event or command type")
 	flags.StringArrayVar(&f.to, "to", nil, "a receiver, see above; may be repeated")
 	flags.StringVar(&f.secretFile, "secret-file", "", "file with the secret that signs webhook: and alert: requests")
 	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
-	flags.DurationVar(&f.window, "dedupe-window", 0, "least time between repeats, 1m to 168h (default 1h)")
+	flags.DurationVar(&f.window, "dedupe-window", 0, "minimum time between repeats, 1m to 168h (default 1h)")
 	flags.BoolVar(&f.disabled, "disabled", false, "disable the rule")
 	argument(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
 	if update {
@@ -153,7 +153,7 @@ func newRulesCreate(s *settings) *cobra.Command {
 			return err
 		}
 		return c.each("new rule", []string{f.name}, f.act.key, func(string) error {
-			return c.toldRule("is made", func(ctx context.Context) (client.NotificationRule, error) {
+			return c.toldRule("was created", func(ctx context.Context) (client.NotificationRule, error) {
 				return c.CreateNotificationRule(ctx, r, client.CreateNotificationRuleParams{IdempotencyKey: f.act.key})
 			})
 		})
@@ -166,7 +166,7 @@ func newRulesUpdate(s *settings) *cobra.Command {
 	var f ruleFlags
 	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: usage(cobra.ExactArgs(1)),
 		Long: `Change the given fields of a rule. --to replaces all receivers.
-It is refused if somebody else changes the rule meanwhile.` + ruleHelp}
+It is refused if someone else changes the rule meanwhile.` + ruleHelp}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {
@@ -188,7 +188,7 @@ It is refused if somebody else changes the rule meanwhile.` + ruleHelp}
 			if err := f.apply(cmd, &r); err != nil {
 				return err
 			}
-			return c.toldRule("is changed", func(ctx context.Context) (client.NotificationRule, error) {
+			return c.toldRule("was updated", func(ctx context.Context) (client.NotificationRule, error) {
 				return c.UpdateNotificationRule(ctx, is.Id, r, client.UpdateNotificationRuleParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
 			})
 		})

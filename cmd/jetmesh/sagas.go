@@ -19,7 +19,7 @@ func newSagas(s *settings) *cobra.Command {
 	get := (*client.Client).GetSaga
 	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).ReplaySaga, (*actFlags).plain), told: toldOutcome}
-	return s.group("sagas", "Inspect sagas and resolve failed compensations, by the admin API",
+	return s.group("sagas", "Inspect sagas and resolve failed compensations",
 		newSagasList(s), newShow(s, ofSagas, "Show sagas in full, with their steps", get, showSaga), newAction(s, ofSagas, replay), newSagasSkipStep(s))
 }
 
@@ -27,7 +27,7 @@ func newSagasList(s *settings) *cobra.Command {
 	var p paging
 	var outcome, name, traceID string
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "ls", Short: "List sagas, the newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Saga]{
 			many: "sagas",
@@ -47,8 +47,8 @@ func newSagasList(s *settings) *cobra.Command {
 	flags.StringVar(&outcome, "outcome", "", "only this outcome: "+oneOf(sagaOutcomes))
 	flags.StringVar(&name, "name", "", "only sagas with this name")
 	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
-	flags.Var(&since, "since", "begun at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
-	flags.Var(&until, "until", "begun before (createdTo), in the same form")
+	flags.Var(&since, "since", "started at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	flags.Var(&until, "until", "started before (createdTo), in the same form")
 	argument(cmd, "outcome", "name", "trace-id", "since", "until")
 	complete(cmd, "outcome", sagaOutcomes...)
 	return cmd
@@ -71,12 +71,12 @@ func showSaga(t *operate.Table, a operate.Answer[client.SagaDetail]) {
 	for _, s := range d.Steps {
 		text := fmt.Sprintf("%d, %s, %s", s.Step, s.Code, s.State)
 		if !s.Answered {
-			text += ", without an answer"
+			text += ", no response"
 		}
 		if s.Attempts > 0 {
 			text += fmt.Sprintf(", compensation tried %s", operate.Count(s.Attempts, "time", "times"))
 		}
-		text += fmt.Sprintf(", begun %s, updated %s", operate.PreciseTime(s.CreatedAt), operate.PreciseTime(s.UpdatedAt))
+		text += fmt.Sprintf(", started %s, updated %s", operate.PreciseTime(s.CreatedAt), operate.PreciseTime(s.UpdatedAt))
 		if s.Error != "" {
 			text += ": " + s.Error
 		}

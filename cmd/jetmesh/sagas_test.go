@@ -36,7 +36,7 @@ func TestSagasAreOperated(t *testing.T) {
 	if len(shown) != 1 || shown[0].Id != id || shown[0].ETag == "" || len(shown[0].Steps) != 2 {
 		t.Fatalf("%+v", shown)
 	}
-	o.expect(exitOK, "2, charge-card, DEAD, without an answer, compensation tried 6 times", "", "sagas show "+id)
+	o.expect(exitOK, "2, charge-card, DEAD, no response, compensation tried 6 times", "", "sagas show "+id)
 	o.expect(exitOK, "step 1, reserve-stock, of saga place-order: DEAD", "", "trace "+id)
 
 	o.expect(exitOK, "saga "+id+" is aborting, 2 steps to undo", "", "sagas replay "+id+" --reason mended --if-match", shown[0].ETag)

@@ -14,7 +14,7 @@ var ofScheduled = kind{noun: "event", command: "scheduled", id: "ID"}
 
 func newScheduled(s *settings) *cobra.Command {
 	to := operate.Moment{Ahead: true}
-	move := newAction(s, ofScheduled, action{name: "move", short: "Give scheduled events another time",
+	move := newAction(s, ofScheduled, action{name: "move", short: "Reschedule events",
 		told: func(answer any) string { return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore) },
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.keyOf(id)})
@@ -27,17 +27,17 @@ func newScheduled(s *settings) *cobra.Command {
 		}
 		return nil
 	})
-	cancel := newAction(s, ofScheduled, action{name: "cancel", short: "Delete scheduled events", told: func(any) string { return "is cancelled" },
+	cancel := newAction(s, ofScheduled, action{name: "cancel", short: "Delete scheduled events", told: func(any) string { return "was cancelled" },
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.CancelScheduledEvent(ctx, id, client.Action{Reason: a.reason}, client.CancelScheduledEventParams{IdempotencyKey: a.keyOf(id)})
 		}})
-	return s.group("scheduled", "List, move and cancel events that wait for their time, by the admin API", newScheduledList(s), move, cancel)
+	return s.group("scheduled", "List, move and cancel scheduled events", newScheduledList(s), move, cancel)
 }
 
 func newScheduledList(s *settings) *cobra.Command {
 	var p paging
 	var f client.ListScheduledEventsParams
-	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, the earliest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: usage(cobra.NoArgs)}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Event]{
 			many: "scheduled events",

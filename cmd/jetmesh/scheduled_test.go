@@ -20,7 +20,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 	o.Handle(command.Bridge(command.Commands{Mesh: m}), mesh.OnRaw("mail", "remind", func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	const enqueue = " enqueue --consumer mail --type remind --aggregate-type cart --aggregate-id 42 --payload {} --not-before 1d --key "
 	o.expect(exitOK, "is scheduled for", "", "events"+enqueue+"a")
-	o.expect(exitOK, "existed already", "", "events"+enqueue+"a")
+	o.expect(exitOK, "already existed", "", "events"+enqueue+"a")
 	o.expect(exitOK, "is scheduled for", "", "events"+enqueue+"b")
 	t.Log(o.expect(exitOK, "cart/42", "", "scheduled ls --aggregate-id 42"))
 	list := answers[client.EventPage](o, exitOK, "scheduled ls --all --limit 1")[0].Items
@@ -28,7 +28,7 @@ func TestOperatorSchedulesEventsAndCommands(t *testing.T) {
 		t.Fatalf("scheduled: %+v", list)
 	}
 	o.expect(exitUsage, "", "--to", "scheduled move "+list[0].Id)
-	o.expect(exitOK, "is cancelled", "", "scheduled cancel "+list[1].Id)
+	o.expect(exitOK, "was cancelled", "", "scheduled cancel "+list[1].Id)
 	o.expect(3, "", "no such scheduled event", "scheduled move --to 0s "+list[1].Id)
 	o.expect(exitOK, "is scheduled for", "", "scheduled move --to 0s "+list[0].Id)
 	o.AwaitCount(outbox.StatusDispatched, 1)

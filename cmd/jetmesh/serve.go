@@ -34,20 +34,20 @@ func newServe(s *settings) *cobra.Command {
 		Long: `Run the relay and the other server roles until interrupted.
 
 The role relay publishes events and settles their rows. The role commands submits the compensation commands that services
-wrote in their transactions, and wakes executors again whose wake-up was lost; services execute them. It works as the
-handler user of nats.conf: give that by --commands-nats-url where --nats-url has the relay user.
+wrote in their transactions, and wakes executors that missed a wake-up; services execute the commands. It connects as the
+handler user of nats.conf: set --commands-nats-url if --nats-url has the relay user.
 
-The role saga gives up sagas that no service's saga.Relay ends: only a service has the code to compensate
+The role saga marks sagas dead that no service's saga.Relay finishes: only a service has the code to compensate
 its sagas. The role needs only Postgres.
 
-The role webhook delivers events by HTTP: to the endpoints of the settings that begin with --webhook, and to those that
-operators make (jetmesh webhooks). It works as the webhook user of nats.conf: give that by --webhook-nats-url.
+The role webhook delivers events by HTTP: to the endpoints in the --webhook settings, and to those that
+operators create (jetmesh webhooks). It connects as the webhook user of nats.conf: set --webhook-nats-url.
 
-The role admin answers the admin API, as the admin user of nats.conf: give that by --admin-nats-url where --nats-url has
-another. Clients need a token: jetmesh token create.
+The role admin serves the admin API, as the admin user of nats.conf: set --admin-nats-url if --nats-url has
+another user. Clients need a token: jetmesh token create.
 
-Streams and buckets that do not exist are created, also when they are lost with a server's disk, where the NATS user may
-create them. The relay user of nats.conf may not: there run jetmesh topology apply first. The schema must be migrated
+Missing streams and buckets are created, even after a server's disk is lost, if the NATS user may
+create them. The relay user of nats.conf may not: run jetmesh topology apply first. The schema must be migrated
 (jetmesh migrate up). Several processes may serve the same outbox: one relay is active, the others stand by.
 
 Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
@@ -113,7 +113,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they ask for no password (default: none)")
+	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they need no authentication (default: none)")
 	roles.register(flags)
 	s.nats.registerRoles(flags)
 	registerTopology(flags, &topology)
@@ -170,9 +170,9 @@ func ballast() [][]byte {
 }
 
 func registerTopology(flags *pflag.FlagSet, t *mesh.Topology) {
-	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: as those that exist, else 1)")
+	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: same as existing streams, or 1)")
 	flags.Int64Var(&t.MaxBytes, "max-bytes", 0, "size of the events stream to create, in bytes (default 4 GiB)")
-	flags.Int64Var(&t.MaxCommandBytes, "max-command-bytes", 0, "size of the bucket of compensation commands to create, in bytes (default 512 MiB)")
+	flags.Int64Var(&t.MaxCommandBytes, "max-command-bytes", 0, "size of the commands bucket to create, in bytes (default 512 MiB)")
 	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "retention of the audit stream to create (default 8760h)")
 }
 

@@ -50,7 +50,7 @@ func (a *adminSettings) register(flags *pflag.FlagSet) {
 }
 
 func registerBackupKey(flags *pflag.FlagSet, to *string) {
-	flags.StringVar(to, "backup-key", "", "encrypts the secrets of webhook endpoints and rules in their copy in Postgres: 32 bytes in base64, made by openssl rand -base64 32; set JETMESH_BACKUP_KEY rather than this (default: none, and secrets are not copied)")
+	flags.StringVar(to, "backup-key", "", "encrypts the secrets of webhook endpoints and rules in their copy in Postgres: 32 bytes in base64, from openssl rand -base64 32; set JETMESH_BACKUP_KEY rather than this (default: none, and secrets are not copied)")
 }
 
 // config is that of the API without its servers.

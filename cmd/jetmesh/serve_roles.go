@@ -52,7 +52,7 @@ func (r *serveRoles) complete(s *settings) error {
 		case serveRelay, serveCommands, serveSaga, serveWebhook, serveAdmin:
 			r.has[name] = true
 		default:
-			return usageError{fmt.Errorf("%s must be some of relay, commands, saga, webhook and admin, with commas, not %q", s.origin("roles"), clip(name))}
+			return usageError{fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.origin("roles"), clip(name))}
 		}
 	}
 	if len(r.names) == 0 {

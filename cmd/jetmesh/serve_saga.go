@@ -19,8 +19,8 @@ type sagaSettings struct{ orphanAfter, retention time.Duration }
 const defaultOrphanAfter = time.Hour
 
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
-	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", defaultOrphanAfter, "how long the role saga waits for a service to take a due saga; then it gives the saga up in five passes")
-	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: for ever")
+	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", defaultOrphanAfter, "how long the role saga waits for a service to take a due saga; five passes later the saga is dead")
+	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: forever")
 }
 
 // sagaRelay runs the role saga. It has no actions: it only gives up and reports the sagas of services that are gone.

@@ -143,7 +143,7 @@ func TestServeRefusesUnknownRoles(t *testing.T) {
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	var stdout, stderr output
 	code := run(t.Context(), []string{"serve", "--roles", "relay,commandos", "--nats-url", "nats://127.0.0.1:1", "--database-url", pool.Config().ConnString()}, &stdout, &stderr)
-	if code != exitUsage || !strings.Contains(stderr.String(), `--roles must be some of relay, commands, saga, webhook and admin, with commas, not "commandos"`) {
+	if code != exitUsage || !strings.Contains(stderr.String(), `--roles must be a comma-separated list of relay, commands, saga, webhook and admin, not "commandos"`) {
 		t.Errorf("exit code %d: %s", code, stderr.String())
 	}
 }

@@ -104,7 +104,7 @@ func TestOutboxForgetFreesTheOutcomesOfOneOutbox(t *testing.T) {
 	in.publishOutcome(withoutDurable)
 	in.expect(exitFailure, "jetmesh outbox forget "+withoutDurable, "doctor", "-o", "json", "--timeout", "20s")
 	in.expect(exitUsage, "must be a UUID", "outbox", "forget", "*", "--yes")
-	in.expect(exitUsage, "Is its database gone for good?", "outbox", "forget", source)
+	in.expect(exitUsage, "Is its database permanently gone?", "outbox", "forget", source)
 	in.expect(exitOK, "1 messages purged", "outbox", "forget", source, "--yes")
 	in.expect(operate.ExitNotFound, "no outbox", "outbox", "forget", source, "--yes")
 	if left, err := upkeep.UnreadOutcomes(t.Context(), m); err != nil || len(left) != 1 || left[withoutDurable] != 1 {

@@ -41,7 +41,7 @@ type settings struct {
 }
 
 func (s *settings) register(flags *pflag.FlagSet) {
-	flags.StringVar(&s.config, configFlag, "", "YAML file of settings: each under the name of its flag (JETMESH_CONFIG)")
+	flags.StringVar(&s.config, configFlag, "", "YAML settings file, keyed by flag name (JETMESH_CONFIG)")
 	flags.StringVar(&s.databaseURL, "database-url", "", "Postgres to use (JETMESH_DATABASE_URL, DATABASE_URL)")
 	flags.StringVar(&s.natsURL, "nats-url", "", "NATS to use (JETMESH_NATS_URL)")
 	s.nats.register(flags)

@@ -53,7 +53,7 @@ func (s *settings) withMesh(cmd *cobra.Command, do func(ctx context.Context, m *
 // asAdminUser adds the remedy to a permission error.
 func asAdminUser(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-		return fmt.Errorf("%w; this command works as the admin user of nats.conf: give its URL by --nats-url or JETMESH_NATS_URL", err)
+		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
 	}
 	return err
 }
@@ -94,6 +94,7 @@ func newSubsList(s *settings) *cobra.Command {
 			return printJSON(out, list)
 		}
 		table := operate.NewTable(out, "NAME", "KIND", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
+		table.Label = endpointNamesIn(ctx, m).label
 		table.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE")
 		for _, sub := range list {
 			lag, pending, floor, gap := "", "", "", time.Time{}
@@ -106,7 +107,7 @@ func newSubsList(s *settings) *cobra.Command {
 			if d := sub.Durable; d != nil {
 				lag, pending, floor = fmt.Sprint(d.Lag()), fmt.Sprint(d.AckPending), fmt.Sprint(d.AckFloor)
 			}
-			table.Row(sub.Name, sub.Kind, lag, pending, stateOf(sub), gap, floor, strings.Join(sub.Consumers, ","))
+			table.Row(operate.Subscription(sub.Name), sub.Kind, lag, pending, stateOf(sub), gap, floor, strings.Join(sub.Consumers, ","))
 		}
 		return table.Flush()
 	})
@@ -147,7 +148,12 @@ const maxBlockedShown = 1000
 func newSubsShow(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
 	return s.subsRead(cmd, showAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
-		sub, err := m.Engine(sibling.Only).Destination(ctx, args[0])
+		names := endpointNamesIn(ctx, m)
+		name, err := names.subscription(args[0])
+		if err != nil {
+			return err
+		}
+		sub, err := m.Engine(sibling.Only).Destination(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -168,6 +174,9 @@ func newSubsShow(s *settings) *cobra.Command {
 			}{sub, keys})
 		}
 		w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+		if operate.Width(out) > 0 {
+			sub.Name = operate.Printable(names.label(sub.Name))
+		}
 		showSubscription(w, sub)
 		for i, key := range keys {
 			fmt.Fprintf(w, "blocked\t%s\n", operate.Printable(blockedText(key, blocked[i].Head.EventID, blocked[i].Followers)))
@@ -183,7 +192,7 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 	line("consumers", "%s", strings.Join(sub.Consumers, ", "))
 	line("state", "%s", stateOf(sub))
 	if d := sub.Durable; d != nil {
-		line("durable", "%s, made %s", d.Name, d.Created.UTC().Format(time.RFC3339))
+		line("durable", "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
 		line("lag", "%d pending, %d unacked", d.Pending, d.AckPending)
 		line("delivered", "up to message %d", d.Delivered)
 		line("answered", "up to message %d", d.AckFloor)
@@ -208,11 +217,11 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 func newSubsRemove(s *settings) *cobra.Command {
 	var o mesh.RemoveOptions
 	var yes bool
-	cmd := &cobra.Command{Use: "rm NAME", Short: "End a subscription: its name and consumers are free for others", Args: usage(cobra.ExactArgs(1)),
-		Long: `End a subscription: its name and consumers are free for others.
+	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscription, and free its name and consumers", Args: usage(cobra.ExactArgs(1)),
+		Long: `Remove a subscription, and free its name and consumers.
 
-The checkpoint stays, and a subscription of the same name goes on from there. Events for consumers that have no
-subscription any more wait in the outbox. Failure records and dead letters stay, too, unless you give --forget, also later.
+The checkpoint stays, and a subscription of the same name resumes from there. Events for consumers that have no
+subscription any more wait in the outbox. Failure records and dead letters stay, too, unless you give --forget, now or later.
 
 If another subscription is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -222,7 +231,7 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 					return err // one without a durable may still have claims
 				}
 				if !yes {
-					question := fmt.Sprintf("End subscription %s, for which %d messages wait?", args[0], sub.Lag())
+					question := fmt.Sprintf("Remove subscription %s, which has %d waiting messages?", args[0], sub.Lag())
 					if err := confirm(cmd, question); err != nil {
 						return err
 					}
@@ -235,11 +244,11 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 				if o.Forget {
 					forgotten = fmt.Sprintf(", and with it %d failure records and %d dead letters", done.Records, done.DeadLetters)
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s is removed%s\n", args[0], forgotten)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s was removed%s\n", args[0], forgotten)
 				return err
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "remove it even while processes consume it; running processes create it again")
 	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscription of this name starts at the oldest event")
 	argument(cmd, "yes", "force", "forget")
@@ -267,7 +276,7 @@ func newSubsRename(s *settings) *cobra.Command {
 		Long: `Rename a subscription, keeping its position, failures and replays.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
-listed under both. Where handlers are made with Once, give --database-url of their database: their inbox goes along.
+listed under both. If handlers use Once, give the --database-url of their database, so that their inbox moves too.
 
 For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -286,7 +295,7 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 					if err != nil {
 						return err
 					}
-					inbox = fmt.Sprintf("; %d notes of its inbox went along", n)
+					inbox = fmt.Sprintf("; %d inbox notes moved with it", n)
 				}
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "subscription %s is now %s%s\n", args[0], args[1], inbox)
 				return err
@@ -318,13 +327,13 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s takes %s; %d messages that it had handled run again\n",
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s takes %s; %d handled messages will run again\n",
 					args[0], strings.Join(consumers, ", "), again)
 				return err
 			})
 		}}
-	cmd.Flags().StringSliceVar(&consumers, "consumers", nil, "all consumers that it takes from now on, joined by commas")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "also while processes consume it")
+	cmd.Flags().StringSliceVar(&consumers, "consumers", nil, "all consumers that it takes from now on, comma-separated")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "change it even while processes consume it")
 	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep the subscription's position, and skip earlier events of added consumers")
 	argument(cmd, "consumers", "force", "keep-place")
 	return cmd

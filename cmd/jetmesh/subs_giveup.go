@@ -18,8 +18,8 @@ func newSubsGiveUp(s *settings) *cobra.Command {
 		Long: `Skip a consumer's unsettled events, and show which types are still written for it.
 
 Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
-end the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.
-Scheduled events are cancelled for good.`,
+remove the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.
+Scheduled events are cancelled permanently.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u.Consumer, u.Before = args[0], before.Time
 			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
@@ -45,7 +45,7 @@ Scheduled events are cancelled for good.`,
 					}
 				}
 				done, err := op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
-				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them in Postgres alone; %d scheduled events cancelled\n",
+				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled\n",
 					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
 				return err
 			})
@@ -53,7 +53,7 @@ Scheduled events are cancelled for good.`,
 	cmd.Flags().StringSliceVar(&u.Types, "type", nil, "only events of these types")
 	cmd.Flags().Var(&before, "before", "only events written before: 2026-01-31T08:00:00Z, or 7d ago")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the types")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	argument(cmd, "type", "before", "dry-run", "yes")
 	return cmd
 }

@@ -67,7 +67,7 @@ func newSubsMove(s *settings) *cobra.Command {
 		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
 
 Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
-for running handlers, and takes the place, the failure records and the notes of outbox.Once along.
+for running handlers, and moves the position, the failure records and the outbox.Once notes.
 The new owner gets every unsettled event, and no other. After an error, run the same command again.
 
 A database is given as URL, URL#SCHEMA or #SCHEMA.`,
@@ -105,11 +105,11 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 			})
 		}}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&mv.Consumers, "consumers", nil, "consumers to move, joined by commas (default: all)")
+	flags.StringSliceVar(&mv.Consumers, "consumers", nil, "consumers to move, comma-separated (default: all)")
 	flags.StringVar(&inbox, "inbox-url", "", "database of FROM's Once handlers (default: --database-url)")
 	flags.StringVar(&toInbox, "to-inbox-url", "", "database of TO's Once handlers (default: that of FROM)")
 	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers do not use outbox.Once")
-	flags.StringArrayVar(&outboxes, "outbox-url", nil, "a further database that writes events for FROM or TO; repeatable")
+	flags.StringArrayVar(&outboxes, "outbox-url", nil, "another database that writes events for FROM or TO; may be repeated")
 	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
 	argument(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
 	return cmd
@@ -123,8 +123,8 @@ func newSubsSet(s *settings) *cobra.Command {
 		Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscription while it runs.
 
-Its processes finish their handlers and go on with the new setting. Processes with an older jetmesh
-must have ended. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
+Its processes finish their handlers and continue with the new setting. Processes with an older jetmesh
+must be stopped first. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
 without Ordered and then run the command.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var now []string

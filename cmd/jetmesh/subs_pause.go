@@ -14,13 +14,13 @@ var ofSubscriptions = kind{noun: "subscription", command: "subs", id: "NAME"}
 
 func newSubsPause(s *settings) *cobra.Command {
 	until := operate.Moment{Ahead: true}
-	pause := action{name: "pause", short: "Stop the deliveries of subscriptions for a time, for all their processes",
+	pause := action{name: "pause", short: "Pause subscriptions in all their processes, until a given time",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.PauseSubscription(ctx, id, client.PauseAction{Until: until.Time, Reason: a.reason}, client.PauseSubscriptionParams{IdempotencyKey: a.keyOf(id)})
 		},
 		told: toldOfSubscription}
 	cmd := newAction(s, ofSubscriptions, pause)
-	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or in how long, 90m or 7d (required)")
+	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d (required)")
 	argument(cmd, "until")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := ofSubscriptions.oneOrMore()(cmd, args); err != nil {
@@ -50,7 +50,7 @@ func toldOfSubscription(answer any) string {
 	sub := answer.(client.Subscription)
 	switch {
 	case !sub.Paused:
-		return "goes on"
+		return "was resumed"
 	case sub.PausedUntil.IsZero():
 		return "is paused"
 	}

@@ -63,21 +63,25 @@ func listAsked(c *adminCall, _ []string) error {
 		t.Header("NAME", "KIND", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
 		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE")
 		for _, sub := range a.Value.Items {
-			t.Row(sub.Name, sub.Kind, sub.Lag, sub.AckPending, sub.Parked, askedState(sub), sub.Floor, strings.Join(sub.Consumers, ","))
+			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, askedState(sub), sub.Floor, strings.Join(sub.Consumers, ","))
 		}
 	})
 }
 
 func showAsked(c *adminCall, args []string) error {
+	name, err := c.endpoints.subscription(args[0])
+	if err != nil {
+		return err
+	}
 	return one(c, func(ctx context.Context) (client.Subscription, error) {
-		return c.GetSubscription(ctx, args[0])
+		return c.GetSubscription(ctx, name)
 	}, func(t *operate.Table, a operate.Answer[client.Subscription]) {
 		sub := a.Value
-		t.Field("name", sub.Name)
+		t.Field("name", operate.Subscription(sub.Name))
 		t.Field("kind", sub.Kind)
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
 		t.Field("state", askedState(sub))
-		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them wait for a retry", sub.Lag, sub.AckPending, sub.Parked))
+		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
 		if sub.Counts != nil {
 			t.Field("events", countsText(sub.Counts))

@@ -19,8 +19,8 @@ func newSubsRefill(s *settings) *cobra.Command {
 	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
 	var owner, dismiss bool
-	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription once more, from the outbox", Args: usage(cobra.ExactArgs(1)),
-		Long: `Publish a consumer's events to one subscription once more, from the outbox.
+	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription again, from the outbox", Args: usage(cobra.ExactArgs(1)),
+		Long: `Publish a consumer's events to one subscription again, from the outbox.
 
 The events are those that were written before --to and published at --from or later. Their rows do
 not change, and no other subscription gets them. Use it to fill a tap's gap (jetmesh subs show has
@@ -94,11 +94,11 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 	flags := cmd.Flags()
 	flags.StringVar(&consumer, "consumer", "", "consumer whose events are published again")
 	flags.StringVar(&from, "from", "", "a time like 2026-01-31T08:00:00Z, or how long ago, like 30d")
-	flags.StringVar(&to, "to", "", "likewise (default now)")
+	flags.StringVar(&to, "to", "", "end of the range, in the same form (default now)")
 	flags.StringSliceVar(&opts.Types, "type", nil, "only events of these types")
-	flags.StringVar(&opts.AggregateType, "aggregate-type", "", "only events of this type of aggregate")
+	flags.StringVar(&opts.AggregateType, "aggregate-type", "", "only events of this aggregate type")
 	flags.StringVar(&opts.AggregateID, "aggregate-id", "", "only events of this aggregate")
-	flags.BoolVar(&owner, "owner", false, "also if it owns the consumer: its handler runs again for each event")
+	flags.BoolVar(&owner, "owner", false, "refill even the consumer's owner: its handler runs again for each event")
 	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "handlers made with outbox.Once run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
 	flags.BoolVar(&dismiss, "dismiss", false, "publish nothing, and end doctor's advice to refill passed-over events")
@@ -107,12 +107,12 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 }
 
 func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.RefillOptions) {
-	fmt.Fprintf(w, "%d events published to %s, %d were there already, %d have no payload any more\n", done.Published, name, done.Duplicate, done.Missing)
+	fmt.Fprintf(w, "%d events published to %s, %d were already there, %d no longer have a payload\n", done.Published, name, done.Duplicate, done.Missing)
 	switch {
 	case done.Forgotten > 0:
 		fmt.Fprintf(w, "%d inbox notes deleted\n", done.Forgotten)
 	case opts.ForgetNotes && done.Published > 0:
-		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it by --inbox-url")
+		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it with --inbox-url")
 	case done.Noted == 0 && done.Published > 0: // its inbox may be in another database
 		fmt.Fprintln(w, "a handler made with outbox.Once skips events that it has handled: see --forget-notes and --inbox-url")
 	}
@@ -124,7 +124,7 @@ func warnOfRefill(w io.Writer, name string, done outbox.Refilled) {
 	}
 	if done.Recorded > 0 {
 		fmt.Fprintf(w, "warning: %d events have a failure record with their result, so their handler does not run again;\n"+
-			"  replay those that were given up with `jetmesh dead replay`\n", done.Recorded)
+			"  replay the exhausted ones with `jetmesh dead replay`\n", done.Recorded)
 	}
 	if done.OutOfOrder {
 		fmt.Fprintf(w, "warning: %s is ordered, but gets these events after newer ones;\n  its handler can tell older from newer by Delivery.Sequence\n", name)

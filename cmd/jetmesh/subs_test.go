@@ -125,7 +125,7 @@ func TestSubsCommands(t *testing.T) {
 	publish("stock")
 	o.expect(exitUsage, "", "Give --consumers", "subs", "filter", "orders")
 	o.expect(exitUsage, "", "consumer must be", "subs", "filter", "orders", "--consumers", "a.b")
-	o.expect(exitOK, "subscription orders takes stock, orders; 0 messages", "", "subs", "filter", "orders", "--consumers", "stock,orders")
+	o.expect(exitOK, "subscription orders takes stock, orders; 0 handled messages", "", "subs", "filter", "orders", "--consumers", "stock,orders")
 	if s := o.state("orders"); strings.Join(s.Consumers, " ") != "orders stock" || s.Durable.Pending != 1 {
 		t.Errorf("state %+v", s)
 	}
@@ -138,19 +138,19 @@ func TestSubsCommands(t *testing.T) {
 	}
 
 	o.expect(exitUsage, "", "give --yes", "subs", "rm", "sales")
-	if code, _, errs := o.run("n\n", "subs", "rm", "sales"); code != exitFailure || !strings.Contains(errs, "for which 1 messages wait? [y/N]") {
+	if code, _, errs := o.run("n\n", "subs", "rm", "sales"); code != exitFailure || !strings.Contains(errs, "which has 1 waiting messages? [y/N]") {
 		t.Errorf("code %d, stderr %q", code, errs)
 	}
 	if o.state("sales").Durable == nil {
 		t.Error("removed without a yes")
 	}
-	if code, out, errs := o.run("y\n", "subs", "rm", "sales"); code != exitOK || !strings.Contains(out, "sales is removed") {
+	if code, out, errs := o.run("y\n", "subs", "rm", "sales"); code != exitOK || !strings.Contains(out, "sales was removed") {
 		t.Errorf("code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	if s := o.state("sales"); s.Durable != nil || s.Floor.Seq != 1 {
 		t.Errorf("state %+v", s)
 	}
-	o.expect(exitOK, "subscription sales is removed, and with it 0 failure records and 0 dead letters", "", "subs", "rm", "sales", "--yes", "--forget")
+	o.expect(exitOK, "subscription sales was removed, and with it 0 failure records and 0 dead letters", "", "subs", "rm", "sales", "--yes", "--forget")
 	o.expect(operate.ExitNotFound, "", "no such subscription", "subs", "rm", "sales", "--yes")
 	o.expect(exitOK, "removed", "", "subs", "rm", "orders", "--yes") // the old name
 
@@ -204,13 +204,13 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 		t.Errorf("of what was refused it tells %q", out)
 	}
 	o.expect(exitFailure, "", "the span is empty", "subs", "refill", "hooks", "--consumer", "orders", "--from", to, "--to", from)
-	o.expect(exitOK, "3 events published to hooks, 0 were there already, 0 have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from, "--to", to)
-	o.expect(exitOK, "0 events published to hooks, 3 were there already, 0 have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from)
+	o.expect(exitOK, "3 events published to hooks, 0 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from, "--to", to)
+	o.expect(exitOK, "0 events published to hooks, 3 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from)
 	meshtest.Await(t, "the tap to have them all", func() bool { return tap.Load() == 3 })
 	if n := owner.Load(); n != 3 {
 		t.Errorf("the owner handled %d events, want 3", n)
 	}
-	o.expect(exitOK, "3 events published to orders, 0 were there already, 0 have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
+	o.expect(exitOK, "3 events published to orders, 0 were already there, 0 no longer have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
 	meshtest.Await(t, "the owner to have them again", func() bool { return owner.Load() == 6 })
 	if g := o.state("hooks").Floor.Gaps[0]; g.RefilledAt.IsZero() || len(g.Open) > 0 {
 		t.Errorf("gap %+v", g)

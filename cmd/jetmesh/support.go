@@ -37,7 +37,7 @@ func newSupport(s *settings) *cobra.Command {
 		Use:   "support",
 		Short: "Collect versions, settings, findings, metrics and the last errors into one file",
 		Long: `Collect versions, settings, doctor's findings, metrics and the last errors into one JSON file that
-you can send to somebody. Nothing is changed or uploaded. If a server does not answer, the file
+you can share. Nothing is changed or uploaded. If a server is unreachable, the file
 says so and holds the rest.
 
 The file has no payloads, and passwords, tokens and keys of the settings are masked. It does name

@@ -128,7 +128,7 @@ func TestTLSExampleCarriesEventsAndSaysWhatItRefuses(t *testing.T) {
 		"another CA":                    {"--nats-ca", in("other-ca.pem"), "--nats-ca", exitFailure},
 		"a client without certificate":  {"--nats-cert", "", "--nats-cert and --nats-key", exitFailure},
 		"an unknown NKEY":               {"--nats-nkey", in("stranger.nk"), "does not accept the user", exitFailure},
-		"a file that is no seed":        {"--nats-nkey", in("ca.pem"), "holds no seed", exitUsage},
+		"a file that is no seed":        {"--nats-nkey", in("ca.pem"), "holds no user seed", exitUsage},
 		"a file that is no certificate": {"--nats-ca", in("relay.nk"), "there is no certificate in", exitUsage},
 		"a file that is missing":        {"--nats-ca", in("nothing"), "nothing: no such file", exitUsage},
 	} {

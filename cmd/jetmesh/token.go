@@ -21,12 +21,12 @@ func newToken(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens for the admin API", Args: usage(cobra.NoArgs),
 		Long: `Create, list and revoke tokens for the admin API.
 
-They are kept in NATS, and these commands go there directly, as the admin user of nats.conf
+Tokens are kept in NATS, and these commands connect to it directly, as the admin user of nats.conf
 (JETMESH_NATS_URL=nats://admin:password@host:4222): the admin API cannot manage tokens. A revoked token is refused at
 once.
 
-Where JETMESH_DATABASE_URL names the outbox's database, changes are copied there at once, else by the admin server while
-it runs: jetmesh topology restore brings tokens back from there.`,
+If JETMESH_DATABASE_URL names the outbox's database, changes are copied there at once; otherwise a running
+admin server copies them. jetmesh topology restore restores tokens from that copy.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newTokenCreate(s), newTokenList(s), newTokenRevoke(s))
 	return cmd
@@ -103,14 +103,14 @@ func newTokenCreate(s *settings) *cobra.Command {
 		Example: "  jetmesh token create --name console --permission outbox:event:view --permission outbox:event:replay --expires-in 2160h",
 		Long: `Create a token and print it once: only its SHA-256 is kept. Give it to jetmesh as JETMESH_TOKEN.
 
-The name stands in the audit log beside everything that is done with the token. A permission is one of the admin API's,
+The name is recorded in the audit log with every action of the token. A permission is one of the admin API's,
 such as outbox:event:view, or * for all of them.
 
 Some permissions allow more than their names suggest:
 
   outbox:webhook-endpoint:update   reads every event that an endpoint can be sent
   outbox:notification-rule:update  reads errors, ids and keys of failed events, commands and sagas
-  outbox:dead-letter:view          reads the payloads of events that died
+  outbox:dead-letter:view          reads the payloads of exhausted events
   outbox:dead-letter:replay        replays such an event also for its owner
   outbox:event:create              makes handlers do whatever an event makes them do
   outbox:audit:view                reads who did what to all kinds of records
@@ -165,7 +165,7 @@ deliveries, and nothing else. It takes no --permission.`,
 func newTokenList(s *settings) *cobra.Command {
 	var o format
 	cmd := &cobra.Command{
-		Use: "ls", Short: "List the tokens, the revoked and expired too", Args: usage(cobra.NoArgs),
+		Use: "ls", Short: "List tokens, including revoked and expired ones", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.withTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				list, err := tokens.List(ctx)

@@ -32,8 +32,8 @@ func newTopologyApply(s *settings) *cobra.Command {
 	var sizes map[string]int64
 	cmd := &cobra.Command{
 		Use:   "apply",
-		Short: "Create the streams and buckets that do not exist, and compare those that do",
-		Long: `Create the streams and buckets that do not exist, and compare those that do, one line for each.
+		Short: "Create missing streams and buckets, and check existing ones",
+		Long: `Create missing streams and buckets, and check existing ones, one line for each.
 A stream that differs is named, and the exit code is 1.
 
 With --change, existing streams get the replicas and sizes that are given. No message is deleted:
@@ -42,7 +42,7 @@ With --change, existing streams get the replicas and sizes that are given. No me
   jetmesh topology apply --change --size KV_mesh-failures=1073741824
 
 It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222.
-Relay and handlers only look whether the streams are there.`,
+Relays and handlers only check that the streams exist.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(sizes) > 0 && !change {
@@ -105,7 +105,7 @@ func summary(states []mesh.StreamState, err error) error {
 	if wrong == 0 {
 		return err
 	}
-	return &toldError{fmt.Sprintf("%d of %d streams and buckets are not as they should be, see above", wrong, len(states)), err}
+	return &toldError{fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)), err}
 }
 
 // reason shortens an error to one line. For a stream that differs, it names the difference.
@@ -151,7 +151,7 @@ A server reads only its last authorization block, so name every other mesh on it
 			return err
 		},
 	}
-	cmd.Flags().StringSliceVar(&with, "with", nil, "prefixes of the other meshes on the server, with commas")
+	cmd.Flags().StringSliceVar(&with, "with", nil, "prefixes of the other meshes on the server, comma-separated")
 	cmd.Flags().BoolVar(&receiver, "receiver", false, "add a user that receives notifications by subject")
 	argument(cmd, "with", "receiver")
 	return cmd
@@ -161,8 +161,8 @@ func newTopologyServer(s *settings) *cobra.Command {
 	server := natsroles.Secure{}
 	cmd := &cobra.Command{
 		Use:   "server <new folder>",
-		Short: "Write the configuration, certificate and keys of a NATS server that other machines reach",
-		Long: `Write the configuration, certificate and keys of a NATS server that other machines reach.
+		Short: "Write the configuration, certificate and keys of a NATS server for remote clients",
+		Long: `Write the configuration, certificate and keys of a NATS server for remote clients.
 
 Connections are encrypted, and each role of the mesh logs in with an NKEY. On the server's machine:
 
@@ -196,7 +196,7 @@ export JETMESH_NATS_URL=tls://%s JETMESH_NATS_KEYS=%s
 			return nil
 		},
 	}
-	cmd.Flags().StringSliceVar(&server.Hosts, "host", nil, "names and addresses by which clients reach the server, with commas")
+	cmd.Flags().StringSliceVar(&server.Hosts, "host", nil, "names and addresses by which clients reach the server, comma-separated")
 	cmd.Flags().IntVar(&server.Port, "port", 4222, "port that the server listens on, on all addresses")
 	cmd.Flags().StringVar(&server.Store, "store", "", "folder of its streams (default: jetstream in the new folder)")
 	argument(cmd, "host", "port", "store")

@@ -29,7 +29,7 @@ The present NATS is not changed. After an error or an interruption, run the comm
 A cluster of NATS 2.15 or later copies a durable only up to its oldest unacked message. If acked
 messages would be delivered again, the command counts them and refuses.
 
-For the time of the copy, the admin user of both servers must also be allowed to publish to
+During the copy, the admin user of both servers must also be allowed to publish to
   ` + copyRights,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if url == "" {

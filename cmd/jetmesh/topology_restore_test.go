@@ -140,9 +140,9 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	good := m.expect(exitOK, "mesh_", "", "token create --name good --permission *")
 	revoked := m.expect(exitOK, "mesh_", "", "token create --name leaked --permission *")
 	m.expect(exitOK, "revoked", "", "token revoke "+m.idOf("leaked", "token ls"))
-	m.expect(exitOK, "made", "", "rules create --name on-call --source saga.dead --to email:ops@example.com --to chat:https://chat.example.com/s3cr3t")
+	m.expect(exitOK, "was created", "", "rules create --name on-call --source saga.dead --to email:ops@example.com --to chat:https://chat.example.com/s3cr3t")
 	for _, name := range []string{"acme", "gone", "paused"} {
-		m.expect(exitOK, "made", "", "webhooks create --consumer orders --header X-Key=s3cr3t --name "+name+" --url "+receiver.URL+"/s3cr3t --secret-file "+secret)
+		m.expect(exitOK, "was created", "", "webhooks create --consumer orders --header X-Key=s3cr3t --name "+name+" --url "+receiver.URL+"/s3cr3t --secret-file "+secret)
 	}
 	m.expect(exitOK, "", "", "webhooks rm "+m.idOf("gone", "webhooks ls"))
 	m.expect(exitOK, "", "", "webhooks disable "+m.idOf("paused", "webhooks ls"))
@@ -235,8 +235,8 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	if err := os.WriteFile(secret, []byte(receiverSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.expect(exitOK, "made", "", "webhooks create --name acme --consumer orders --type order.* --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
-	m.expect(exitOK, "made", "", "rules create --name on-call --source saga.dead --to chat:https://chat.example.com/s3cr3t")
+	m.expect(exitOK, "was created", "", "webhooks create --name acme --consumer orders --type order.* --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
+	m.expect(exitOK, "was created", "", "rules create --name on-call --source saga.dead --to chat:https://chat.example.com/s3cr3t")
 	m.loseStore()
 	meshtest.On(t, m.Pool, m.NC)
 	m.expect(exitOK, "(ann)", "", "topology restore")

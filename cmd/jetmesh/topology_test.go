@@ -29,7 +29,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 	}
 	lines, errors, code := apply(mesh.RoleHandler)
 	if code != exitFailure || !strings.Contains(lines[0], "NATS user handler may not publish to $JS.API.STREAM.CREATE.MESH_EVENTS") ||
-		!strings.Contains(errors, "13 of 13 streams") || !strings.Contains(errors, "works as the admin user") || strings.Contains(errors, "MESH_EVENTS") {
+		!strings.Contains(errors, "13 of 13 streams") || !strings.Contains(errors, "needs the admin user") || strings.Contains(errors, "MESH_EVENTS") {
 		t.Errorf("as handler: exit code %d, %s%s", code, lines, errors)
 	}
 	if lines, errors, code = apply(mesh.RoleAdmin, "--audit-retention", "48h", "--max-command-bytes", "2097152"); code != exitOK || !slices.Equal(lines, all("created ")) {

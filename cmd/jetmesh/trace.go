@@ -1,9 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,12 +13,15 @@ import (
 )
 
 func newTrace(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "trace ID", Short: "Show the history of one id, in order of time", Args: usage(cobra.ExactArgs(1)),
-		Long: `Show the history of one id, in order of time: writes, publishes, attempts, failures and outcomes;
-the saga that wrote an event, webhook deliveries, notifications, and operators' actions.
+	cmd := &cobra.Command{Use: "trace ID", Short: "Show the timeline of an event, command, saga, key or aggregate", Args: usage(cobra.ExactArgs(1)),
+		Long: `Show the timeline of an id: writes, publishes, attempts, outcomes, webhook deliveries,
+notifications, operators' actions, and the saga that wrote an event. Attempts that failed the same
+way share a line. Planned retries come last.
 
-The id is that of an event, a command or a saga, an idempotency key, an aggregate's id, a trace's,
-or the Webhook-Id of a batch.`}
+ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
+Webhook-Id of a batch.`}
+	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
+	argument(cmd, "all")
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		ids, err := kind{}.ids(cmd, args)
 		if err != nil {
@@ -27,10 +31,18 @@ or the Webhook-Id of a batch.`}
 		err = one(c, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) },
 			func(t *operate.Table, a operate.Answer[client.Trace]) {
 				incomplete = a.Value.Incomplete
-				t.Header("TIME", "WHAT", "STATUS", "SUBSCRIPTION", "SUMMARY", "OF")
-				t.Piped("TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY")
-				for _, i := range a.Value.Items {
-					t.Row(operate.PreciseTime(i.At), i.Kind, i.Status, i.Subscription, i.Summary, cmp.Or(i.EventId, i.CommandId, i.SagaId))
+				lines := traceLines(&a.Value)
+				if !*all {
+					lines = foldAttempts(lines)
+				}
+				lines = append(lines, nextAttempts(&a.Value, time.Now())...)
+				if c.terminal() {
+					showTimeline(t, lines)
+					return
+				}
+				t.Header("TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY")
+				for _, l := range lines {
+					t.Row(operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary)
 				}
 			})
 		if len(incomplete) > 0 {
@@ -39,4 +51,23 @@ or the Webhook-Id of a batch.`}
 		return operate.About(ids[0], err)
 	})
 	return s.alone(cmd)
+}
+
+// showTimeline prints a time and a sentence for each line. Several records are told apart by the end of their ids.
+func showTimeline(t *operate.Table, lines []traceLine) {
+	several := slices.ContainsFunc(lines, func(l traceLine) bool { return l.record != "" && l.record != lines[0].record })
+	seen := map[string]bool{"": true}
+	for _, l := range lines {
+		when, text := operate.PreciseTime(l.at), l.summary
+		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery names its endpoint
+			text = t.Subscription(l.subscription) + ": " + text
+		}
+		if several && l.record != "" {
+			when += "  …" + l.record[max(len(l.record)-6, 0):]
+		}
+		if !seen[l.record] {
+			seen[l.record], text = true, text+" ("+l.record+")"
+		}
+		t.Row(when, text)
+	}
 }

@@ -13,7 +13,7 @@ func newVersion() *cobra.Command {
 	var o format
 	cmd := &cobra.Command{
 		Use:   "version",
-		Short: "Print this program's version, its commit, the newest migration that it knows, and the version of Go that built it",
+		Short: "Print the version, commit, newest migration and Go version",
 		Args:  usage(cobra.NoArgs),
 		// Not that of the root: a wrong setting must not keep anybody from the version.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },

@@ -27,7 +27,7 @@ type webhookSettings struct {
 func (w *webhookSettings) register(flags *pflag.FlagSet) {
 	w.cfg.Metrics = webhook.NewMetrics()
 	e := &w.cfg.Endpoint
-	flags.BoolVar(&w.enabled, "webhook-enabled", false, "deliver the events of --webhook-consumer by HTTP, as these settings say; endpoints of jetmesh webhooks need none of them")
+	flags.BoolVar(&w.enabled, "webhook-enabled", false, "deliver the events of --webhook-consumer by HTTP with these settings; endpoints from jetmesh webhooks do not need them")
 	flags.StringVar(&w.cfg.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
 	flags.StringVar(&e.URL, "webhook-endpoint", "", "URL of the default endpoint (default: none)")
 	flags.StringVar(&w.secret, "webhook-secret", "", "signing secret; prefer JETMESH_WEBHOOK_SECRET, since other users can see command lines")
@@ -37,16 +37,16 @@ func (w *webhookSettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&e.ContentType, "webhook-content-type", "", "content type of requests (default: the event's, application/json)")
 	flags.IntVar(&e.SuccessMin, "webhook-success-status-min", 200, "lowest HTTP status that counts as success")
 	flags.IntVar(&e.SuccessMax, "webhook-success-status-max", 299, "highest HTTP status that counts as success")
-	flags.DurationVar(&e.ConnectTimeout, "webhook-connect-timeout", 5*time.Second, "how long a connection may take")
-	flags.DurationVar(&e.RequestTimeout, "webhook-request-timeout", 15*time.Second, "how long a request may take, up to the end of its answer")
-	flags.StringVar(&w.endpointsFile, "webhook-endpoints-file", "", "YAML file of further endpoints, keyed by event type or by the key that an event names")
+	flags.DurationVar(&e.ConnectTimeout, "webhook-connect-timeout", 5*time.Second, "connect timeout")
+	flags.DurationVar(&e.RequestTimeout, "webhook-request-timeout", 15*time.Second, "request timeout, up to the end of the response")
+	flags.StringVar(&w.endpointsFile, "webhook-endpoints-file", "", "YAML file of additional endpoints, keyed by event type or by the key that an event names")
 	flags.BoolVar(&w.cfg.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
 	flags.BoolVar(&w.block, "webhook-ssrf-block-private-networks", true, "send webhooks and notifications to public addresses only")
 	flags.StringSliceVar(&w.cfg.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
 	flags.StringSliceVar(&w.denied, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own (default: none)")
 	flags.StringSliceVar(&w.nat64, "webhook-ssrf-nat64-prefixes", nil, "prefixes of NAT64 gateways, beside 64:ff9b::/96 and the one that DNS64 reveals (default: none)")
-	flags.BoolVar(&w.schemes, "webhook-ssrf-restrict-to-http-schemes", true, "refuse URLs of other schemes than http and https; there is no way to send to others")
-	flags.StringVar(&w.cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY does not count)")
+	flags.BoolVar(&w.schemes, "webhook-ssrf-restrict-to-http-schemes", true, "refuse URL schemes other than http and https; cannot be turned off")
+	flags.StringVar(&w.cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY is ignored)")
 }
 
 // config reads the files that the settings name, and validates the result.
@@ -54,7 +54,7 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	cfg := w.cfg
 	cfg.Client = w.reach()
 	if !w.schemes {
-		return cfg, usageError{errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks speak http and https")}
+		return cfg, usageError{errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https")}
 	}
 	cfg.Endpoint.Signing, cfg.Endpoint.BlockPrivateNetworks = &w.signing, &w.block
 	if w.secret != "" {
@@ -67,7 +67,7 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 		}
 	}
 	if err := cfg.Validate(); err != nil {
-		return cfg, usageError{fmt.Errorf("settings of webhooks: %w", err)}
+		return cfg, usageError{fmt.Errorf("webhook settings: %w", err)}
 	}
 	return cfg, nil
 }
@@ -91,7 +91,7 @@ func (w *webhookSettings) reach() webhook.ClientConfig {
 func (w *webhookSettings) client() (*webhook.Client, error) {
 	client, err := webhook.NewClient(w.reach())
 	if err != nil {
-		return nil, usageError{fmt.Errorf("settings of webhooks: %w", err)}
+		return nil, usageError{fmt.Errorf("webhook settings: %w", err)}
 	}
 	return client, nil
 }

@@ -22,7 +22,7 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 	get := (*client.Client).GetWebhookEndpoint
 	told := func(what string) func(any) string { return func(any) string { return what } }
 	actions := []action{
-		{name: "rm", short: "Remove endpoints, and drop their unsent events", told: told("is removed"),
+		{name: "rm", short: "Remove endpoints, and drop their unsent events", told: told("was removed"),
 			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 				return c.DeleteWebhookEndpoint(ctx, id, client.DeleteWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 			}},
@@ -42,22 +42,23 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 		commands = append(commands, newAction(s, ofWebhooks, a))
 	}
 	for _, c := range commands {
+		c.Use = strings.Replace(c.Use, "ID", "NAME|ID", 1)
 		c.ValidArgsFunction = completeFrom(s, func(ctx context.Context, c *client.Client) (ids []string, err error) {
 			list, err := c.ListWebhookEndpoints(ctx)
 			for _, e := range list.Items {
-				ids = append(ids, e.Id)
+				ids = append(ids, e.Id, e.Name)
 			}
 			return ids, err
 		})
 	}
-	cmd := s.group("webhooks", "See and change the endpoints that events are delivered to by HTTP", append(commands, newWebhooksList(s), newWebhooksCreate(s), newWebhooksTypes(s), newWebhooksGuide(s))...)
+	cmd := s.group("webhooks", "Manage webhook endpoints, by name or id", append(commands, newWebhooksList(s), newWebhooksCreate(s), newWebhooksTypes(s), newWebhooksGuide(s))...)
 	completeNames(s, cmd)
 	return cmd
 }
 
 func newWebhooksList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, the oldest first", Args: usage(cobra.NoArgs),
-		Long: `List all endpoints, the oldest first. Endpoints from a process's settings appear only after they failed or were disabled.`}
+	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, oldest first", Args: usage(cobra.NoArgs),
+		Long: `List all endpoints, oldest first. Endpoints from a process's settings appear only after they failed or were disabled.`}
 	var p client.ListWebhookEndpointsParams
 	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
 	argument(cmd, "tenant")
@@ -93,7 +94,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	}
 	t.Field("subscription", e.Subscription)
 	if e.Configured {
-		t.Field("settings", "of a process")
+		t.Field("settings", "from a process's configuration")
 		return
 	}
 	t.Field("url", e.Url)
@@ -138,12 +139,16 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 
 func newWebhooksPing(s *settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "ping ID", Short: "Send an endpoint an event of type webhook.ping, also if it is disabled", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: usage(cobra.ExactArgs(1))}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
-		return c.each(ofWebhooks.noun, args, flags.key, func(id string) error {
+		ids, err := c.ids(ofWebhooks, args)
+		if err != nil {
+			return err
+		}
+		return c.each(ofWebhooks.noun, ids, flags.key, func(id string) error {
 			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookAttempt, error) {
 				return c.PingWebhookEndpoint(ctx, id, client.Action{Reason: flags.reason}, client.PingWebhookEndpointParams{IdempotencyKey: flags.key})
 			})
@@ -154,7 +159,7 @@ func newWebhooksPing(s *settings) *cobra.Command {
 			if c.json {
 				err = operate.PrintJSON(c.out, answer.Body)
 			} else if a.Succeeded {
-				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(id), a.Status, took(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
+				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(c.shown(ofWebhooks, id)), a.Status, took(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
 			}
 			if err == nil && !a.Succeeded {
 				err = operate.Failed("the ping was not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
@@ -171,12 +176,12 @@ func newWebhooksRedeliver(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError{errors.New("give the endpoint's ID and at least one event id, or - for stdin")}
+				return usageError{errors.New("give the endpoint's name or ID and at least one event id, or - for stdin")}
 			}
 			return nil
 		}}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		endpoint, err := ofWebhooks.ids(cmd, args[:1])
+		endpoint, err := c.ids(ofWebhooks, args[:1])
 		if err != nil {
 			return err
 		}
@@ -197,7 +202,7 @@ func newWebhooksRedeliver(s *settings) *cobra.Command {
 			if c.json {
 				return operate.PrintJSON(c.out, answer.Body)
 			}
-			_, err = fmt.Fprintf(c.out, "event %s is on its way to the endpoint\n", operate.Printable(id))
+			_, err = fmt.Fprintf(c.out, "event %s is queued for the endpoint\n", operate.Printable(id))
 			return err
 		})
 	})

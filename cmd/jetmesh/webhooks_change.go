@@ -30,22 +30,22 @@ type hookFlags struct {
 
 func (f *hookFlags) register(cmd *cobra.Command) {
 	flags, in := cmd.Flags(), &f.input
-	flags.StringVar(&in.Name, "name", "", "name of the rule")
+	flags.StringVar(&in.Name, "name", "", "name of the endpoint")
 	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
-	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or order.* for all that begin so; may be given several times")
-	flags.StringArrayVar(&f.headers, "header", nil, "further header of the requests, NAME=VALUE; may be given several times")
+	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or of a prefix such as order.*; may be repeated")
+	flags.StringArrayVar(&f.headers, "header", nil, "extra request header, NAME=VALUE; may be repeated")
 	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
-	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (that of Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
+	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
 	flags.StringVar(&f.method, "method", "", "POST, PUT, PATCH or DELETE (default POST)")
 	flags.StringVar(&in.ContentType, "content-type", "", "content type of requests (default: the event's own)")
 	flags.IntVar(&in.SuccessStatusMin, "success-status-min", 0, "lowest HTTP status that counts as success (default 200)")
 	flags.IntVar(&in.SuccessStatusMax, "success-status-max", 0, "highest HTTP status that counts as success (default 299)")
-	flags.BoolVar(&f.retryClientErrors, "retry-client-errors", true, "try again after an answer of 4xx")
+	flags.BoolVar(&f.retryClientErrors, "retry-client-errors", true, "retry after a 4xx response")
 	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "request timeout, from connecting to the end of the response, 1s to 5m (default 15s)")
-	flags.IntVar(&in.Concurrency, "concurrency", 0, "requests at once (default 16)")
-	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests in a second (default: no bound)")
-	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failures before an event becomes a dead letter (default 300: about a day; 10 for an owner)")
-	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after it has only failed for this long; negative: never (default 120h)")
+	flags.IntVar(&in.Concurrency, "concurrency", 0, "concurrent requests (default 16)")
+	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
+	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failed attempts before an event is exhausted (default 300: about a day; 10 for an owner)")
+	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
 	argument(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
 	complete(cmd, "signature-scheme", "sha256", "standard", "both")
@@ -121,7 +121,11 @@ func (c *adminCall) toldWebhook(what, made string, change func(context.Context) 
 		}
 	}
 	if !c.json {
-		text := fmt.Sprintf("endpoint %s %s\n", operate.Printable(answer.Value.Id), what)
+		name := answer.Value.Id
+		if c.terminal() {
+			name = answer.Value.Name + " (" + name + ")"
+		}
+		text := fmt.Sprintf("endpoint %s %s\n", operate.Printable(name), what)
 		if made != "" {
 			text += fmt.Sprintf("secret %s\n", made)
 		}
@@ -151,10 +155,10 @@ func newWebhooksCreate(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: usage(noArgsBesideHeaders),
 		Long: `Create an endpoint for events published from now on.
 
-Requests are signed: give the receiver the secret that is printed. It is shown this once.
+Requests are signed: give the receiver the secret that is printed. It is shown only once.
 
 With --owner the endpoint is the handler of a consumer, for a service in any language. It also gets
-the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the rest is retried.`}
+the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422, and otherwise retried.`}
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		f.input.Name = cmp.Or(f.input.Name, owner)
 		if f.input.Name == "" || f.input.Url == "" {
@@ -175,12 +179,12 @@ the events that are waiting. 2xx is handled, 410 and 422 are dead letters, the r
 			}
 		}
 		return c.withSecret("new endpoint", []string{f.input.Name}, f.act.key, made, func(string) error {
-			return c.toldWebhook("is made", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
+			return c.toldWebhook("was created", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.CreateWebhookEndpoint(ctx, e, client.CreateWebhookEndpointParams{IdempotencyKey: f.act.key})
 			})
 		})
 	})
-	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "consumer whose events the endpoint gets; may be given several times, and cannot be changed (default webhook)")
+	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "consumer whose events the endpoint gets; may be repeated, and cannot be changed (default webhook)")
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
@@ -194,9 +198,9 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 	f := hookFlags{act: actFlags{hasIfMatch: true}}
 	var secret string
 	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: usage(cobra.ExactArgs(1)),
-		Long: `Change the given fields of an endpoint. It is refused if somebody else changes the endpoint meanwhile.`}
+		Long: `Change the given fields of an endpoint. It is refused if someone else changes the endpoint meanwhile.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		ids, err := ofWebhooks.ids(cmd, args)
+		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
 			return err
 		}
@@ -221,14 +225,14 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 			if err := f.apply(cmd, &e); err != nil {
 				return err
 			}
-			return c.toldWebhook("is changed", "", func(ctx context.Context) (client.WebhookEndpoint, error) {
+			return c.toldWebhook("was updated", "", func(ctx context.Context) (client.WebhookEndpoint, error) {
 				return c.UpdateWebhookEndpoint(ctx, id, e, client.UpdateWebhookEndpointParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
 			})
 		})
 	})
 	f.register(cmd)
 	cmd.Flags().StringVar(&secret, "secret-file", "", "file with a signing secret that replaces all others at once; for an overlap use rotate (default: the secrets stay)")
-	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be given several times")
+	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be repeated")
 	argument(cmd, "secret-file", "remove-header")
 	return cmd
 }

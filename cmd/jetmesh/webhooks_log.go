@@ -24,7 +24,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: usage(cobra.MaximumNArgs(1)),
 		Long: `Search the latest requests to an endpoint, or to all, newest first.
 
---outcome failed searches the log of failures, which reaches further back.
+--outcome failed searches the failure log, which reaches further back.
 -o json shows each request's headers too.`}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		q.From, q.To = since.Time, until.Time
@@ -32,7 +32,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 		header := []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"}
 		if len(args) == 0 {
 			header = []string{"AT", "ENDPOINT", "STATUS", "TYPE", "ANSWER", "EVENT"}
-		} else if ids, err := ofWebhooks.ids(cmd, args); err != nil {
+		} else if ids, err := c.ids(ofWebhooks, args); err != nil {
 			return err
 		} else {
 			q.EndpointId = ids[0]
@@ -58,7 +58,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 					text = strings.TrimSpace("(sent again in halves) " + text)
 				}
 				if q.EndpointId == "" {
-					return []any{a.StartedAt, a.EndpointId, status, a.EventType, operate.Clip(text, 80), a.EventId}
+					return []any{a.StartedAt, c.shown(ofWebhooks, a.EndpointId), status, a.EventType, operate.Clip(text, 80), a.EventId}
 				}
 				return []any{a.StartedAt, a.EventId, a.EventType, a.Attempt, status, took(a.DurationMs), operate.Clip(text, 80)}
 			},
@@ -66,7 +66,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 	})
 	flags := cmd.Flags()
 	flags.StringVar(&q.Outcome, "outcome", "", "succeeded or failed")
-	flags.IntVar(&q.Status, "status", 0, "HTTP status of the answer")
+	flags.IntVar(&q.Status, "status", 0, "HTTP status of the response")
 	flags.StringVar(&q.EventId, "event", "", "id of the event, or the Webhook-Id of a batch")
 	flags.StringVar(&q.EventType, "type", "", "type of the event")
 	flags.Var(&since, "since", "from this time on: 2026-01-31T08:00:00Z, or 90m ago")
@@ -96,16 +96,16 @@ func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
 	var act actFlags
 	var bulk bulkFlags
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Send an endpoint all its events of a time range again", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: usage(cobra.ExactArgs(1))}
 	when := "written"
 	if failedOnly {
-		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Send an endpoint the events again that were given up since a time", "given up"
+		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Resend an endpoint's exhausted events in a time range", "exhausted"
 	}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
 		if since.Time.IsZero() {
 			return usageError{errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z")}
 		}
-		ids, err := ofWebhooks.ids(cmd, args)
+		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
 		}, bulk, act.key, again)
 	})
 	cmd.Flags().Var(&since, "since", "events "+when+" from this time on: 2026-01-31T08:00:00Z, or 90m ago")
-	cmd.Flags().Var(&until, "until", "and before this time (default: now)")
+	cmd.Flags().Var(&until, "until", "end of the range (default: now)")
 	argument(cmd, "since", "until")
 	act.register(cmd)
 	bulk.register(cmd, toReplay)

@@ -24,18 +24,18 @@ type hookOptions struct {
 func (o *hookOptions) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.match, "match", nil, "only events with this header, NAME=VALUE; may be given once for each name, and all must match")
-	flags.StringArrayVar(&o.scopes, "oauth-scope", nil, "scope to ask for; may be given several times")
+	flags.StringArrayVar(&o.scopes, "oauth-scope", nil, "OAuth scope to request; may be repeated")
 	flags.IntVar(&o.batch, "batch", 1, "events in one request, up to 100")
 	argument(cmd, "match", "oauth-scope", "batch")
 	for name, help := range map[string]string{
 		"transform":         "CEL expression over event and data, whose value is sent; null sends nothing",
-		"ca-file":           "PEM certificates to trust for this endpoint, beside the system's",
-		"client-cert-file":  "PEM client certificate to show the receiver",
+		"ca-file":           "PEM certificates to trust for this endpoint, in addition to the system's",
+		"client-cert-file":  "PEM client certificate to present to the receiver",
 		"client-key-file":   "PEM key of the client certificate",
-		"oauth-token-url":   "where to get a bearer token by client credentials",
+		"oauth-token-url":   "token URL for the OAuth client credentials grant",
 		"oauth-client-id":   "OAuth client id",
 		"oauth-secret-file": "file that holds the client secret",
-		"oauth-audience":    "audience to ask for",
+		"oauth-audience":    "OAuth audience to request",
 	} {
 		flags.String(name, "", help)
 		argument(cmd, name)

@@ -32,7 +32,7 @@ func operatedWithHooks(t *testing.T) *operatedMesh {
 
 func (o *operatedMesh) createHook(flags string) (id, secret string) {
 	o.t.Helper()
-	out := o.expect(exitOK, "is made", "", "webhooks create --name acme "+flags)
+	out := o.expect(exitOK, "was created", "", "webhooks create --name acme "+flags)
 	return strings.Fields(out)[1], secretIn(o.t, out)
 }
 
@@ -54,7 +54,7 @@ func TestOldSecretSignsAsBeforeUntilTheOverlapEnds(t *testing.T) {
 
 	o.expect(exitOK, "has a new secret", "v1 signatures", "webhooks rotate "+id+" --overlap 24h --secret-file "+settingsFile(t, "a plain s3cr3t"))
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --rate 100")
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --rate 100")
 	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id)
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
 	if e, err := o.admin.Service.Endpoints.Get(t.Context(), id); err != nil || e.Settings.Scheme != "" {

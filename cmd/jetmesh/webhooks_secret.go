@@ -21,7 +21,7 @@ import (
 type secretFlag struct{ file string }
 
 func (f *secretFlag) register(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.file, "secret-file", "", "file that holds the secret to sign with (default: a new one is made, and printed this once)")
+	cmd.Flags().StringVar(&f.file, "secret-file", "", "file that holds the secret to sign with (default: a new one is generated, and printed once)")
 	argument(cmd, "secret-file")
 }
 
@@ -66,9 +66,9 @@ func newWebhooksRotate(s *settings) *cobra.Command {
 	act := actFlags{hasIfMatch: true}
 	var secret secretFlag
 	var overlap time.Duration
-	cmd := &cobra.Command{Use: "rotate ID", Short: "Give an endpoint a new secret; requests are signed with the old one, too, for a while", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: usage(cobra.ExactArgs(1))}
 	s.onAdmin(cmd, func(c *adminCall, args []string) error {
-		ids, err := ofWebhooks.ids(cmd, args)
+		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func newWebhooksRotate(s *settings) *cobra.Command {
 			return err
 		})
 	})
-	cmd.Flags().DurationVar(&overlap, "overlap", 0, "how long the old secrets sign, too, up to 720h; 0s ends them now (default 24h)")
+	cmd.Flags().DurationVar(&overlap, "overlap", 0, "how long the old secrets keep signing, up to 720h; 0s ends them now (default 24h)")
 	argument(cmd, "overlap")
 	act.register(cmd)
 	secret.register(cmd)

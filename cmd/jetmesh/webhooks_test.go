@@ -88,14 +88,14 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitUsage, "", "--header must be NAME=VALUE", "webhooks create --name n --url u --header s3cr3t")
 	o.expect(exitUsage, "", "no such file", "webhooks create --name n --url u --secret-file /nowhere")
 	o.expect(exitUsage, "", "url cannot be used", "webhooks create --name n --url ftp://example.com")
-	o.expect(exitUsage, "", "give the endpoint's ID", "webhooks redeliver x")
-	r.knows(secretIn(t, o.expect(exitOK, "is made", "", "webhooks create --name acme --url "+r.URL+"/s3cr3t-path --consumer orders --type order.*")))
+	o.expect(exitUsage, "", "give the endpoint's name or ID", "webhooks redeliver x")
+	r.knows(secretIn(t, o.expect(exitOK, "was created", "", "webhooks create --name acme --url "+r.URL+"/s3cr3t-path --consumer orders --type order.*")))
 	list := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items
 	if len(list) != 1 || !list[0].Enabled || !slices.Equal(list[0].Consumers, []string{"orders"}) || !slices.Equal(list[0].EventTypes, []string{"order.*"}) {
 		t.Fatalf("%+v", list)
 	}
 	id := list[0].Id
-	if code, out, _ := runCommand(t, "__complete", "webhooks", "show", ""); code != exitOK || !strings.HasPrefix(out, id+"\n") {
+	if code, out, _ := runCommand(t, "__complete", "webhooks", "show", ""); code != exitOK || !strings.HasPrefix(out, id+"\nacme\n") {
 		t.Errorf("completion: %q", out)
 	}
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
@@ -105,7 +105,7 @@ func TestWebhooks(t *testing.T) {
 	sent := o.Write(event)[0].Row.ID
 	meshtest.Await(t, "the event", func() bool { return r.count(sent) == 1 })
 	o.await(sent, "webhooks deliveries "+id)
-	o.expect(exitOK, "is on its way", "", "webhooks redeliver "+id+" "+sent+" --reason lost")
+	o.expect(exitOK, "is queued for the endpoint", "", "webhooks redeliver "+id+" "+sent+" --reason lost")
 	meshtest.Await(t, "the event again", func() bool { return r.count(sent) == 2 })
 
 	o.expect(exitOK, sent, "", "webhooks deliveries --status 200 --since 1h")
@@ -117,7 +117,7 @@ func TestWebhooks(t *testing.T) {
 	if out := o.expect(exitOK, "orders", "", "webhooks show "+id); strings.Contains(out, "s3cr3t") {
 		t.Errorf("the secret is shown: %s", out)
 	}
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --name globex --header X-Key=s3cr3t --disable-after -1s --request-timeout 100s")
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --name globex --header X-Key=s3cr3t --disable-after -1s --request-timeout 100s")
 	changed := answers[struct {
 		client.WebhookEndpoint
 		Etag string `json:"etag"`
@@ -125,8 +125,8 @@ func TestWebhooks(t *testing.T) {
 	if changed.Name != "globex" || changed.DisableAfterSeconds != -1 || changed.RequestTimeoutSeconds != 100 || changed.Headers["X-Key"] != endpoints.Hidden || !slices.Equal(changed.EventTypes, []string{"order.*"}) {
 		t.Errorf("changed: %+v", changed)
 	}
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --header X-Shop=1 --header X-Old=1")
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --header x-shop=2 --remove-header x-old")
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --header X-Shop=1 --header X-Old=1")
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --header x-shop=2 --remove-header x-old")
 	o.expect(exitOK, "X-Key, x-shop\n", "", "webhooks show "+id)
 	if changed.SignatureScheme != webhook.SchemeBoth {
 		t.Errorf("a new endpoint with a whsec_ secret signs by %q", changed.SignatureScheme)
@@ -147,22 +147,22 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitOK, "is disabled", "", "webhooks disable "+id+" --reason night")
 	o.expect(exitOK, "night", "", "webhooks show "+id)
 	o.expect(exitOK, "is enabled", "", "webhooks enable "+id)
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --match region=eu --batch 5 --transform data.total --oauth-client-id shop --oauth-token-url "+
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --match region=eu --batch 5 --transform data.total --oauth-client-id shop --oauth-token-url "+
 		r.URL+"/s3cr3t --oauth-secret-file "+file)
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --oauth-scope read")
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --oauth-scope read")
 	if e := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items[0]; e.Match["region"] != "eu" || e.BatchSize != 5 || e.Transform != "data.total" ||
 		e.Oauth.ClientSecret != endpoints.Hidden || e.Oauth.TokenUrl != r.URL+"/…" {
 		t.Errorf("after another update: %+v", e)
 	}
 	o.expect(exitUsage, "", "oauth.clientSecret is missing", "webhooks update "+id+" --oauth-token-url "+r.URL+"/elsewhere")
-	o.expect(exitOK, "is changed", "", "webhooks update "+id+" --match= --batch 1 --transform= --oauth-token-url=")
+	o.expect(exitOK, "was updated", "", "webhooks update "+id+" --match= --batch 1 --transform= --oauth-token-url=")
 	if e := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items[0]; len(e.Match) > 0 || e.BatchSize > 1 || e.Transform != "" || e.Oauth != nil {
 		t.Errorf("after their removal: %+v", e)
 	}
-	o.expect(exitOK, "is removed", "", "webhooks rm "+id)
+	o.expect(exitOK, "was removed", "", "webhooks rm "+id)
 	o.expect(3, "", "", "webhooks show "+id)
 
-	r.knows(secretIn(t, o.expect(exitOK, "is made", "", "webhooks create --owner billing --url "+r.URL)))
+	r.knows(secretIn(t, o.expect(exitOK, "was created", "", "webhooks create --owner billing --url "+r.URL)))
 	o.AwaitStatus(o.Write(meshtest.Event("billing"))[0].Row.ID, outbox.StatusDispatched)
 	o.expect(exitUsage, "", "billing is handled by subscription hook_", "webhooks create --owner billing --url "+r.URL)
 	o.expect(exitUsage, "", "--webhook-ssrf-allowed-hosts exempts a host", "webhooks create --name n --url "+strings.Replace(r.URL, "127.0.0.1", "localhost", 1))
@@ -182,7 +182,7 @@ func TestWebhookEventTypes(t *testing.T) {
 	if guide := o.expect(exitOK, "# Receiving our webhooks", "", "webhooks guide"); !strings.Contains(guide, "### `order.paid`\n\nIt was paid.") {
 		t.Errorf("the guide lacks the type: %s", guide)
 	}
-	o.expect(exitOK, "is removed", "", "webhooks types rm order.paid")
+	o.expect(exitOK, "was removed", "", "webhooks types rm order.paid")
 	o.expect(3, "", "no such event type", "webhooks types rm order.paid")
 }
 

@@ -38,7 +38,7 @@ func newWebhooksTypes(s *settings) *cobra.Command {
 		return operate.PrintJSON(c.out, answer.Body)
 	})
 	remove := newAction(s, ofEventTypes, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
-		told: func(any) string { return "is removed" },
+		told: func(any) string { return "was removed" },
 		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
 			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.keyOf(name)})
 		}})

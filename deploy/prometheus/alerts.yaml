@@ -1,4 +1,4 @@
-# Alert rules for jetmesh. critical: wake somebody; warning: open a ticket.
+# Alert rules for jetmesh. critical: page someone; warning: open a ticket.
 #
 # Scrape every program of the mesh (docs/observability.md#alerts), and give the relays of one outbox one job. The links to the
 # runbook lead into this repository: put the address of your console before docs/, which serves the same pages.
@@ -16,7 +16,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'No relay is active for outbox {{ $labels.job }}/{{ $labels.schema }}: committed events wait in Postgres. Start `jetmesh serve`, or check its log.'
+          summary: 'No active relay for outbox {{ $labels.job }}/{{ $labels.schema }}: committed events wait in Postgres. Start `jetmesh serve`, or check its log.'
           runbook_url: docs/runbook.md#no-active-relay
 
       - alert: JetmeshEventsNotPublished
@@ -43,7 +43,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} was published and has had no outcome for {{ $value | humanizeDuration }}. Find its subscription with `jetmesh subs ls`.'
+          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has been in flight for {{ $value | humanizeDuration }}. Find its subscription with `jetmesh subs ls`.'
           runbook_url: docs/runbook.md#stuck-events
 
       # The tap of a disabled webhook endpoint is idle on purpose, and has a separate alert.
@@ -56,7 +56,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Events wait for subscription {{ $labels.subscription }}, and no process has taken any for {{ $value | humanizeDuration }}. Start its service.'
+          summary: 'Events are pending in subscription {{ $labels.subscription }}, and no process has taken any for {{ $value | humanizeDuration }}. Start its service.'
           runbook_url: docs/runbook.md#subscription-lag
 
       - alert: JetmeshSubscriptionLags
@@ -90,7 +90,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Stream {{ $labels.stream }} will be full in {{ $value | humanizeDuration }} at its current growth. `jetmesh doctor` says what empties it.'
+          summary: 'Stream {{ $labels.stream }} will be full in {{ $value | humanizeDuration }} at its current growth. `jetmesh doctor` shows how to free space.'
           runbook_url: docs/runbook.md#a-full-stream
 
       - alert: JetmeshEventsExhausted
@@ -99,7 +99,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Failed events of {{ $labels.job }}/{{ $labels.schema }} without another attempt: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh events summary`.'
+          summary: 'Exhausted events in {{ $labels.job }}/{{ $labels.schema }}: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh events summary`.'
           runbook_url: docs/runbook.md#failed-events
 
       # Dead letters of owners are counted by the alert above, as failed events.
@@ -118,7 +118,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Compensation commands without another attempt: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh commands summary`.'
+          summary: 'Exhausted compensation commands: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh commands summary`.'
           runbook_url: docs/runbook.md#exhausted-commands
 
       - alert: JetmeshSagasDead
@@ -145,7 +145,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Endpoint {{ $labels.endpoint }} of {{ $labels.subscription }} is disabled and its events wait. `jetmesh webhooks ls` says why; enable it when its receiver works.'
+          summary: 'Endpoint {{ $labels.endpoint }} of {{ $labels.subscription }} is disabled and its events are waiting. `jetmesh webhooks ls` lists it by name; enable it when its receiver works.'
           runbook_url: docs/runbook.md#failing-webhooks
 
       - alert: JetmeshWebhookQueueLate
@@ -156,7 +156,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'An event has waited {{ $value | humanizeDuration }} in the webhook queue {{ $labels.subscription }}. Run `jetmesh doctor`.'
+          summary: 'An event has waited {{ $value | humanizeDuration }} in the webhook queue {{ $labels.subscription }}. Run `jetmesh doctor`, which names the endpoint.'
           runbook_url: docs/runbook.md#failing-webhooks
 
       - alert: JetmeshOldTransaction
@@ -173,7 +173,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Notifications to receivers of the kind {{ $labels.sink }} are overdue or were given up: people were not told of failures. Find the receiver with `jetmesh rules test`.'
+          summary: 'Notifications to {{ $labels.sink }} receivers are overdue or could not be sent, so failures may go unnoticed. Find the receiver with `jetmesh rules test`.'
           runbook_url: docs/runbook.md#missing-notifications
 
       - alert: JetmeshAuditIncomplete
@@ -181,5 +181,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'Entries of the audit log could not be written. Check that NATS is up and the stream MESH_AUDIT exists.'
+          summary: 'Audit log entries could not be written. Check that NATS is up and the stream MESH_AUDIT exists.'
           runbook_url: docs/runbook.md#missing-audit-entries

@@ -20,7 +20,7 @@ var checkClashes = check{"subscription.programs", func(ctx context.Context, e *e
 	for _, c := range roster.Clashes(processes, e.m.Now()) {
 		if c.Programs != nil {
 			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
-				level(Warning, "give each service a consumer of its own, and write an event for each").fact("programs", c.Programs)
+				level(Warning, "give each service its own consumer, and write an event for each").fact("programs", c.Programs)
 			f.Subject = c.Subscription
 			findings = append(findings, f)
 		}

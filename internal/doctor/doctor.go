@@ -109,7 +109,7 @@ func Run(ctx context.Context, cfg Config) Report {
 
 func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.DatabaseURL == "" && e.Pool == nil {
-		return []Finding{{Check: checkPostgres.name, Level: Warning, Found: "not examined: no database is named", Advice: "give --database-url or set JETMESH_DATABASE_URL"}}
+		return []Finding{{Check: checkPostgres.name, Level: Warning, Found: "not checked: no database is given", Advice: "give --database-url or set JETMESH_DATABASE_URL"}}
 	}
 	findings := e.run(ctx, checkPostgres)
 	if e.db == nil {
@@ -136,7 +136,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 
 func (e *examination) nats(ctx context.Context) []Finding {
 	if e.ConnectNATS == nil && e.Conn == nil {
-		return []Finding{{Check: checkNATS.name, Level: Warning, Found: "not examined: no NATS server is named", Advice: "give --nats-url or set JETMESH_NATS_URL"}}
+		return []Finding{{Check: checkNATS.name, Level: Warning, Found: "not checked: no NATS server is given", Advice: "give --nats-url or set JETMESH_NATS_URL"}}
 	}
 	findings := e.run(ctx, checkNATS)
 	if e.m == nil {
@@ -145,6 +145,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkStarved, checkChange, checkDeadLetters, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
+	e.nameEndpoints(ctx, findings)
 	return findings
 }
 

@@ -106,7 +106,7 @@ func examineServed(t *testing.T, cfg doctor.Config) (doctor.Report, map[string]d
 func examineRights(t *testing.T, cfg doctor.Config) (doctor.Report, map[string]doctor.Finding) {
 	t.Helper()
 	return examineUntil(t, cfg, "the rights to be known", func(by map[string]doctor.Finding) bool {
-		return !strings.Contains(by["nats.permissions"].Found, "not known")
+		return !strings.Contains(by["nats.permissions"].Found, "are unknown")
 	})
 }
 
@@ -201,7 +201,7 @@ func TestAServerThatIsAwayHidesNothingOfTheOther(t *testing.T) {
 	}
 	_, by = examine(t, doctor.Config{DatabaseURL: "postgres://u:s3cret@[", ConnectNATS: nil})
 	f = expect(t, by, "postgres.connection", doctor.Error, "cannot be parsed")
-	expect(t, by, "nats.connection", doctor.Warning, "not examined")
+	expect(t, by, "nats.connection", doctor.Warning, "not checked")
 	if strings.Contains(fmt.Sprint(f), "s3cret") {
 		t.Errorf("%+v", f)
 	}
@@ -324,7 +324,7 @@ func TestWhatWaits(t *testing.T) {
 	p.exec(`update mesh.outbox set created_at = now() - interval '1 h' where consumer = 'absent'`)
 	cfg := p.cfg
 	_, by := examine(t, cfg)
-	if f := expect(t, by, "outbox.waiting absent", doctor.Warning, "2 events wait, the oldest for 1h"); f.Facts["rows"] != 2.0 {
+	if f := expect(t, by, "outbox.waiting absent", doctor.Warning, "2 events are waiting, the oldest for 1h"); f.Facts["rows"] != 2.0 {
 		t.Errorf("%+v", f)
 	}
 	expect(t, by, "outbox.unpublished", doctor.Error, "2, the oldest for 1h")
@@ -371,7 +371,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	_, by = examine(t, p.cfg)
 	expect(t, by, "subscription.lag hook_1", doctor.OK, "its webhook endpoint is disabled")
 	for _, id := range []string{"1", "partners.billing"} {
-		if f := expect(t, by, "webhooks "+id, doctor.Warning, "ago by ann: they move; its events wait"); !strings.Contains(f.Advice, "jetmesh webhooks enable "+id) {
+		if f := expect(t, by, "webhooks "+id, doctor.Warning, "ago by ann: they move; its events are waiting"); !strings.Contains(f.Advice, "jetmesh webhooks enable "+id) {
 			t.Errorf("%+v", f)
 		}
 	}
@@ -387,7 +387,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 		t.Fatal("no queue with a gap: ", err)
 	}
 	_, by = examine(t, p.cfg)
-	expect(t, by, "webhooks", doctor.Warning, "no process delivers")
+	expect(t, by, "webhooks", doctor.Warning, "no process is delivering")
 	expect(t, by, "webhooks 2", doctor.Warning, "every request has failed")
 	expect(t, by, "webhooks 3", doctor.Warning, "a pause until 2999-01-01")
 	expect(t, by, "webhooks 4", doctor.Warning, "its queue was full")
@@ -400,13 +400,13 @@ func TestSagasThatNobodyEnds(t *testing.T) {
 	shop.Sell(t.Context(), "place-order")
 	shop.Pass(t.Context())
 	_, by := examine(t, p.cfg)
-	if f := expect(t, by, "sagas", doctor.Warning, "0 under way, 1 dead"); !strings.Contains(f.Advice, "sagas ls --outcome dead") {
+	if f := expect(t, by, "sagas", doctor.Warning, "0 in progress, 1 dead"); !strings.Contains(f.Advice, "sagas ls --outcome dead") {
 		t.Errorf("%+v", f)
 	}
 	shop.Sell(t.Context(), "place-order")
 	p.exec(`update mesh.saga set due_at = now() - interval '1 h' where outcome = 'aborting'`)
 	_, by = examine(t, p.cfg)
-	if f := expect(t, by, "sagas", doctor.Warning, "1 under way, 1 dead; one has waited for a relay for 1h"); !strings.Contains(f.Advice, "saga.Relay") {
+	if f := expect(t, by, "sagas", doctor.Warning, "1 in progress, 1 dead; one has waited for a relay for 1h"); !strings.Contains(f.Advice, "saga.Relay") {
 		t.Errorf("%+v", f)
 	}
 }
@@ -661,5 +661,5 @@ func TestPermissionsThatAreMissing(t *testing.T) {
 	cfg = as("nobody")
 	cfg.Timeout = 2 * time.Second // everything is denied, and some of it by silence
 	_, by = examine(t, cfg)
-	expect(t, by, "nats.permissions", doctor.Warning, "not known")
+	expect(t, by, "nats.permissions", doctor.Warning, "are unknown")
 }

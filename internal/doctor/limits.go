@@ -48,7 +48,7 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("duplicate_window", seconds(d), f)
 	}
 	if len(findings) == 0 && err == nil {
-		return []Finding{ok("none restricts the mesh")}, nil
+		return []Finding{ok("no limit restricts the mesh")}, nil
 	}
 	return findings, err
 }}

@@ -91,10 +91,10 @@ func askUserInfo(ctx context.Context, nc *nats.Conn) (info userInfo, err error) 
 	defer cancel()
 	msg, err := nc.RequestWithContext(ctx, natsrights.Subject, nil)
 	if err != nil {
-		return info, fmt.Errorf("ask for this user's rights ($SYS.REQ.USER.INFO): %w", err)
+		return info, fmt.Errorf("read this user's permissions ($SYS.REQ.USER.INFO): %w", err)
 	}
 	if err := json.Unmarshal(msg.Data, &info); err != nil {
-		return info, fmt.Errorf("ask for this user's rights: %w", err)
+		return info, fmt.Errorf("read this user's permissions: %w", err)
 	}
 	return info, nil
 }

@@ -32,15 +32,15 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	case l.Epoch == 0:
 		f.Found = "no relay has run on this outbox yet"
 	case l.Holder == "":
-		f.Found = fmt.Sprintf("no relay is active: the last relay shut down cleanly, epoch %d", l.Epoch)
+		f.Found = fmt.Sprintf("no active relay: the last relay shut down cleanly, epoch %d", l.Epoch)
 	case l.Void():
-		f.Found = fmt.Sprintf("no relay is active: the lease of %s ends %s from now and is void; a clock was probably set back", l.Holder, age(l.Left))
+		f.Found = fmt.Sprintf("no active relay: the lease of %s ends %s from now and is void; a clock was probably set back", l.Holder, age(l.Left))
 	default:
-		f.Found = fmt.Sprintf("no relay is active: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, age(-l.Left))
+		f.Found = fmt.Sprintf("no active relay: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, age(-l.Left))
 	}
 	if !held && e.obstacle != "" {
-		f.Found = "no relay holds the lease, and Postgres holds up writes"
-		f = f.level(Error, "see %s first: a running relay then resumes by itself", e.obstacle)
+		f.Found = "no relay holds the lease, and Postgres is blocking writes"
+		f = f.level(Error, "see %s first: a running relay then resumes on its own", e.obstacle)
 	} else if !held {
 		f = f.level(Error, "run `jetmesh serve`: committed events are not published without a relay")
 	}
@@ -117,7 +117,7 @@ var checkFailed = check{"outbox.failed", func(ctx context.Context, e *examinatio
 	if err != nil {
 		return nil, err
 	}
-	f := ok("%d exhausted, %d wait for another attempt", exhausted, retrying).fact("exhausted", exhausted).fact("retrying", retrying)
+	f := ok("%d exhausted, %d retrying", exhausted, retrying).fact("exhausted", exhausted).fact("retrying", retrying)
 	if exhausted > 0 {
 		f = f.level(Warning, "fix the cause, then replay or skip the events: they are kept until then")
 	}
@@ -139,8 +139,8 @@ var checkWaiting = check{"outbox.waiting", func(ctx context.Context, e *examinat
 	}
 	var findings []Finding
 	for _, c := range list {
-		f := ok("%d events wait, the oldest for %s: no subscription owns the consumer, or its owner lags", c.Rows, age(c.Oldest)).
-			level(Warning, "start the service that handles consumer %s; if there is none any more, skip the events", c.Consumer).
+		f := ok("%d events are waiting, the oldest for %s: no subscription owns the consumer, or its owner lags", c.Rows, age(c.Oldest)).
+			level(Warning, "start the service that handles consumer %s; if it no longer exists, skip the events", c.Consumer).
 			fact("rows", c.Rows).fact("oldestAgeSeconds", seconds(c.Oldest))
 		f.Subject = c.Consumer
 		findings = append(findings, f)
@@ -163,11 +163,11 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 		return nil, err
 	}
 	waits := time.Duration(overdue * float64(time.Second))
-	f := ok("%d under way, %d dead", open, dead).fact("open", open).fact("dead", dead).fact("overdueSeconds", seconds(waits))
+	f := ok("%d in progress, %d dead", open, dead).fact("open", open).fact("dead", dead).fact("overdueSeconds", seconds(waits))
 	switch {
 	case waits > sagaOverdue:
 		f.Found += fmt.Sprintf("; one has waited for a relay for %s", age(waits))
-		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that began the saga; if that service is gone, `jetmesh serve --roles saga` gives it up")
+		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that started the saga; if that service is gone, `jetmesh serve --roles saga` marks it dead")
 	case dead > 0:
 		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: fix the failing compensation and replay the sagas, or undo the steps by hand and skip them")
 	}
@@ -204,7 +204,7 @@ var checkTable = check{"outbox.table", func(ctx context.Context, e *examination)
 	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. Postgres does not report free disk space", size(total), size(indexes), live, dead, when).
 		fact("bytes", total).fact("indexBytes", indexes).fact("liveRows", live).fact("deadRows", dead)
 	if dead > deadRows && float64(dead) > deadShare*float64(live) {
-		f = f.level(Warning, "autovacuum does not keep up, or is held back: see postgres.oldest_transaction, then `vacuum %s.outbox`", strings.ToLower(string(e.Schema)))
+		f = f.level(Warning, "autovacuum is not keeping up, or is held back: see postgres.oldest_transaction, then `vacuum %s.outbox`", strings.ToLower(string(e.Schema)))
 	}
 	return []Finding{f}, nil
 }}

@@ -25,7 +25,7 @@ func overloadAdvice(err error) string {
 	}
 	switch {
 	case pg.Code == "53300":
-		return "Postgres runs, but has no free connection: " + connectionsAdvice
+		return "Postgres is running, but has no free connection: " + connectionsAdvice
 	case strings.Contains(pg.Message, "max_client_conn"):
 		return "pgbouncer has no free connection: shrink the services' pools, or raise max_client_conn"
 	case pg.Code == "53100", strings.Contains(pg.Message, "No space left on device"):
@@ -72,7 +72,7 @@ var checkDisk = check{"postgres.disk", func(ctx context.Context, e *examination)
 		e.obstacle = "postgres.disk"
 		return []Finding{ok("the disk is full: %s", pg.Message).level(Error, diskAdvice)}, nil
 	case errors.As(err, &pg) && pg.Code == "53400":
-		return []Finding{ok("not examined: temp_file_limit forbids the test file")}, nil
+		return []Finding{ok("not checked: temp_file_limit forbids the test file")}, nil
 	case err != nil:
 		return nil, err
 	}
@@ -132,7 +132,7 @@ var checkLocks = check{"postgres.locks", func(ctx context.Context, e *examinatio
 		}
 	}
 	if err == nil && len(findings) == 0 {
-		findings = append(findings, ok("no lock holds up the outbox"))
+		findings = append(findings, ok("no lock is blocking the outbox"))
 	}
 	return findings, err
 }}
@@ -161,10 +161,10 @@ func (b blocker) finding() Finding {
 	f := ok("%s holds %s", owner, b.Mode).level(level, "%s", advice).fact("pid", b.PID).fact("user", b.User).fact("application", b.Application)
 	f.Subject = b.Table
 	if b.Began > 0 {
-		f.Found += fmt.Sprintf("; %s, begun %s ago", b.State, age(time.Duration(b.Seconds*float64(time.Second))))
+		f.Found += fmt.Sprintf("; %s, started %s ago", b.State, age(time.Duration(b.Seconds*float64(time.Second))))
 	}
 	if b.StopsReaders {
-		f.Found += "; the outbox's tables are not examined"
+		f.Found += "; the outbox's tables are not checked"
 	}
 	return f
 }

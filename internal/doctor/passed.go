@@ -109,7 +109,7 @@ func (e *examination) refillPassed(tap string, s taptypes.Span, types []string) 
 
 func typeName(eventType string) string {
 	if eventType == taptypes.Any {
-		return "further types"
+		return "more types"
 	}
 	return eventType
 }

@@ -20,7 +20,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	info, err := askUserInfo(asking, e.m.Conn())
 	if err != nil {
 		f := failed("", err)
-		f.Found = "this user's rights are not known: " + err.Error()
+		f.Found = "this user's permissions are unknown: " + err.Error()
 		return []Finding{f.level(Warning, "let it publish to $SYS.REQ.USER.INFO, and subscribe to its inbox")}, nil
 	}
 	f := ok("user %s of account %s", orDash(info.Data.User), orDash(info.Data.Account)).fact("user", info.Data.User).fact("account", info.Data.Account)

@@ -74,7 +74,7 @@ var checkPostgresVersion = check{"postgres.version", func(ctx context.Context, e
 		f = f.level(Error, "upgrade to Postgres %d or newer", outbox.MinPostgresVersion)
 	case standby:
 		f.Found += ", a standby: nothing can be written or relayed here"
-		f = f.level(Error, "name the primary in JETMESH_DATABASE_URL")
+		f = f.level(Error, "use the primary in JETMESH_DATABASE_URL")
 	case readOnly:
 		f.Found += "; default_transaction_read_only is on for this user"
 	}

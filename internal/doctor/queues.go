@@ -23,7 +23,7 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 			waited = max(e.m.Now().Sub(b.Oldest), 0)
 		}
 		events, oldest = events+b.Events(), max(oldest, waited)
-		f := ok("%d events wait, the oldest for %s", b.Events(), age(waited)).fact("waiting", b.Events()).fact("oldest", b.Oldest)
+		f := ok("%d events are waiting, the oldest for %s", b.Events(), age(waited)).fact("waiting", b.Events()).fact("oldest", b.Oldest)
 		switch {
 		case len(b.Gaps) > 0:
 			g := b.Gaps[0]
@@ -40,5 +40,5 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 	if events == 0 {
 		return findings, ok("no endpoint is disabled or failing, and the queues are empty"), err
 	}
-	return findings, ok("no endpoint is disabled or failing; %d events wait in %d queues, the oldest for %s", events, len(backlogs), age(oldest)).fact("waiting", events), err
+	return findings, ok("no endpoint is disabled or failing; %d events are waiting in %d queues, the oldest for %s", events, len(backlogs), age(oldest)).fact("waiting", events), err
 }

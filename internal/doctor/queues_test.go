@@ -38,9 +38,9 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 	must(err)
 
 	_, by := examine(t, p.cfg)
-	if f := expect(t, by, "webhooks late", doctor.Warning, "2 events wait, the oldest for"); !strings.Contains(f.Advice, "webhooks deliveries late") {
+	if f := expect(t, by, "webhooks late", doctor.Warning, "2 events are waiting, the oldest for"); !strings.Contains(f.Advice, "webhooks deliveries late") {
 		t.Errorf("%+v", f)
 	}
-	expect(t, by, "webhooks full", doctor.Warning, "41 events wait, the oldest for 3h")
+	expect(t, by, "webhooks full", doctor.Warning, "41 events are waiting, the oldest for 3h")
 	expect(t, by, "webhooks paused", doctor.Warning, "paused until")
 }

@@ -80,7 +80,7 @@ func (s *serverState) finding(name string) Finding {
 			level(Warning, "bring the server back: the loss of another one stops these streams").fact("streams", s.silent)
 	case len(s.silent) > 0:
 		return ok("server %s does not answer the leader of %s", name, streamCount(s.silent)).
-			level(Warning, "run doctor again; if this stays, read the server's log, and stop no other server").fact("streams", s.silent)
+			level(Warning, "run doctor again; if this persists, read the server's log, and stop no other server").fact("streams", s.silent)
 	case len(s.behind) > 0:
 		return ok("server %s is up to %d operations behind on %s", name, s.lag, streamCount(s.behind)).
 			level(Warning, "stop no other server until it has caught up; if the lag grows, check its disk and network").fact("streams", s.behind).fact("lag", s.lag)

@@ -12,7 +12,7 @@ import (
 )
 
 var overdueAdvice = map[string]string{
-	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a key of its own",
+	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a new key",
 	overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
 	overdue.NotMoved: "run a relay of this release, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
 }

@@ -31,7 +31,7 @@ var checkSettings = check{"postgres.settings", func(ctx context.Context, e *exam
 	}
 	if readOnly {
 		add("read_only", ok("default_transaction_read_only is on for the whole database: no event is written or relayed").
-			level(Error, "turn it off, or name the primary in JETMESH_DATABASE_URL; relays reconnect by themselves"))
+			level(Error, "turn it off, or use the primary in JETMESH_DATABASE_URL; relays reconnect on their own"))
 	}
 	if encoding != "UTF8" && encoding != "SQL_ASCII" { // which converts nothing
 		add("client_encoding", ok("%s, but Go programs send UTF-8: text outside ASCII is stored garbled", encoding).
@@ -46,7 +46,7 @@ var checkSettings = check{"postgres.settings", func(ctx context.Context, e *exam
 			level(Warning, "run the relay as the tables' owner without `force row level security`, or give its user bypassrls"))
 	}
 	if len(findings) == 0 {
-		return []Finding{ok("none hinders the mesh")}, nil
+		return []Finding{ok("no setting hinders the mesh")}, nil
 	}
 	return findings, nil
 }}

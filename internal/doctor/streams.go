@@ -89,7 +89,7 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 		return f
 	}
 	if left := fullIn(share, info.TimeStamp.Sub(info.State.FirstTime)); left > 0 {
-		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the pace since its oldest message", age(left))
+		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the rate since its oldest message", age(left))
 		f = f.fact("fullInSeconds", seconds(left))
 	}
 	if name == hookstream.Of(names).Queues() && share > 0.5 {

@@ -48,7 +48,7 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 	}
 	switch {
 	case open > 12*e.Transaction:
-		f = f.level(Error, "end it, with pg_terminate_backend(%d) if need be: %s", pid, bloats)
+		f = f.level(Error, "end it, with pg_terminate_backend(%d) if necessary: %s", pid, bloats)
 	case open > e.Transaction:
 		f = f.level(Warning, "find out why it stays open, or end it with pg_terminate_backend(%d): %s", pid, bloats)
 	case !seesAll:

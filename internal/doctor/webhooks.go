@@ -57,10 +57,10 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 		if st.Reason != "" {
 			f.Found += ": " + st.Reason
 		}
-		f.Found += "; its events wait"
+		f.Found += "; its events are waiting"
 		return f.level(Warning, "when the receiver works again: `jetmesh webhooks enable %s`", id), true
 	case st.PausedUntil.After(time.Now()):
-		f = ok("asked by Retry-After for a pause until %s", st.PausedUntil.Format(time.RFC3339)).fact("pausedUntil", st.PausedUntil)
+		f = ok("paused by Retry-After until %s", st.PausedUntil.Format(time.RFC3339)).fact("pausedUntil", st.PausedUntil)
 		return f.level(Warning, "wait, or end the pause with `jetmesh webhooks enable %s`", id), true
 	case !st.FailingSince.IsZero():
 		command := "events summary --errors"
@@ -68,7 +68,7 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 			command = "webhooks deliveries " + id + " --outcome failed"
 		}
 		f = ok("every request has failed for %s", age(time.Since(st.FailingSince))).fact("failingSince", st.FailingSince)
-		return f.level(Warning, "`jetmesh %s` shows the answers", command), true
+		return f.level(Warning, "`jetmesh %s` shows the responses", command), true
 	}
 	return f, false
 }
@@ -84,14 +84,14 @@ func webhookQueues(ctx context.Context, e *examination, well *Finding) (findings
 		return nil, err
 	} else if !has {
 		return []Finding{ok("%d endpoints need the stream %s, which is missing or denied", len(queues), stream).
-			level(Error, "give the NATS users the rights of `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}, nil
+			level(Error, "give the NATS users the permissions from `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}, nil
 	}
 	runners, _, err := hookqueue.Of(e.m).Runners(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(runners) == 0 {
-		findings = append(findings, ok("no process delivers to %d endpoints", len(queues)).level(Warning, "start `jetmesh serve` with the role webhook"))
+		findings = append(findings, ok("no process is delivering to %d endpoints", len(queues)).level(Warning, "start `jetmesh serve` with the role webhook"))
 	}
 	paused := func(name string) bool { return queues[name].PausedUntil.After(time.Now()) }
 	backlogs, summary, err := queueBacklogs(ctx, e, paused)

@@ -195,9 +195,9 @@ func meaning(code string, status int) (exit int, advice string) {
 	case client.CodeInvalid:
 		return ExitUsage, ""
 	case client.CodeUnauthenticated:
-		return ExitDenied, "Give a token by JETMESH_TOKEN or --token-file; jetmesh token create makes one."
+		return ExitDenied, "Give a token in JETMESH_TOKEN or --token-file; create one with jetmesh token create."
 	case client.CodeDenied:
-		return ExitDenied, "Use a token that was made with that permission: jetmesh token create --permission."
+		return ExitDenied, "Use a token that has that permission: jetmesh token create --permission."
 	case "cross_site":
 		return ExitDenied, "The admin server does not accept the host name in --admin-url."
 	case client.CodeNotFound:

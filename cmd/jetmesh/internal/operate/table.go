@@ -14,6 +14,9 @@ import (
 // On a terminal that is too narrow for a row, the last columns stand in lines of their own below it: those that matter most
 // come first. Times are ages there.
 type Table struct {
+	// Label, if set, replaces the names of subscriptions on a terminal.
+	Label func(subscription string) string
+
 	w      io.Writer
 	width  int // of the terminal; 0 without a terminal
 	header []string
@@ -47,6 +50,28 @@ func (t *Table) Piped(names ...string) {
 	}
 }
 
+// Worded is a cell with one text for a terminal and another for a pipe.
+type Worded struct{ Terminal, Piped string }
+
+// Subscription is a cell that holds a subscription's name, see [Table.Label].
+type Subscription string
+
+// Subscription returns the name under which the table shows a subscription.
+func (t *Table) Subscription(name string) string {
+	if t.width == 0 || t.Label == nil {
+		return name
+	}
+	return t.Label(name)
+}
+
+// Text returns a cell's text for this table's output.
+func (t *Table) Text(cell Worded) string {
+	if t.width == 0 {
+		return cell.Piped
+	}
+	return cell.Terminal
+}
+
 // Row adds a line. Empty cells are shown as "-".
 func (t *Table) Row(cells ...any) {
 	texts := make([]string, len(cells))
@@ -54,21 +79,26 @@ func (t *Table) Row(cells ...any) {
 		if at, ok := cell.(time.Time); ok && t.width > 0 && !at.IsZero() {
 			cell = age(time.Since(at))
 		}
-		texts[i] = cellText(cell)
+		texts[i] = t.cellText(cell)
 	}
 	t.rows = append(t.rows, texts)
 }
 
 // Field adds a line of a record if it has the field.
 func (t *Table) Field(name string, value any) {
-	if text := cellText(value); text != "-" {
+	if text := t.cellText(value); text != "-" {
 		t.rows = append(t.rows, []string{name, text})
 	}
 }
 
-func cellText(cell any) string {
-	if at, ok := cell.(time.Time); ok {
-		return Time(at)
+func (t *Table) cellText(cell any) string {
+	switch c := cell.(type) {
+	case time.Time:
+		return Time(c)
+	case Worded:
+		cell = t.Text(c)
+	case Subscription:
+		cell = t.Subscription(string(c))
 	}
 	text := Printable(fmt.Sprint(cell))
 	if text == "" {
