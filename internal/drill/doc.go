@@ -11,6 +11,9 @@
 // cancelled. One subscription has a Limit. One consumer has only a tap until halfway through. The events of another fail until a bulk job
 // replays them, and each admin server is given such jobs throughout. Subscriptions are paused now and then.
 //
+// Two processes send webhooks from queues, to ordered and unordered endpoints. The receiver keeps its own ledger. After a wipe the drill
+// creates the endpoints again and replays the missed events, as an operator would.
+//
 // When the faults have stopped, doctor must name all work that makes no progress for a minute. So that this check has something to
 // find, the drill causes some stalls itself: see stalls.go.
 //

@@ -11,14 +11,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"jetmesh/internal/drill/workload"
-	"jetmesh/internal/freeport"
 	"jetmesh/internal/natscluster"
 )
 
@@ -58,6 +56,8 @@ type drill struct {
 	jetmesh        string            // the product's binary
 	adminAddresses map[string]string // by process
 
+	receiver receiver
+
 	ownerStarted atomic.Bool // that of workload.Late
 
 	truncated atomic.Int64 // how often the outbox was emptied
@@ -65,6 +65,7 @@ type drill struct {
 
 	mu               sync.Mutex
 	wipes, failovers []span
+	hookOutages      []span    // from a wipe until the webhooks were restored
 	wrong            []Finding // what went wrong while it ran
 	hits             map[Kind]int
 	struck           []struckFault
@@ -106,6 +107,7 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 		return Report{}, err
 	}
 	d := &drill{cfg: cfg, dir: dir, links: map[string][]*link{}, processes: map[string]*process{}, hits: map[Kind]int{}, adminAddresses: map[string]string{}}
+	d.receiver.ledger = map[Webhook]Receipt{}
 	report, err := d.run(ctx)
 	wanted := cfg.Keep || (err != nil || !report.Clean()) && ctx.Err() == nil
 	if !wanted {
@@ -130,7 +132,16 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	}
 	defer d.servers.stop()
 	defer d.close()
-	if err := d.startProcesses(jetmesh, worker); err != nil {
+	if err := d.startServing(); err != nil {
+		return report, err
+	}
+	stopWebhooks, err := d.startWebhooks(ctx)
+	if err != nil {
+		return report, err
+	}
+	stopWebhooks = sync.OnceFunc(stopWebhooks)
+	defer stopWebhooks()
+	if err := d.startWorkers(worker); err != nil {
 		return report, err
 	}
 	if err := d.awaitEvents(ctx); err != nil {
@@ -152,7 +163,8 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	if err != nil {
 		return report, err
 	}
-	d.end(slices.Concat(handlers, relays, admins, platforms))
+	d.end(slices.Concat(handlers, relays, admins, senders, platforms))
+	stopWebhooks()
 	evidence, err := d.collect(ctx)
 	if err != nil {
 		return report, err
@@ -174,63 +186,6 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	}
 	report.details(evidence)
 	return report, nil
-}
-
-// startProcesses starts the business, each process behind proxies of its own.
-func (d *drill) startProcesses(jetmesh, worker string) error {
-	start := func(name, exe string, args ...string) error {
-		env := []string{clockVariable + "=" + d.clock(name)}
-		if err := stepClock(d.clock(name), 0); err != nil {
-			return err
-		}
-		for server, variable := range map[string]string{natsServer: "JETMESH_NATS_URL", postgresServer: "JETMESH_DATABASE_URL"} {
-			urls, err := d.servers.urls(server)
-			if err != nil {
-				return err
-			}
-			var through []string
-			for _, u := range urls {
-				l, err := newLink(name+"/"+server, u.Host)
-				if err != nil {
-					return err
-				}
-				d.links[name+"/"+server] = append(d.links[name+"/"+server], l)
-				u.Host = l.address()
-				if server == postgresServer {
-					u.Path = databaseOf(name)
-				}
-				through = append(through, u.String())
-			}
-			env = append(env, variable+"="+strings.Join(through, ","))
-		}
-		p := newProcess(d.dir, name, exe, args, env)
-		d.processes[name] = p
-		return p.start()
-	}
-	var errs []error
-	serve := []string{"serve", "--max-bytes", fmt.Sprint(topology.MaxBytes), "--replicas", fmt.Sprint(d.cfg.Cluster)}
-	for _, name := range relays {
-		errs = append(errs, start(name, jetmesh, slices.Concat(serve, []string{"--claim-timeout", claimTimeout.String()})...))
-	}
-	for _, name := range admins {
-		d.adminAddresses[name] = fmt.Sprintf("127.0.0.1:%d", freeport.Take())
-		errs = append(errs, start(name, jetmesh, slices.Concat(serve, []string{"--roles", "admin", "--admin-listen", d.adminAddresses[name]})...))
-	}
-	for _, name := range handlers {
-		errs = append(errs, start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), "-owner-file", d.ownerFile()))
-	}
-	for _, name := range writers {
-		rate := fmt.Sprint(d.cfg.Rate / float64(len(writers)))
-		late := fmt.Sprint("-late=", databaseOf(name) == secondDB) // a truncate would take the events that the owner is yet to get
-		errs = append(errs, start(name, worker, "-role", "writer", "-name", name, "-journal", d.journal(name), "-rate", rate, late))
-	}
-	for _, name := range platforms {
-		errs = append(errs, start(name, worker, "-role", "platform", "-name", name, "-journal", d.journal(name)))
-	}
-	for _, name := range customers {
-		errs = append(errs, start(name, worker, "-role", "customers", "-name", name, "-journal", d.journal(name), "-rate", fmt.Sprint(d.cfg.Rate/customersShare)))
-	}
-	return errors.Join(errs...)
 }
 
 func (d *drill) clock(process string) string   { return filepath.Join(d.dir, process+".clock") }

@@ -31,6 +31,9 @@ type Evidence struct {
 	Cancelled []string // ids of scheduled events that the business cancelled; they are not among Orders
 	Faults    []struckFault
 	Pauses    []pause
+
+	Webhooks    map[Webhook]Receipt // the receiver's ledger
+	HookOutages []span              // from a wipe until the webhooks were restored
 }
 
 // An Order is the business's own row about an event.
@@ -70,6 +73,7 @@ const selectRows = `
 // collect reads tables and journals, when nothing changes them any more.
 func (d *drill) collect(ctx context.Context) (Evidence, error) {
 	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers, Faults: d.struck, Pauses: d.pauses}
+	e.Webhooks, e.HookOutages = d.receiver.ledger, d.hookOutages
 	var err error
 	if e.Orders, err = all[Order](ctx, d, `
 		select event_id::text, key, consumer, aggregate, n, round, due from drill_order where not cancelled order by aggregate, round, n`); err != nil {

@@ -48,6 +48,7 @@ func (f Finding) String() string {
 //	schedule   no scheduled event entered the outbox before its time, and no cancelled event entered it at all.
 //	pause      no handler began in a pause, see [oracle.pauses].
 //	limit      no more handlers ran at once than the Limit allows, see [oracle.limit].
+//	webhook    every endpoint accepted each of its events, and an ordered one in their order, see [oracle.webhooks].
 //
 // Events that wait for a replay or a late owner are judged like all others: they must have been handled in the end.
 //
@@ -100,6 +101,7 @@ func Judge(e Evidence) []Finding {
 	o.commands()
 	o.pauses()
 	o.limit()
+	o.webhooks()
 	return o.findings
 }
 

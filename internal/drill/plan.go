@@ -99,6 +99,7 @@ var (
 	relays   = []string{"relay-1", "relay-2", "relay-3"}
 	admins   = []string{"admin-1", "admin-2"}
 	handlers = []string{"handler-1", "handler-2", "handler-3"}
+	senders  = []string{"webhook-1", "webhook-2"}
 
 	// The reference application, with a database and relays of its own.
 	customers = []string{"customers"}
@@ -142,7 +143,7 @@ func slot(target string) string {
 }
 
 func (k Kind) targets(cluster int) []string {
-	processes := slices.Concat(writers, relays, admins, handlers, customers, platforms)
+	processes := slices.Concat(writers, relays, admins, handlers, senders, customers, platforms)
 	switch k {
 	case Kill, Restart:
 		return append(append(processes, natsServers(cluster)...), postgresServer)

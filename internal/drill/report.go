@@ -24,6 +24,7 @@ type Report struct {
 	CommandRepeats int
 	Features       FeatureCounts
 	Jobs           JobCounts
+	Webhooks       WebhookCounts
 	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
 	Faults         map[Kind]int
 	Exits          []string  // processes that ended by themselves, and were started again
@@ -43,6 +44,7 @@ type FeatureCounts struct {
 func (r *Report) countFeatures(e Evidence) {
 	o := newOracle(e)
 	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.limit(), Pauses: len(e.Pauses)}
+	r.Webhooks = o.webhooks()
 	ownerBegan := time.Duration(math.MaxInt64)
 	for _, order := range e.Orders {
 		if order.Due != nil {
@@ -84,6 +86,9 @@ func (r Report) Write(w io.Writer) {
 	fmt.Fprintf(w, "soak: %d events under a limit of %d, at most %d at once\n", n.Limited, workload.MaxRunning, n.PeakRunning)
 	fmt.Fprintf(w, "soak: %d events were tapped before their owner started\n", n.TappedFirst)
 	fmt.Fprintf(w, "soak: %d pauses; %d bulk jobs replayed %d events\n", n.Pauses, r.Jobs.Finished, r.Jobs.Replayed)
+	hooks := r.Webhooks
+	fmt.Fprintf(w, "soak: %d webhooks, %d checked for order, %d repeats; the slowest took %s\n",
+		hooks.Accepted, hooks.InOrder, hooks.Repeats, hooks.LongestDelay.Round(time.Second))
 	for _, stall := range r.Stalls {
 		fmt.Fprintf(w, "soak: %s\n", stall)
 	}

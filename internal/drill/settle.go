@@ -49,14 +49,19 @@ func (d *drill) settle(ctx context.Context) error {
 	return err
 }
 
-// awaitSettled waits until every row is terminal and every outcome has reached its outbox, for as long as it goes on, and
-// returns how many are left.
+// awaitSettled waits until every row is terminal, every outcome has reached its outbox and every webhook its receiver, for as long as
+// it goes on, and returns how many are left.
 func (d *drill) awaitSettled(ctx context.Context, patience time.Duration) (left int, err error) {
 	least, since, begun := 0, time.Now(), time.Now()
 	for first := true; ; first = false {
 		_, open, err := d.count(ctx)
 		if err == nil && open == 0 {
 			open, err = d.servers.outcomes(ctx)
+		}
+		if err == nil && open == 0 {
+			var missing []time.Time
+			missing, err = d.missingWebhooks(ctx)
+			open = len(missing) + len(d.wipesToRestore())
 		}
 		switch {
 		case ctx.Err() != nil:
