@@ -373,6 +373,11 @@ func (t *Tokens) noteUses(ctx context.Context) {
 
 // Permissions are those of the API, as a token may have them, in order.
 func Permissions() ([]string, error) {
+	all, err := permissions()
+	return slices.Clone(all), err
+}
+
+var permissions = sync.OnceValues(func() ([]string, error) {
 	s, err := loadSpec()
 	if err != nil {
 		return nil, err
@@ -385,4 +390,4 @@ func Permissions() ([]string, error) {
 	}
 	slices.Sort(all)
 	return slices.Compact(all), nil
-}
+})

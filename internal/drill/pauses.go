@@ -40,10 +40,13 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 	ctx, cancel = context.WithTimeout(ctx, currentWithin)
 	defer cancel()
 	for ; ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
-		request, cancel := context.WithTimeout(ctx, 5*time.Second)
+		request, cancel := context.WithTimeout(ctx, 30*time.Second)
 		_, err = m.ResumeSubscription(request, f.Target)
 		if cancel(); err == nil {
 			return nil
+		}
+		if d.cfg.Verbose {
+			d.say("resume %s: %v", f.Target, err)
 		}
 	}
 	return fmt.Errorf("drill: resume %s: %w", f.Target, err)

@@ -34,8 +34,9 @@ func (d *drill) sayProgress(ctx context.Context) (stop func()) {
 				faults += n
 			}
 			d.mu.Unlock()
-			if settled, open, err := d.count(ctx); err == nil {
-				d.say("%d events, %d of them unsettled, %d faults", settled+open, open, faults)
+			settled, open, err := d.count(ctx)
+			if missing, missingErr := d.missingWebhooks(ctx); err == nil && missingErr == nil {
+				d.say("%d events, %d of them unsettled, %d with webhooks to come, %d faults", settled+open, open, len(missing), faults)
 			}
 		}
 	})

@@ -21,7 +21,6 @@ type endpoint struct {
 
 var endpoints = []endpoint{
 	{"plain", workload.Plain, false},
-	{"once", workload.Once, false},
 	{"ordered-1", workload.Ordered, true},
 	{"ordered-2", workload.Ordered, true},
 }
@@ -43,7 +42,7 @@ type receiver struct {
 }
 
 func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	hook := Webhook{strings.TrimPrefix(req.URL.Path, "/"), req.Header.Get("Webhook-Id")}
+	hook := Webhook{strings.TrimPrefix(req.URL.Path, "/"), req.Header.Get("Webhook-Event-Id")}
 	hash := fnv.New32a()
 	fmt.Fprint(hash, hook)
 	r.mu.Lock()

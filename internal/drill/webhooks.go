@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"jetmesh/admin/client"
 )
 
@@ -40,9 +42,7 @@ func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 				continue
 			}
 			if err := d.restoreWebhooks(ctx, server.URL); err != nil {
-				if d.cfg.Verbose {
-					d.say("restore webhooks: %v", err)
-				}
+				d.say("restore webhooks: %v", err)
 				continue
 			}
 			d.mu.Lock()
@@ -95,8 +95,6 @@ func (d *drill) createEndpoints(ctx context.Context, receiverURL string) (ids []
 
 // restoreWebhooks is an operator's work after a lost store: the endpoints again, and from each outbox the events that they may have missed.
 func (d *drill) restoreWebhooks(ctx context.Context, receiverURL string) error {
-	ctx, cancel := context.WithTimeout(ctx, jobPatience)
-	defer cancel()
 	ids, err := d.createEndpoints(ctx, receiverURL)
 	if err != nil {
 		return err
@@ -105,24 +103,22 @@ func (d *drill) restoreWebhooks(ctx context.Context, receiverURL string) error {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	since := slices.MinFunc(missing, time.Time.Compare).Add(-time.Second)
+	missed := span{slices.MinFunc(missing, time.Time.Compare).Add(-time.Second), time.Now()}
+	var replays errgroup.Group
 	for _, name := range admins {
-		if err := d.replayWebhooks(ctx, name, ids, since); err != nil {
-			return err
-		}
+		replays.Go(func() error { return d.replayWebhooks(ctx, name, ids, missed) })
 	}
-	return nil
+	return replays.Wait()
 }
 
-func (d *drill) replayWebhooks(ctx context.Context, process string, ids []string, since time.Time) error {
+func (d *drill) replayWebhooks(ctx context.Context, process string, ids []string, missed span) error {
 	c, err := d.login(ctx, process)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	for _, id := range ids {
-		// With the end an hour ahead, since an admin server's clock may be stepped back.
-		job, err := c.ReplayToWebhookEndpoint(ctx, id, client.WebhookReplay{From: since, To: time.Now().Add(time.Hour), Reason: "drill"})
+		job, err := c.ReplayToWebhookEndpoint(ctx, id, client.WebhookReplay{From: missed.from, To: missed.to, Reason: "drill"})
 		if err == nil {
 			job, err = c.Wait(ctx, job.Id, nil)
 		}
