@@ -373,7 +373,7 @@ paths:
       summary: "Edit and replay: skip a failed or skipped event, and write an edited copy"
       description: >-
         Also needs outbox:event:skip. The copy keeps the original's consumer, type, aggregate, headers and trace id. An event is replaced at
-        most once, and cannot be replayed afterwards. After a 5xx the original may be skipped without a copy: repeat the request.
+        most once, and cannot be replayed afterwards. After a 5xx repeat the request: an original without its copy becomes exhausted.
       x-permission: outbox:event:create
       parameters:
         - {$ref: '#/components/parameters/Id'}

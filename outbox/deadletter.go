@@ -94,6 +94,12 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if ours && row.Status == StatusDispatched {
 		return refuse(row.Status, "")
 	}
+	if err := checkReplaced(OpReplay, row, rec); ours && err != nil {
+		return DeadReplay{}, err
+	}
+	if replacing(rec) { // in another outbox
+		return refuse(rec.Status, "it was replaced by an edited copy")
+	}
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
 		return refuse(row.Status, "its payload was erased")
 	}

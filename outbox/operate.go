@@ -173,7 +173,8 @@ func check(op string, row Row, rec *mesh.Record) error {
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its payload was erased"}
 	}
 	status := row.Status
-	if rec != nil && rec.Generation >= row.Generation && status != StatusDispatched {
+	lost := replacing(rec) && rec.Generation == row.Generation && status == StatusFailed // see lostReplacement
+	if rec != nil && rec.Generation >= row.Generation && status != StatusDispatched && !lost {
 		switch rec.Status {
 		case mesh.RecordReplaying:
 			if rec.Generation > row.Generation {

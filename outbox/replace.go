@@ -34,8 +34,9 @@ type Edit struct {
 // type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps get it too.
 // An event is replaced at most once, and cannot be replayed afterwards.
 //
-// Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the original is
-// skipped without a replacement; repeating the call completes it. As with [Operator.Skip], a handler that is running may finish.
+// Both rows change in one transaction, which commits after the skip is stored in NATS. If that commit is lost, the relay marks
+// the original exhausted with the error code replacement_lost: repeat the call, or skip the event. As with [Operator.Skip], a handler
+// that is running may finish.
 func (o Operator) Replace(ctx context.Context, id string, edit Edit, a Action) (replacement Row, err error) {
 	if err := checkUUID("id", id); err != nil {
 		return Row{}, err
@@ -74,13 +75,16 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	now := o.Mesh.Now()
 	record := cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
 	r.next = nextRecord(OpSkip, *record, r.row.Generation, a, now)
+	if r.record == nil { // without an owner, only the row has the error
+		r.next.ErrorCode, r.next.ErrorMessage = original.ErrorCode, original.ErrorMessage
+	}
 	return o.commitReplacement(ctx, r, edit.of(&original))
 }
 
 // The column duplicate_of links the original to its replacement, so older programs show the link too.
 const skipReplaced = `
 update {{schema}}.outbox set status = 'skipped', tracked_status = 'skipped', generation = $2, attempt = 0, duplicate_of = $3,
-	retry_count = greatest(retry_count, $4), next_retry_at = null, updated_at = now(), settled_at = now()
+	error_code = nullif($5, ''), error_message = nullif($6, ''), retry_count = greatest(retry_count, $4), next_retry_at = null, updated_at = now(), settled_at = now()
 where id = $1 and generation < $2 and status <> 'dispatched' and content_type <> '` + mesh.ErasedContentType + `'`
 
 // replaceTimeout bounds the transaction of a replacement.
@@ -95,7 +99,7 @@ func (o Operator) commitReplacement(ctx context.Context, r *deciding, e mesh.Eve
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return err
 		}
-		skipped, err := tx.Exec(ctx, o.schema().sql(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount)
+		skipped, err := tx.Exec(ctx, o.schema().sql(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount, r.next.ErrorCode, cleanText(r.next.ErrorMessage))
 		if err != nil {
 			return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
 		}
@@ -160,13 +164,23 @@ func (r Row) Replaces() string {
 // replacing reports whether the last decision in a record was a replacement, complete or not.
 func replacing(rec *mesh.Record) bool { return rec != nil && rec.DecisionID == OpReplace }
 
+// lostReplacement is what a row becomes when it has to follow the record of a replacement. That happens only if the replacement's
+// transaction did not commit. A skipped row would be purged unnoticed; an exhausted one is kept and reported.
+func lostReplacement(rec mesh.Record) *mesh.Record {
+	rec.Status, rec.Exhausted = mesh.RecordFailed, true
+	rec.ErrorCode, rec.ErrorMessage = "replacement_lost", "the edited copy was not written: edit and replay the event again, or skip it"
+	return &rec
+}
+
 // checkReplaced keeps an original from being delivered beside its replacement.
 func checkReplaced(op string, row Row, rec *mesh.Record) error {
 	switch by := row.ReplacedBy(); {
 	case by != "" && (op == OpReplay || op == OpReplace):
 		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it was replaced by event " + by}
 	case op == OpReplay && replacing(rec):
-		return &StateError{Op: op, EventID: row.ID, Status: StatusSkipped, Reason: "its replacement was begun but not written: edit and replay it again"}
+		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "its replacement was begun but not written: edit and replay it again, or skip it first"}
+	case op == OpReplace && row.Status == StatusSkipped && row.DuplicateOf != "": // a copy's new key would repeat the action
+		return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "it duplicates event " + row.DuplicateOf + " of another outbox: edit and replay that one"}
 	}
 	return nil
 }

@@ -7,8 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -99,4 +101,78 @@ func TestReplaceIsCompletedAfterALostCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(replacement.ID, outbox.StatusDispatched)
+}
+
+func TestTheDeadLetterOfAReplacedEventIsNotReplayed(t *testing.T) {
+	t.Parallel()
+	env, op, original := exhaustedPayout(t)
+	var letters []mesh.DeadLetter
+	meshtest.Await(t, "the dead letter", func() bool {
+		letters, _, _ = op.Mesh.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+		return len(letters) == 1
+	})
+	if _, err := op.Replace(t.Context(), original.ID, corrected, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := op.ReplayDead(t.Context(), letters[0].Seq, outbox.Action{}); !outbox.Refused(err) {
+		t.Errorf("replayed beside its replacement: %v", err)
+	}
+	// Without the row, the operator knows as much as that of another outbox.
+	if _, err := env.Pool.Exec(t.Context(), `delete from mesh.outbox where id = $1`, original.ID); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := op.ReplayDead(t.Context(), letters[0].Seq, outbox.Action{}); !outbox.Refused(err) {
+		t.Errorf("replayed without its row: %v", err)
+	}
+}
+
+func TestADuplicateOfAnotherOutboxIsNotReplaced(t *testing.T) {
+	t.Parallel()
+	env, op, original := exhaustedPayout(t)
+	const other = "0190a3c4-0000-7000-8000-000000000001"
+	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set status = 'skipped', tracked_status = 'skipped', settled_at = now(), duplicate_of = $2 where id = $1`, original.ID, other); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := op.Replace(t.Context(), original.ID, corrected, outbox.Action{}); !outbox.Refused(err) || !strings.Contains(err.Error(), other) {
+		t.Errorf("the action was written again under a new key: %v", err)
+	}
+}
+
+func TestAnEventWhoseReplacementWasLostIsExhausted(t *testing.T) {
+	t.Parallel()
+	for _, remedy := range []string{outbox.OpReplace, outbox.OpSkip} {
+		t.Run(remedy, func(t *testing.T) {
+			t.Parallel()
+			env, op, original := exhaustedPayout(t)
+			// What a lost commit leaves: the skip in NATS, old enough for the relay.
+			rec, revision, err := op.Mesh.Record(t.Context(), "payouts", original.ID)
+			if err != nil {
+				t.Fatal(err)
+			}
+			rec.Generation, rec.Status, rec.Exhausted, rec.DecisionID = rec.Generation+1, mesh.RecordSkipped, false, outbox.OpReplace
+			rec.UpdatedAt = rec.UpdatedAt.Add(-time.Minute)
+			if err := op.Mesh.Engine(sibling.Only).Decide(t.Context(), rec, revision); err != nil {
+				t.Fatal(err)
+			}
+			var row outbox.Row
+			meshtest.Await(t, "the row to follow", func() bool {
+				row, _, _, err = op.Get(t.Context(), original.ID)
+				return err == nil && row.Generation == rec.Generation
+			})
+			if row.Status != outbox.StatusFailed || row.NextRetryAt != nil || row.ErrorCode != "replacement_lost" {
+				t.Fatalf("the original is %s with %q", row.Status, row.ErrorCode)
+			}
+			if remedy == outbox.OpSkip {
+				_, err = op.Skip(t.Context(), original.ID, outbox.Action{})
+			} else if row, err = op.Replace(t.Context(), original.ID, corrected, outbox.Action{}); err == nil {
+				env.AwaitStatus(row.ID, outbox.StatusDispatched)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if row, _, _, err = op.Get(t.Context(), original.ID); err != nil || row.Status != outbox.StatusSkipped || row.ErrorMessage != "bad" {
+				t.Errorf("the original is %s with %q: %v", row.Status, row.ErrorMessage, err)
+			}
+		})
+	}
 }

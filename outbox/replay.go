@@ -140,6 +140,9 @@ func (s Schema) followAll(ctx context.Context, db readcommitted.DB, lock string,
 	ids, statuses, generations, retries := make([]string, n), make([]string, n), make([]int, n), make([]int, n)
 	codes, messages, tracked, retryIn := make([]*string, n), make([]*string, n), make([]*string, n), make([]*float64, n)
 	for i, r := range records {
+		if replacing(r) && r.Status == mesh.RecordSkipped {
+			r = lostReplacement(*r)
+		}
 		ids[i], generations[i], retries[i] = r.EventID, r.Generation, r.RetryCount
 		statuses[i], tracked[i] = statusOf(r)
 		if r.ErrorCode != "" {
