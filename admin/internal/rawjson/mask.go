@@ -3,6 +3,7 @@ package rawjson
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -38,13 +39,16 @@ func (n *node) masked(fields []string) []byte {
 }
 
 // Unmask puts the original's values back where an edited payload still has masks. It refuses a mask whose value is not certain:
-// one that was moved, or one in an array that changed in length or in more than one item.
+// one that was moved or renamed, or one in an array that changed in length or in more than one item.
 func Unmask(edited, original []byte, fields []string) ([]byte, error) {
 	root := parse(edited)
+	u := unmasker{fields: fields, masked: !bytes.Equal(Mask(original, fields), original)}
+	if root == nil && u.masked && bytes.Contains(edited, []byte(`"`+mask+`"`)) {
+		return nil, errors.New("is not valid JSON, so its hidden values cannot be restored")
+	}
 	if root == nil || len(fields) == 0 {
 		return edited, nil
 	}
-	u := unmasker{fields: fields}
 	if err := u.visit(root, parse(original), nil); err != nil {
 		return nil, err
 	}
@@ -53,6 +57,7 @@ func Unmask(edited, original []byte, fields []string) ([]byte, error) {
 
 type unmasker struct {
 	fields []string
+	masked bool // the original has hidden values
 	edits  []edit
 }
 
@@ -79,11 +84,12 @@ func (u *unmasker) visit(n, before *node, path []string) error {
 			was = before.counterpart(n, i)
 		}
 		switch {
-		case child.kind != 0 || !n.hides(child, u.fields):
+		case child.kind != 0:
 			if err := u.visit(child, was, at); err != nil {
 				return err
 			}
-		case was == nil:
+		case !n.hides(child, u.fields) && (!u.masked || was != nil && was.kind == 0 && was.hasMask): // an ordinary "…"
+		case was == nil || !n.hides(child, u.fields):
 			return fmt.Errorf("has a hidden value at %.200s that cannot be matched to the original: enter the value, or remove the field", strings.Join(at, "."))
 		default:
 			u.edits = append(u.edits, edit{child, was.text()})

@@ -26,7 +26,7 @@ func TestMaskChangesOnlyHiddenValues(t *testing.T) {
 }
 
 func TestUnmaskRestoresOnlyCertainValues(t *testing.T) {
-	const original = `{"card":4111,"to":[{"name":"a","card":1},{"name":"b","card":2}]}`
+	const original = `{"card":4111,"note":"…","to":[{"name":"a","card":1},{"name":"b","card":2}]}`
 	for _, c := range []struct{ edited, want, refused string }{
 		{edited: `{"n":1.0, "card":"\u2026","note":"…"}`, want: `{"n":1.0, "card":4111,"note":"…"}`},
 		{edited: `{"card":"typed"}`, want: `{"card":"typed"}`},
@@ -34,6 +34,9 @@ func TestUnmaskRestoresOnlyCertainValues(t *testing.T) {
 		{edited: `{"to":[{"name":"b","card":"…"}]}`, refused: "to.0.card"},
 		{edited: `{"to":[{"name":"b","card":"…"},{"name":"a","card":"…"}]}`, refused: "to.0.card"},
 		{edited: `{"moved":{"card":"…"}}`, refused: "moved.card"},
+		{edited: `{"cardNumber":"…"}`, refused: "cardNumber"},
+		{edited: `{"card":{"number":"…"}}`, refused: "card.number"},
+		{edited: `{"card":"…",}`, refused: "not valid JSON"},
 	} {
 		got, err := rawjson.Unmask([]byte(c.edited), []byte(original), hidden)
 		if string(got) != c.want || (err != nil) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) {
