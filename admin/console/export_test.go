@@ -48,6 +48,10 @@ func TestExportAndCommandCarryTheFilters(t *testing.T) {
 		t.Errorf("exported %s", text)
 	}
 
+	b.open("/failures?handler=stats&show=retrying")
+	b.press("Copy as command")
+	b.sees("selects more than this page shows")
+
 	b.open("/failures?errorText=no+file&show=exhausted")
 	b.press("Export…")
 	b.press("Events")

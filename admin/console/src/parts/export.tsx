@@ -16,6 +16,8 @@ export interface Listing {
   filters: Query;
   /** How it differs from what the page shows. */
   note?: string | undefined;
+  /** Set if it holds more than the page shows: which filters it lacks. */
+  wider?: string | undefined;
 }
 
 const commands = {
@@ -54,8 +56,17 @@ function commandOf({ path, filters }: Listing, ...more: string[]): string {
 export function Takeaway({ listings }: { listings: readonly [Listing, ...Listing[]] }): JSX.Element {
   const command = commandOf(listings[0]);
   const copyCommand = () => {
-    if ('clipboard' in navigator) void copy(command, 'the command');
-    else show(<Dialog title="Copy as command" foot={<button class="btn" type="button" onClick={close}>Close</button>}><Code text={command} /></Dialog>); // plain HTTP
+    const { wider } = listings[0];
+    if ('clipboard' in navigator && !wider) { // plain HTTP has no clipboard
+      void copy(command, 'the command');
+      return;
+    }
+    show(
+      <Dialog title="Copy as command" foot={<button class="btn" type="button" onClick={close}>Close</button>}>
+        {wider && <p>{wider} The command selects more than this page shows.</p>}
+        <Code text={command} />
+      </Dialog>,
+    );
   };
   return (
     <span class="btns">
@@ -85,6 +96,7 @@ function Export({ listings }: { listings: readonly [Listing, ...Listing[]] }): J
         </div>
       )}
       {listing.note && <p class="dim">{listing.note}</p>}
+      {listing.wider && <p class="dim">{listing.wider}</p>}
       {listing.path === 'events' && <label><input class="check" type="checkbox" checked={wanted} onChange={() => setWanted(!wanted)} /> Include payloads and headers</label>}
       <Code text={commandOf(listing, '--export csv', ...(payloads ? ['--payloads'] : []))} />
     </Dialog>

@@ -12,11 +12,11 @@ export function listingsOf(query: URLSearchParams): [Listing, ...Listing[]] {
   const state = { exhausted: { exhausted: true }, retrying: { exhausted: false }, skipped: { status: 'skipped' } }[get('show') ?? ''] ?? { status: ['failed', 'skipped'] };
   const events: Listing = {
     word: 'Events', path: 'events', filters: { ...filters, errorCode: get('errorCode'), ...state },
-    note: `Failures of taps and webhook endpoints are under Groups and Dead letters. ${ignoring({ handler: 'subscription' })}`,
+    note: 'Failures of taps and webhook endpoints are under Groups and Dead letters.', wider: ignoring({ handler: 'subscription' }),
   };
-  const groups: Listing = { word: 'Groups', path: 'failure-groups', filters, note: ignoring({ show: 'state', errorCode: 'error code', handler: 'subscription' }) };
-  const letters: Listing = { word: 'Dead letters', path: 'dead-letters', filters: { ...filters, subscription: get('handler') }, note: ignoring({ show: 'state', errorCode: 'error code' }) };
+  const groups: Listing = { word: 'Groups', path: 'failure-groups', filters, wider: ignoring({ show: 'state', errorCode: 'error code', handler: 'subscription' }) };
+  const letters: Listing = { word: 'Dead letters', path: 'dead-letters', filters: { ...filters, subscription: get('handler') }, wider: ignoring({ show: 'state', errorCode: 'error code' }) };
   // The first is the one that keeps most of the filters.
   if (query.has('handler')) return [letters, groups, events];
-  return groups.note && get('show') !== 'held' ? [events, groups, letters] : [groups, events, letters];
+  return groups.wider && get('show') !== 'held' ? [events, groups, letters] : [groups, events, letters];
 }
