@@ -21,7 +21,7 @@ func (s *service) listEvents(ctx context.Context, r in[client.ListEventsParams, 
 		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
 		ErrorCodes: p.ErrorCode, Fingerprints: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, LatestFailed: p.Sort == "failed",
-		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: unsearched(ctx),
+		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	}, p.Limit, p.Cursor)
 	if err != nil {
 		return out{}, err

@@ -196,6 +196,7 @@ func (e *export) readPage(ctx context.Context) error {
 	items := page.FieldByName("Items")
 	if fields := e.a.cfg.HiddenFields; len(fields) > 0 {
 		hide(items, fields)
+		e.a.hider.response(items)
 	}
 	for i := range items.Len() {
 		if err := e.format.write(&e.buffer, e.columns, items.Index(i)); err != nil {

@@ -60,7 +60,7 @@ func (s *service) summarizeEvents(ctx context.Context, r in[client.SummarizeEven
 func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailureGroupsParams, none]) (out, error) {
 	p := r.Params
 	rows, more, err := s.Schema.FailureGroups(ctx, s.DB, outbox.GroupFilter{
-		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: unsearched(ctx),
+		Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, ErrorText: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	})
 	if err != nil {
 		return out{}, err
@@ -74,7 +74,7 @@ func (s *service) listFailureGroups(ctx context.Context, r in[client.ListFailure
 		answer.Groups[i] = groupOfRows(&rows[i], own[0])
 	}
 	records, freshness := s.searchRecordGroups(mesh.RecordFilter{Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType},
-		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: unsearched(ctx)}, own)
+		mesh.ErrorFilter{Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}, own)
 	answer.Freshness = freshness
 	answer.Groups = append(answer.Groups, records...)
 	if p.EventType == "" && p.AggregateType == "" && p.ErrorText == "" { // held messages have neither types nor errors

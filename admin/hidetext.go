@@ -16,16 +16,28 @@ var quotingField = regexp.MustCompile(`(Answer|Cause|EnabledReason|Error|Locatio
 // looks for a field's name in quotes or before a separator. If no plain JSON value follows, it drops the rest of the text.
 type textHider struct{ name *regexp.Regexp }
 
-func newTextHider(fields []string) textHider {
+// separator follows a field's name. It is valid in Postgres too. \* is what a failure group's pattern leaves of an escaped quote.
+const separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
+
+func anyName(fields []string) string {
 	names := make([]string, len(fields))
 	for i, f := range fields {
-		names[i] = regexp.QuoteMeta(f)
+		names[i] = regexp.QuoteMeta(strings.ToLower(f))
 	}
-	const (
-		before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
-		quote  = `(?:\\*["'` + "`" + `]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])`
-	)
-	return textHider{regexp.MustCompile(`(?i)` + before + `(?:` + strings.Join(names, "|") + `)(` + quote + `(?: ?: ?)?| ?[:=>]|%3[ad])`)}
+	return `(?:` + strings.Join(names, "|") + `)`
+}
+
+func newTextHider(fields []string) textHider {
+	const before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
+	return textHider{regexp.MustCompile(`(?i)` + before + anyName(fields) + separator)}
+}
+
+// hiddenFromSearch ends a search of errors at the first hidden value, since hits would reveal it letter by letter.
+func (s *service) hiddenFromSearch() *regexp.Regexp {
+	if len(s.console.HiddenFields) == 0 {
+		return nil
+	}
+	return regexp.MustCompile(`(?s)` + anyName(s.console.HiddenFields) + separator + `.`)
 }
 
 func (h textHider) text(text string) string {
@@ -36,9 +48,9 @@ func (h textHider) text(text string) string {
 			return shown.String() + text
 		}
 		shown.WriteString(text[:at[1]])
-		separator, rest := text[at[2]:at[3]], text[at[1]:]
+		after, rest := text[at[2]:at[3]], text[at[1]:]
 		value := json.NewDecoder(strings.NewReader(rest))
-		if strings.ReplaceAll(separator, " ", "") != `":` || value.Decode(new(json.RawMessage)) != nil {
+		if strings.ReplaceAll(after, " ", "") != `":` || value.Decode(new(json.RawMessage)) != nil {
 			return shown.String() + hiddenValue
 		}
 		if text = rest[value.InputOffset():]; strings.IndexAny(strings.TrimSpace(text), ",}") != 0 {

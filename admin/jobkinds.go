@@ -257,7 +257,7 @@ func (s *service) selectEvents(ctx context.Context, op string, ids []string, f *
 		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
-		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: unsearched(ctx),
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch(),
 	}
 	return func(take func(target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(of(c)) })
@@ -285,7 +285,7 @@ func (s *service) selectDead(ctx context.Context, replay bool, seqs []int64, f *
 		if err := maySearch(ctx, f.ErrorText, viewDeadLetters); err != nil {
 			return nil, err
 		}
-		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: unsearched(ctx)}
+		by := mesh.ErrorFilter{Fingerprints: f.Fingerprint, Variants: f.Variant, Text: f.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {

@@ -49,6 +49,7 @@ func (s *service) copiedEndpoints(ctx context.Context) ([]client.WebhookEndpoint
 			}
 		}
 		if tenantOf(ctx).sees(&e) {
+			st = tenantOf(ctx).state(st)
 			shown := endpointOf(&e, &st)
 			shown.FromCopy = true
 			list = append(list, shown)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -27,13 +28,15 @@ type ErrorFilter struct {
 	Text         string   // part of the error's message, in any case
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
+	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied to lower-case text.
+	Hidden *regexp.Regexp
 }
 
 func (f ErrorFilter) empty() bool { return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" }
 
 // matcher returns the filter as a test of grouped records.
 func (f ErrorFilter) matcher() func(*viewed) bool {
-	contains := errorgroup.Search(f.Text)
+	contains := errorgroup.SearchBefore(f.Text, f.Hidden)
 	return func(r *viewed) bool {
 		return (len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -69,6 +70,10 @@ func (q *Query) addFailures(c *clauses) {
 	if q.ErrorText != "" {
 		c.add("strpos(f.error_text, lower($%d)) > 0", q.ErrorText)
 		c.add("f.consumer <> $%d", q.Unsearched)
+		if q.Hidden != nil {
+			text := len(c.args) - 1
+			c.add(fmt.Sprintf("left(f.error_text, strpos(f.error_text, lower($%d)) + length(lower($%[1]d)) - 1) !~ $%%d", text), q.Hidden.String())
+		}
 	}
 	if len(q.Fingerprints) > 0 {
 		list := make([]int64, len(q.Fingerprints))
@@ -137,7 +142,8 @@ type FailureVariant = mesh.FailureVariant
 // A GroupFilter selects failure groups; fields that are set must all match.
 type GroupFilter struct {
 	Consumer, EventType, AggregateType string
-	ErrorText, Unsearched              string // as in [Query]; groups count only the events that match
+	ErrorText, Unsearched              string         // as in [Query]; groups count only the events that match
+	Hidden                             *regexp.Regexp // as in [Query]
 }
 
 // GroupsMost is the number of groups that [Schema.FailureGroups] returns.
@@ -183,7 +189,7 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 	if err := s.check(); err != nil {
 		return nil, err
 	}
-	q := Query{Consumers: listOf(f.Consumer), Types: listOf(f.EventType), AggregateTypes: listOf(f.AggregateType), ErrorText: f.ErrorText, Unsearched: f.Unsearched}
+	q := Query{Consumers: listOf(f.Consumer), Types: listOf(f.EventType), AggregateTypes: listOf(f.AggregateType), ErrorText: f.ErrorText, Unsearched: f.Unsearched, Hidden: f.Hidden}
 	if err := q.check(); err != nil {
 		return nil, err
 	}

@@ -42,6 +42,9 @@ type Query struct {
 	ErrorText string   `json:",omitempty"` // part of the last error's message, in any case
 	// Unsearched is a consumer whose errors the caller may not read: ErrorText matches none of its events.
 	Unsearched string `json:"-"`
+	// Hidden marks the part of an error that the caller may not read: ErrorText must be found before it matches. It is applied to
+	// lower-case text, and must be valid in Postgres too.
+	Hidden *regexp.Regexp `json:"-"`
 }
 
 // queryMost bounds the values of one list.
