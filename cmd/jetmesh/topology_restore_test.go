@@ -184,7 +184,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	if after := m.configured(); after != before {
 		t.Errorf("it was\n%s\nand is\n%s", before, after)
 	}
-	m.expect(exitOK, "changed", "", "rules update --name night-shift "+m.idOf("on-call", "rules ls"))
+	m.expect(exitOK, "was updated", "", "rules update --name night-shift "+m.idOf("on-call", "rules ls"))
 	m.expect(exitOK, "", "", "webhooks rm "+m.idOf("paused", "webhooks ls"))
 	before = m.configured()
 	m.expect(exitOK, "nothing to restore", "", "topology restore")
@@ -246,7 +246,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	m.expect(exitOK, "restored without its secrets", "", "webhooks show "+id)
 	m.expect(exitUsage, "", "url is masked", "webhooks enable "+id)
 	m.expect(exitUsage, "", "X-Key", "webhooks update "+id+" --url https://hooks.example.com/s3cr3t --secret-file "+secret)
-	m.expect(exitOK, "changed", "", "webhooks update "+id+" --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
+	m.expect(exitOK, "was updated", "", "webhooks update "+id+" --url https://hooks.example.com/s3cr3t --header X-Key=s3cr3t --secret-file "+secret)
 	m.expect(exitOK, "", "", "webhooks enable "+id)
 	stored, err := m.admin.Service.Endpoints.Get(t.Context(), id)
 	if err != nil || stored.Settings.Secrets[0].Value != receiverSecret || stored.Consumers[0] != "orders" || stored.Types[0] != "order.*" {
@@ -254,7 +254,7 @@ func TestRestoreWithoutABackupKey(t *testing.T) {
 	}
 	rule := m.idOf("on-call", "rules ls")
 	m.expect(exitOK, "no", "", "rules show "+rule)
-	m.expect(exitOK, "changed", "", "rules update "+rule+" --enabled --to chat:https://chat.example.com/s3cr3t")
+	m.expect(exitOK, "was updated", "", "rules update "+rule+" --enabled --to chat:https://chat.example.com/s3cr3t")
 
 	t.Setenv("JETMESH_BACKUP_KEY", "c2hvcnQ=")
 	for _, command := range []string{"topology restore", "serve --roles admin"} {
