@@ -59,6 +59,7 @@ type sight struct {
 	endpoints     []client.WebhookEndpoint
 	outboxes      []client.Outbox
 	blocked       map[string][]mesh.BlockedKey // by ordered subscription
+	late          lateQueues
 }
 
 const (
@@ -222,5 +223,6 @@ func (s *service) natsQuestions(seen *sight) []question {
 			return keep(&seen.outboxes)(s.outboxes(ctx))
 		},
 		func(ctx context.Context) error { return s.readBlocked(ctx, seen) },
+		func(ctx context.Context) error { s.readLateQueues(ctx, seen); return nil },
 	}
 }

@@ -242,6 +242,7 @@ func (s *service) webhookCauses(o *client.Overview, seen *sight) {
 		}
 		o.Causes = append(o.Causes, c)
 	}
+	addLateQueues(o, seen)
 }
 
 // runners are the processes of each subscription.

@@ -10,7 +10,7 @@ import (
 )
 
 // queueLate is how long an event may wait in a webhook queue before doctor names the queue.
-var queueLate = 5 * time.Minute
+var queueLate = hookqueue.Late
 
 // queueBacklogs names the webhook queues that are full or late, and sums up the others.
 func queueBacklogs(ctx context.Context, e *examination, paused func(queue string) bool) (findings []Finding, summary Finding, err error) {
