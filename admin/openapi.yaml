@@ -2804,6 +2804,7 @@ components:
             What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET
             failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
             events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
+            endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails.
         text: {type: string, description: in a sentence}
         needsPerson: {type: boolean, description: 'false: it is retried, or ends by itself'}
         count: {type: integer, description: 'of events, commands, sagas or messages'}
