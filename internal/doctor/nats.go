@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -28,6 +29,18 @@ func (e *examination) connect(ctx context.Context) (nc *nats.Conn, release func(
 	return e.Conn, func() {}, nil
 }
 
+// serverURL is the connected server's URL without secrets. A user without a password is a token, which the client does not redact.
+func serverURL(nc *nats.Conn) string {
+	u, err := url.Parse(nc.ConnectedUrl())
+	if err != nil {
+		return ""
+	}
+	if _, hasPassword := u.User.Password(); u.User != nil && !hasPassword {
+		u.User = url.User("xxxxx")
+	}
+	return u.Redacted()
+}
+
 var checkNATS = check{"nats.connection", func(ctx context.Context, e *examination) ([]Finding, error) {
 	nc, release, err := e.connect(ctx)
 	if err != nil {
@@ -46,8 +59,8 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 		return nil, fmt.Errorf("ping: %w", err)
 	}
 	e.m = m
-	f := ok("connected to %s, server %s", nc.ConnectedUrlRedacted(), nc.ConnectedServerName()).
-		fact("url", nc.ConnectedUrlRedacted()).fact("server", nc.ConnectedServerName()).fact("rttMs", float64(rtt.Microseconds())/1000)
+	f := ok("connected to %s, server %s", serverURL(nc), nc.ConnectedServerName()).
+		fact("url", serverURL(nc)).fact("server", nc.ConnectedServerName()).fact("rttMs", float64(rtt.Microseconds())/1000)
 	if cluster := nc.ConnectedClusterName(); cluster != "" {
 		f.Found += " of cluster " + cluster
 		f = f.fact("cluster", cluster)

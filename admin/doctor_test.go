@@ -1,0 +1,37 @@
+package admin_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natsd"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
+	"jetmesh/mesh"
+)
+
+// In a NATS URL, a user without a password is a token.
+func TestDoctorHidesTheNATSToken(t *testing.T) {
+	t.Parallel()
+	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`authorization { token: s3cr3t }`)})
+	nc, err := mesh.Connect(strings.Replace(server.URL(), "://", "://s3cr3t@", 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	meshtest.Await(t, "a connection", nc.IsConnected)
+	s := serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
+	var report client.DoctorReport
+	meshtest.Await(t, "a report", func() bool {
+		report = answer[client.DoctorReport](t, s.ask("GET", base+"/doctor", ""))
+		return !report.AsOf.IsZero()
+	})
+	for _, f := range report.Findings {
+		if strings.Contains(fmt.Sprint(f), "s3cr3t") {
+			t.Errorf("the token is in %+v", f)
+		}
+	}
+}
