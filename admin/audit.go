@@ -173,8 +173,9 @@ func (a *Audit) about(ctx context.Context, since time.Time, matches func(*client
 // shown picks the entry that a list shows for an action: its outcome, or its start if it never ended.
 func (a *Audit) shown(e client.AuditEntry, ended map[string]bool) (client.AuditEntry, bool) {
 	if e.Outcome != outcomeBegun {
+		repeated := ended[e.RequestId] && isSession(e.Action) // NATS stored it, but its answer was lost
 		ended[e.RequestId] = true
-		return e, true
+		return e, !repeated
 	}
 	if ended[e.RequestId] || a.now().Sub(e.At) < unfinishedAfter {
 		return e, false

@@ -74,7 +74,7 @@ type Tokens struct {
 	uses   chan use
 
 	watchedAt time.Time            // when known was last confirmed
-	copies    map[string]tokenCopy // read from Postgres during outages
+	copies    map[string]tokenCopy // read from Postgres
 
 	lookups failedLoginLimit // of ids that are not known
 }
@@ -359,7 +359,6 @@ func (t *Tokens) noteUses(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case u := <-t.uses:
-			t.readCopy(ctx, u.id) // whoever revoked it there may have been unable to reach NATS
 			ctx, cancel := context.WithTimeout(ctx, bucketTimeout)
 			// The later of two processes' notes stays: it need not be exact.
 			_, err := t.bucket.Mesh.JetStream().Publish(ctx, t.bucket.Subject(usedKey+u.id), []byte(u.at.UTC().Format(time.RFC3339)), jetstream.WithRetryAttempts(0))

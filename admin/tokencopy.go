@@ -14,7 +14,7 @@ import (
 const (
 	tokensEvery = 2 * time.Second // between checks that the watch has missed nothing
 	tokensFresh = 5 * time.Second // without such a check the cache may lack a revocation
-	copyFresh   = time.Second     // for which a token's copy is not read again
+	copyFresh   = time.Second     // between reads of a token's copy during an outage
 )
 
 // A tokenCopy is a token as the copy in Postgres had it.
@@ -25,18 +25,22 @@ type tokenCopy struct {
 
 func (c tokenCopy) revoked() bool { return c.token != nil && !c.token.RevokedAt.IsZero() }
 
-// cached returns a token that this server has seen, or nil. A revocation in either place counts, so while the watch is behind it also
-// asks Postgres.
+// cached returns a token that this server has seen, or nil. It asks Postgres even while the watch is current: a revocation that was
+// made without NATS reaches it only with the backup's next comparison.
 func (t *Tokens) cached(ctx context.Context, id string) *Token {
 	t.mu.Lock()
 	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < tokensFresh
 	t.mu.Unlock()
+	maxAge := copyFresh
+	if current = current && t.bucket.Mesh.Conn().IsConnected(); current {
+		maxAge = tokensFresh
+	}
 	switch {
 	case copied.revoked():
 		return copied.token
-	case current && t.bucket.Mesh.Conn().IsConnected(), token == nil && copied.token == nil:
-		return token
-	case time.Since(copied.readAt) > copyFresh:
+	case token == nil && (current || copied.token == nil):
+		return nil
+	case time.Since(copied.readAt) > maxAge:
 		copied = t.readCopy(ctx, id)
 	}
 	if token == nil || copied.revoked() {
@@ -54,13 +58,18 @@ func (t *Tokens) readCopy(ctx context.Context, id string) tokenCopy {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	copied := t.copies[id]
-	if token := new(Token); !copied.revoked() && json.Unmarshal(data, token) == nil && token.ID == id {
-		copied.token = token
+	if err == nil && !copied.revoked() {
+		copied.token = new(Token)
+		if json.Unmarshal(data, copied.token) != nil || copied.token.ID != id {
+			copied.token = nil
+		}
 	}
-	if copied.token != nil || t.known[id] != nil { // guessed ids must not fill the map
-		copied.readAt = time.Now()
-		t.copies[id] = copied
+	if copied.token == nil && t.known[id] == nil { // guessed ids must not fill the map
+		delete(t.copies, id)
+		return copied
 	}
+	copied.readAt = time.Now()
+	t.copies[id] = copied
 	return copied
 }
 
