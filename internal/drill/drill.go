@@ -132,7 +132,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	}
 	defer d.servers.stop()
 	defer d.close()
-	if err := d.startServing(); err != nil {
+	if err := d.startServing(worker); err != nil {
 		return report, err
 	}
 	stopWebhooks, err := d.startWebhooks(ctx)

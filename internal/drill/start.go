@@ -46,8 +46,8 @@ func (d *drill) topologyFlags() []string {
 	return []string{"--max-bytes", fmt.Sprint(topology.MaxBytes), "--replicas", fmt.Sprint(d.cfg.Cluster)}
 }
 
-// startServing starts the processes of jetmesh serve.
-func (d *drill) startServing() error {
+// startServing starts the processes of jetmesh serve, and the handlers.
+func (d *drill) startServing(worker string) error {
 	var errs []error
 	serve := func(name string, flags ...string) {
 		errs = append(errs, d.start(name, d.jetmesh, slices.Concat([]string{"serve"}, d.topologyFlags(), allowReceiver, flags)...))
@@ -62,15 +62,15 @@ func (d *drill) startServing() error {
 	for _, name := range senders {
 		serve(name, "--roles", "webhook")
 	}
-	return errors.Join(errs...)
-}
-
-// startWorkers starts the business.
-func (d *drill) startWorkers(worker string) error {
-	var errs []error
 	for _, name := range handlers {
 		errs = append(errs, d.start(name, worker, "-role", "handler", "-name", name, "-journal", d.journal(name), "-owner-file", d.ownerFile()))
 	}
+	return errors.Join(errs...)
+}
+
+// startWorkers starts the processes that write events.
+func (d *drill) startWorkers(worker string) error {
+	var errs []error
 	for _, name := range writers {
 		rate := fmt.Sprint(d.cfg.Rate / float64(len(writers)))
 		late := fmt.Sprint("-late=", databaseOf(name) == secondDB) // a truncate would take the events that the owner is yet to get

@@ -3,6 +3,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/drill/workload"
 )
 
 // allowReceiver lets webhooks reach the receiver, which listens on loopback.
@@ -63,6 +65,10 @@ func (d *drill) wipesToRestore() []span {
 
 // createEndpoints turns queues on, creates the endpoints that are missing, and returns the ids of all.
 func (d *drill) createEndpoints(ctx context.Context, receiverURL string) (ids []string, err error) {
+	// Only with an ordered owner is the order of the stream that of the commits.
+	if _, found, err := d.servers.mesh.Durable(ctx, d.servers.mesh.Names.OwnerDurable(workload.Ordered)); !found {
+		return nil, cmp.Or(err, fmt.Errorf("%s has no owner yet", workload.Ordered))
+	}
 	apply := exec.CommandContext(ctx, d.jetmesh, slices.Concat([]string{"topology", "apply", "--webhook-queues"}, d.topologyFlags())...)
 	apply.Env = append(os.Environ(), "JETMESH_NATS_URL="+d.servers.natsURL())
 	if out, err := apply.CombinedOutput(); err != nil {
