@@ -122,6 +122,9 @@ func (s *service) event(ctx context.Context, id string) (client.EventDetail, str
 	for _, l := range dead {
 		d.DeadLetters = append(d.DeadLetters, int64(l.Seq))
 	}
+	if incomplete != nil { // a version without the failure record would never match
+		return d, "", nil
+	}
 	return d, etag(outbox.Version(row, rec)), nil
 }
 

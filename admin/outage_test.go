@@ -165,8 +165,12 @@ func TestReadsWhileNATSHangs(t *testing.T) {
 	if r := s.logIn(s.token); r.status != 200 {
 		t.Error(r)
 	}
-	if d := answer[client.EventDetail](t, s.ask("GET", base+"/events/"+id, "")); len(d.Attempts) != 1 || len(d.Incomplete) == 0 {
+	event := s.ask("GET", base+"/events/"+id, "")
+	if d := answer[client.EventDetail](t, event); len(d.Attempts) != 1 || len(d.Incomplete) == 0 {
 		t.Errorf("the event is %+v", d)
+	}
+	if tag := event.header.Get("ETag"); tag != "" {
+		t.Errorf("got the ETag %s without the failure record, want none", tag)
 	}
 	if trace := answer[client.Trace](t, s.ask("GET", base+"/trace/"+id, "")); len(trace.Incomplete) == 0 || slices.Contains(trace.Incomplete, "sagas") {
 		t.Errorf("the trace lacks %q", trace.Incomplete)
