@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -130,5 +131,55 @@ func TestAuditLogIsFilteredByTimeAndNamesTargets(t *testing.T) {
 		if items := as[client.AuditPage](s, token, "GET", "/audit?actor=root", "", 200).Items; len(items) != 1 || items[0].TargetName != want {
 			t.Errorf("entries %+v, want one with the name %q", items, want)
 		}
+	}
+}
+
+func TestCommandsThatFailedAgainStayListed(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	m := s.admin.Service.Mesh
+	var fixed atomic.Bool
+	x := command.NewExecutor(m, command.ExecutorConfig{})
+	x.Handle(command.OnRaw("bank", "refund", func(_ context.Context, d command.Delivery[[]byte]) error {
+		if d.AggregateID == "good" && fixed.Load() {
+			return nil
+		}
+		return mesh.Permanent(errors.New("closed"))
+	}))
+	env.Run("executor", x.Run)
+	ids := map[string]string{}
+	for _, name := range []string{"good", "bad"} {
+		e, err := command.Commands{Mesh: m}.Enqueue(t.Context(), command.Command{Consumer: "bank", Type: "refund", AggregateType: "order", AggregateID: name, IdempotencyKey: name, Payload: []byte(`{}`)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids[name] = e.Command.ID
+		meshtest.Await(t, "the command to fail", func() bool {
+			c, _, _ := command.Commands{Mesh: m}.Get(t.Context(), e.Command.ID)
+			return c.Status == command.StatusFailed
+		})
+	}
+	fixed.Store(true)
+	job := as[client.Job](s, s.token, "POST", "/compensation-commands/replay-batch", fmt.Sprintf(`{"ids":[%q,%q]}`, ids["good"], ids["bad"]), 202)
+	s.awaitJob(s.token, job.Id, func(j client.Job) bool { return ended(j) && j.FailedAgainTotal == 1 && j.Pending == 0 })
+	as[client.Command](s, s.token, "POST", "/compensation-commands/"+ids["bad"]+"/skip", `{"reason":"paid by hand"}`, 200)
+
+	later := serve(t, env)
+	items := as[client.FailedAgainPage](later, later.token, "GET", "/jobs/"+job.Id+"/failed-again", "", 200).Items
+	if len(items) != 1 || items[0].CommandId != ids["bad"] || items[0].Status != command.StatusSkipped {
+		t.Errorf("failed again: %+v", items)
+	}
+}
+
+func TestTraceFindsScheduledEventsByAnyTraceID(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	e := meshtest.Event("mail")
+	e.TraceID, e.NotBefore = "checkout-17", time.Now().Add(time.Hour)
+	id := env.Write(e)[0].Row.ID
+	if items := as[client.Trace](s, s.token, "GET", "/trace/checkout-17", "", 200).Items; len(items) != 1 || items[0].EventId != id {
+		t.Errorf("trace %+v", items)
 	}
 }

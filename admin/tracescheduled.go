@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"time"
 
 	"github.com/google/uuid"
@@ -14,17 +13,12 @@ import (
 	"jetmesh/saga/command"
 )
 
-var w3cTraceID = regexp.MustCompile(`^[0-9a-f]{32}$`)
-
 // scheduled adds the events that wait for their time, and returns how many there are. It follows the events of the outbox, so an
 // event that moves there meanwhile is listed once at most.
 func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
-	filters := []outbox.ScheduledFilter{{AggregateID: t.id}, {IdempotencyKey: t.id}}
+	filters := []outbox.ScheduledFilter{{AggregateID: t.id}, {IdempotencyKey: t.id}, {TraceID: t.id}}
 	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
 		filters = append(filters, outbox.ScheduledFilter{ID: t.id})
-	}
-	if w3cTraceID.MatchString(t.id) { // this reads the whole table
-		filters = append(filters, outbox.ScheduledFilter{TraceID: t.id})
 	}
 	for _, f := range filters {
 		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, f, traceEvents, "")

@@ -28,7 +28,7 @@ const scheduledRows = `(select *, 0::bigint as seq, 'scheduled' as status, 0 as 
 	null::float8 as duration_ms, null::bigint as stream_seq, null as duplicate_of, created_at as updated_at,
 	null::timestamptz as published_at, null::timestamptz as settled_at from {{schema}}.scheduled)`
 
-// A ScheduledFilter selects scheduled events; fields that are set must all match. TraceID has no index.
+// A ScheduledFilter selects scheduled events; fields that are set must all match.
 type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string }
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit and
