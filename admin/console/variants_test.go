@@ -120,3 +120,38 @@ func TestVariantOfATapIsReplayedAlone(t *testing.T) {
 	b.confirm("Replay 14")
 	meshtest.Await(t, "the good payouts", func() bool { return bank.paid.Load() == 14 })
 }
+
+func TestTrialOfOneVariantDoesNotVouchForAnother(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var bank payoutBank
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.OnRaw("payouts", "payout.send", bank.send))
+	writePayouts(env)
+	env.AwaitCount("failed", 17)
+	bank.back.Store(true)
+
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/failures")
+	b.press("Try one with 503")
+	b.confirm("Replay the rest")
+	b.confirm("Replay 13")
+	env.AwaitCount("dispatched", 14)
+	b.gone("Mixed:")
+	b.sees("Try one before replaying all")
+}
+
+func TestFailuresBeyondTheListedGroupsAreCounted(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	if _, err := env.Pool.Exec(t.Context(), `
+		insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
+		select gen_random_uuid(), 'payouts', 'payout.send', 'payout', i, '{}', 'application/json', '' from generate_series(1, 1005) i;
+		update mesh.outbox set status = 'failed', tracked_status = 'failed', error_code = 'e' || seq, error_message = 'no'`); err != nil {
+		t.Fatal(err)
+	}
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/failures")
+	b.sees("1,005 events are exhausted")
+	b.sees("Exhausted 1,005")
+}

@@ -28,7 +28,7 @@ interface Trial {
   after: () => void;
 }
 
-interface Outcome { succeeded: boolean; at: number }
+interface Outcome { succeeded: boolean; at: number; variant: string | undefined }
 
 /** How the last try of each group ended, by fingerprint. It decides what helps next. */
 export const tried = signal<ReadonlyMap<string, Outcome>>(new Map());
@@ -67,7 +67,7 @@ function Try(trial: Trial): JSX.Element {
       const generation = event.records?.find((r) => r.reason === reason)?.generation ?? 1;
       setProgress({ event, generation, items: [] });
       const last = await follow(event.id, stop.signal, (latest, items) => setProgress({ event: latest, generation, items }));
-      tried.value = new Map(tried.value).set(fingerprint, { succeeded: last.status === 'dispatched', at: now.peek() });
+      tried.value = new Map(tried.value).set(fingerprint, { succeeded: last.status === 'dispatched', at: now.peek(), variant: trial.variant });
       after();
     };
     run().catch((e: unknown) => {

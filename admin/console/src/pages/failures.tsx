@@ -51,7 +51,7 @@ export function Failures(): JSX.Element {
       <Summary groups={all} live={live} />
       <Part live={live} what="the failures" rows={8}>{(answer) => (
         <>
-          <Choose groups={all} />
+          <Choose groups={all} whole={query.has('errorCode') ? undefined : wholeOf(answer)} />
           <Freshness of={answer.freshness} what="Failures in taps and other outboxes" />
           <div class="cols cols-pane">
             <section class="sec" aria-labelledby="groups">
@@ -90,11 +90,16 @@ function useChosen(all: readonly Group[], read: boolean): { chosen: Group | unde
   return { chosen: now, key: filteredOut ? undefined : key };
 }
 
+/** An unfiltered list ends after 1,000 groups; the overview counts them all. */
+function wholeOf(answer: Answer | undefined): Schemas['Counts'] | undefined {
+  const filtered = ['handler', 'consumer', 'eventType', 'errorText'].some((name) => place.value.query.has(name));
+  return answer?.more && !filtered ? overview.value?.value?.counts?.all : undefined;
+}
+
 function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer> }): JSX.Element {
   const query = place.value.query;
   const consumer = query.get('handler') ?? query.get('consumer');
-  // The list ends after 1,000 groups; the overview counts them all.
-  const whole = live.value?.more && !consumer && !query.has('eventType') && !query.has('errorText') ? overview.value?.value?.counts?.all : undefined;
+  const whole = wholeOf(live.value);
   const [dead, retrying, held] = [whole?.exhausted ?? sum(groups, 'exhausted'), whole?.retrying ?? sum(groups, 'retrying'), sum(groups, 'held')];
   const to = consumer ? ` in ${displayName(consumer)}` : '';
   const sentences = [
@@ -114,7 +119,7 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
 
 const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Pending', 'skipped']];
 
-function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
+function Choose({ groups, whole }: { groups: readonly Group[]; whole: Schemas['Counts'] | undefined }): JSX.Element {
   const query = place.value.query;
   const others = new URLSearchParams(query);
   others.delete('show');
@@ -142,7 +147,7 @@ function Choose({ groups }: { groups: readonly Group[] }): JSX.Element {
     >
       <Segments
         label="State"
-        choices={[{ word: 'All', query: { show: undefined } }, ...shown.map(([show, word, shape]) => ({ word: <><Sign shape={shape} />{word} {number(sum(rest, show))}</>, query: { show } }))]}
+        choices={[{ word: 'All', query: { show: undefined } }, ...shown.map(([show, word, shape]) => ({ word: <><Sign shape={shape} />{word} {number(whole && show !== 'held' ? whole[show] : sum(rest, show))}</>, query: { show } }))]}
       />
     </Filters>
   );

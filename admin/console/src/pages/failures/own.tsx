@@ -31,7 +31,8 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const outcome = tried.value.get(g.fingerprint);
   // What failed after a success says more than it.
   const old = outcome && (now.value - outcome.at > fresh || (outcome.succeeded && Date.parse(g.lastSeenAt) > outcome.at));
-  const trial = old ? undefined : outcome;
+  const ofOtherErrors = outcome?.variant !== undefined && (isMixed(g) || outcome.variant !== g.variants?.[0]?.key);
+  const trial = old || ofOtherErrors ? undefined : outcome;
   const fails = g.status === 'failed' && now.value - Date.parse(g.lastSeenAt) < fresh;
 
   const refresh = () => { again(); subs.again(); };
