@@ -14,7 +14,7 @@ import (
 // listDeadLetters answers the operation.
 func (s *service) listDeadLetters(ctx context.Context, r in[client.ListDeadLettersParams, none]) (out, error) {
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
-	by := mesh.ErrorFilter{Fingerprints: p.Fingerprint, Variants: p.Variant, Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
+	by := mesh.ErrorFilter{Fingerprints: orZero(p.Fingerprint), Variants: orZero(p.Variant), Text: p.ErrorText, Unsearched: unsearched(ctx), Hidden: s.hiddenFromSearch()}
 	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return out{}, err

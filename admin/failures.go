@@ -108,7 +108,7 @@ func groupOfRows(g *outbox.FailureGroup, source string) client.FailureGroup {
 		Fingerprint: g.Fingerprint, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 		ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, Exhausted: g.Exhausted, Postponed: g.Postponed,
 		FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), NextRetryAt: timeOf(g.NextRetryAt), SampleId: g.Sample, Source: source,
-	}, g.Variants, g.VariantCount)
+	}, g.Variants(), g.VariantCount)
 }
 
 // recordGroups groups the failures that have no row in this outbox. Before the records were read for the first time there are none,
@@ -137,7 +137,7 @@ func (s *service) searchRecordGroups(f mesh.RecordFilter, by mesh.ErrorFilter, o
 			Fingerprint: g.Fingerprint, Subscription: g.Subscription, Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: client.FailureGroupStatus(g.Status),
 			ErrorCode: g.ErrorCode, Error: g.Error, Total: g.Total, Retryable: g.Retryable, FirstSeenAt: g.FirstSeenAt.UTC(), LastSeenAt: g.LastSeenAt.UTC(), SampleId: g.Sample,
 			Source: g.Source, ConsoleUrl: consoles[g.Source],
-		}, g.Variants, g.VariantCount)
+		}, g.Variants(), g.VariantCount)
 		if g.Status == mesh.RecordFailed {
 			groups[i].Exhausted = g.Total - g.Retryable
 		}

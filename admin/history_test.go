@@ -80,7 +80,7 @@ func TestErrorsAreSearchedOnlyByTokensThatMayReadThem(t *testing.T) {
 		groups := as[client.FailureGroupList](s, token, "GET", "/failure-groups?errorText=account+17", "", 200).Groups
 		samples := 0
 		for _, g := range as[client.FailureGroupList](s, token, "GET", "/failure-groups", "", 200).Groups {
-			if g.SampleError+g.Variants[0].SampleError != "" {
+			if g.SampleError+(*g.Variants)[0].SampleError != "" {
 				samples++
 			}
 		}

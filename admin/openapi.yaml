@@ -922,8 +922,8 @@ paths:
         - {$ref: '#/components/parameters/SubscriptionName'}
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
-        - {$ref: '#/components/parameters/Fingerprints'}
-        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/LetterFingerprints'}
+        - {$ref: '#/components/parameters/LetterVariants'}
         - {$ref: '#/components/parameters/ErrorText'}
       responses:
         '200':
@@ -1008,8 +1008,8 @@ paths:
         - {$ref: '#/components/parameters/SubscriptionName'}
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
-        - {$ref: '#/components/parameters/Fingerprints'}
-        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/LetterFingerprints'}
+        - {$ref: '#/components/parameters/LetterVariants'}
         - {$ref: '#/components/parameters/ErrorText'}
       responses:
         '200': {$ref: '#/components/responses/Export'}
@@ -2010,6 +2010,9 @@ components:
     ErrorCodes: {name: errorCode, in: query, description: of the last failure; may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}}
     Fingerprints: {name: fingerprint, in: query, description: of a failure group; may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}}
     Variants: {name: variant, in: query, description: 'key of a failure group''s variant; may be repeated', schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}}
+    # Pointers keep the Go type ListDeadLettersParams comparable.
+    LetterFingerprints: {name: fingerprint, in: query, description: of a failure group; may be repeated, schema: {type: array, x-go-type-skip-optional-pointer: false, minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}}
+    LetterVariants: {name: variant, in: query, description: 'key of a failure group''s variant; may be repeated', schema: {type: array, x-go-type-skip-optional-pointer: false, minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}}
     ErrorText: {name: errorText, in: query, description: 'part of the last error''s message, in any case; no character is a wildcard', schema: {type: string, minLength: 1, maxLength: 256}}
     AuditFrom: {name: from, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
@@ -2309,7 +2312,7 @@ components:
         sampleId: {type: string, description: id of an event of the group's most frequent variant}
         sampleError: {type: string, description: 'the first 500 characters of that event''s error; absent if the token may not read it'}
         variantCount: {type: integer, description: 'more than 1: the group mixes errors with different status codes'}
-        variants: {type: array, description: 'the ten most frequent, in that order; held events have none', items: {$ref: '#/components/schemas/FailureVariant'}}
+        variants: {type: array, x-go-type-skip-optional-pointer: false, description: 'the ten most frequent, in that order; held events have none', items: {$ref: '#/components/schemas/FailureVariant'}}
         source: {type: string, description: 'id of the outbox that its events belong to; absent of held events, which may be of several'}
         consoleUrl: {type: string, description: 'of another outbox: its console, which opens the events; absent where no admin server of it runs with a console URL'}
     Command:

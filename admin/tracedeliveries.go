@@ -72,7 +72,7 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 			if batch := a.BatchID(); batch != "" {
 				it.Summary, it.Details["batchId"] = "in "+batch+": "+it.Summary, batch
 			}
-			if len(a.Halved) > 0 {
+			if a.Halved != nil {
 				it.Summary += "; the batch was sent again in halves"
 			}
 		})

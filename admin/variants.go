@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
 	"jetmesh/admin/client"
@@ -11,14 +12,15 @@ import (
 // withVariants completes a group with its most frequent variants.
 func withVariants(g client.FailureGroup, variants []mesh.FailureVariant, count int) client.FailureGroup {
 	g.VariantCount = count
+	var list []client.FailureVariant
 	for i, v := range variants {
 		message, _ := apart(v.Error)
 		to := client.FailureVariant{Key: v.Key, Total: v.Total, Retryable: v.Retryable, SampleId: v.Sample, SampleError: message}
 		if g.Status == mesh.RecordFailed {
 			to.Exhausted = v.Total - v.Retryable
 		}
-		if g.Variants = append(g.Variants, to); i == 0 {
-			g.SampleError = message
+		if list = append(list, to); i == 0 {
+			g.SampleError, g.Variants = message, &list
 		}
 	}
 	return g
@@ -30,10 +32,13 @@ func (a Actor) showGroup(g *client.FailureGroup) {
 		return
 	}
 	g.SampleError = ""
-	for i := range g.Variants {
-		g.Variants[i].SampleError = ""
+	variants := orZero(g.Variants)
+	for i := range variants {
+		variants[i].SampleError = ""
 	}
 }
+
+func orZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
 
 // unsearched is the consumer whose errors the token may not read, or "". A search would reveal them by its hits.
 func unsearched(ctx context.Context) string {

@@ -20,7 +20,13 @@ type FailureGroup struct {
 	NextRetryAt                                time.Time // the first one planned; zero: none
 	Sample                                     string    // id of the event that failed last in the largest variant
 	VariantCount                               int
-	Variants                                   []FailureVariant // the largest ten, the largest first
+
+	variants [errorgroup.MaxVariants]FailureVariant // an array keeps groups comparable
+}
+
+// Variants returns the ten largest variants, the largest first.
+func (g *FailureGroup) Variants() []FailureVariant {
+	return g.variants[:min(g.VariantCount, len(g.variants))]
 }
 
 // GroupsBeside groups the failed and skipped records that match and that no row of an outbox tells of: those of taps, and of events of other
@@ -66,8 +72,8 @@ func (v *View) SearchGroupsBeside(f RecordFilter, by ErrorFilter, own []string) 
 		variants[g].add(r)
 	}
 	for g, tally := range variants {
-		g.Variants, g.VariantCount = tally.largest(), len(tally)
-		g.Sample = g.Variants[0].Sample
+		copy(g.variants[:], tally.largest())
+		g.VariantCount, g.Sample = len(tally), g.variants[0].Sample
 	}
 	return list, v.freshness()
 }

@@ -133,7 +133,13 @@ type FailureGroup struct {
 	NextRetryAt   *time.Time // the first one planned
 	Sample        string     // id of the youngest event of the largest variant
 	VariantCount  int
-	Variants      []FailureVariant // the largest ten, the largest first
+
+	variants [errorgroup.MaxVariants]FailureVariant // an array keeps groups comparable
+}
+
+// Variants returns the ten largest variants, the largest first.
+func (g *FailureGroup) Variants() []FailureVariant {
+	return g.variants[:min(g.VariantCount, len(g.variants))]
 }
 
 // A FailureVariant is the events of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
@@ -216,8 +222,10 @@ func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, q
 		groups, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (g FailureGroup, err error) {
 			var fingerprint int64
 			var skipped bool
+			var variants []FailureVariant
 			err = row.Scan(&fingerprint, &g.Consumer, &g.EventType, &g.AggregateType, &skipped, &g.ErrorCode, &g.Error,
-				&g.Total, &g.Retryable, &g.Postponed, &g.FirstSeenAt, &g.LastSeenAt, &g.NextRetryAt, &g.Sample, &g.VariantCount, &g.Variants)
+				&g.Total, &g.Retryable, &g.Postponed, &g.FirstSeenAt, &g.LastSeenAt, &g.NextRetryAt, &g.Sample, &g.VariantCount, &variants)
+			copy(g.variants[:], variants)
 			if fingerprint != 0 {
 				g.Fingerprint = fmt.Sprintf("%016x", uint64(fingerprint))
 			}

@@ -73,11 +73,11 @@ func TestFailuresOfOlderProgramsHaveVariantsAndAreSearched(t *testing.T) {
 	fail(20, 20, "440")
 
 	groups := groupsOf(t, env)
-	if len(groups) != 1 || groups[0].Total != 40 || groups[0].VariantCount != 13 || len(groups[0].Variants) != 10 {
+	if len(groups) != 1 || groups[0].Total != 40 || groups[0].VariantCount != 13 || len(groups[0].Variants()) != 10 {
 		t.Fatalf("groups %+v", groups)
 	}
 	g := groups[0]
-	if first, second := g.Variants[0], g.Variants[1]; first.Key != "503" || first.Total != 27 || first.Error != "Payout P_28: status 503" || first.Sample != g.Sample || second.Key != "440" || second.Total != 2 {
+	if first, second := g.Variants()[0], g.Variants()[1]; first.Key != "503" || first.Total != 27 || first.Error != "Payout P_28: status 503" || first.Sample != g.Sample || second.Key != "440" || second.Total != 2 {
 		t.Errorf("group %+v", g)
 	}
 	finds := func(want int, q outbox.Query) {

@@ -1668,7 +1668,7 @@ type FailureGroup struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 
 	// Variants the ten most frequent, in that order; held events have none
-	Variants []FailureVariant `json:"variants,omitempty,omitzero"`
+	Variants *[]FailureVariant `json:"variants,omitempty"`
 }
 
 // FailureGroupStatus held: they wait for a disabled webhook endpoint
@@ -2699,6 +2699,12 @@ type IdempotencyKeyHeader = string
 // IfMatch defines model for IfMatch.
 type IfMatch = string
 
+// LetterFingerprints defines model for LetterFingerprints.
+type LetterFingerprints = []string
+
+// LetterVariants defines model for LetterVariants.
+type LetterVariants = []string
+
 // Limit defines model for Limit.
 type Limit = int
 
@@ -2924,10 +2930,10 @@ type ListDeadLettersParams struct {
 	EventType    EventType        `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 
 	// Fingerprint of a failure group; may be repeated
-	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+	Fingerprint *LetterFingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty"`
 
 	// Variant key of a failure group's variant; may be repeated
-	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+	Variant *LetterVariants `form:"variant,omitempty" json:"variant,omitempty"`
 
 	// ErrorText part of the last error's message, in any case; no character is a wildcard
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
@@ -2947,10 +2953,10 @@ type ExportDeadLettersParams struct {
 	EventType    EventType        `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 
 	// Fingerprint of a failure group; may be repeated
-	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+	Fingerprint *LetterFingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty"`
 
 	// Variant key of a failure group's variant; may be repeated
-	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+	Variant *LetterVariants `form:"variant,omitempty" json:"variant,omitempty"`
 
 	// ErrorText part of the last error's message, in any case; no character is a wildcard
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`

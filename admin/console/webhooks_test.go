@@ -23,7 +23,7 @@ func TestEndpointPageEndsASecretNowAndShowsAHalvedBatch(t *testing.T) {
 	}
 	const batch = webhook.BatchIDPrefix + "0123456789abcdef0123456789abcdef"
 	endpoints.Attempts{Mesh: s.admin.Service.Mesh}.Note(e.ID, endpoints.Attempt{
-		EventID: batch, EventType: webhook.BatchType, Number: 1, StartedAt: time.Now(), Status: 413, Halved: []string{"a", "b"},
+		EventID: batch, EventType: webhook.BatchType, Number: 1, StartedAt: time.Now(), Status: 413, Halved: &[]string{"a", "b"},
 		Request: &endpoints.Request{Headers: map[string]string{webhook.HeaderEventID: batch}},
 	})
 

@@ -59,7 +59,7 @@ func newDeadList(s *settings) *cobra.Command {
 	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
 		died := c.table().Text(operate.Worded{Terminal: "EXHAUSTED", Piped: "DIED"})
 		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
-			Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
+			Fingerprint: &f.groups, Variant: &f.variants, ErrorText: string(f.text)}
 		if file.given() {
 			return export(c, file, q, c.ExportDeadLetters)
 		}

@@ -57,11 +57,11 @@ func showVariants(t *operate.Table, groups []client.FailureGroup) {
 			t.Row(g.Consumer, g.EventType, groupStateCell(g.Status), v.Total, v.Key, g.Fingerprint, operate.Clip(cmp.Or(v.SampleError, g.Error, g.ErrorCode), 200),
 				v.Exhausted, operate.Subscription(g.Subscription), v.Retryable, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt)
 		}
-		for _, v := range g.Variants {
+		for _, v := range variantsOf(&g) {
 			row(v)
 			rest.Total, rest.Exhausted, rest.Retryable = rest.Total-v.Total, rest.Exhausted-v.Exhausted, rest.Retryable-v.Retryable
 		}
-		if n := g.VariantCount - len(g.Variants); n > 0 {
+		if n := g.VariantCount - len(variantsOf(&g)); n > 0 {
 			rest.Key = fmt.Sprintf("%d more", n)
 		}
 		if rest.Total > 0 {
@@ -70,10 +70,14 @@ func showVariants(t *operate.Table, groups []client.FailureGroup) {
 	}
 }
 
+func variantsOf(g *client.FailureGroup) []client.FailureVariant {
+	return *cmp.Or(g.Variants, new([]client.FailureVariant))
+}
+
 // variantCounts is "503=280,422=20".
 func variantCounts(g *client.FailureGroup) string {
 	var parts []string
-	for _, v := range g.Variants {
+	for _, v := range variantsOf(g) {
 		parts = append(parts, fmt.Sprintf("%s=%d", v.Key, v.Total))
 	}
 	return strings.Join(parts, ",")

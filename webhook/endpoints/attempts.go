@@ -32,8 +32,8 @@ type Attempt struct {
 	ErrorCode string        `json:"errorCode,omitempty"`
 	Error     string        `json:"error,omitempty"`
 
-	Request *Request `json:"request,omitempty"` // nil: none was made, or the first release made it
-	Halved  []string `json:"halved,omitempty"`  // see [webhook.Attempt.Halved]
+	Request *Request  `json:"request,omitempty"` // nil: none was made, or the first release made it
+	Halved  *[]string `json:"halved,omitempty"`  // see [webhook.Attempt.Halved]; a pointer keeps attempts comparable
 
 	Seq      uint64 `json:"-"` // in the stream
 	Endpoint string `json:"-"` // its id, in the result of a search
@@ -54,8 +54,8 @@ func (a *Attempt) BatchID() string {
 
 // EventIDs are the events that the entry is about. A batch has an entry for each of its events, unless it was halved.
 func (a *Attempt) EventIDs() []string {
-	if len(a.Halved) > 0 {
-		return a.Halved
+	if a.Halved != nil {
+		return *a.Halved
 	}
 	return []string{a.EventID}
 }
@@ -64,7 +64,10 @@ func (a *Attempt) EventIDs() []string {
 func AttemptOf(a *webhook.Attempt) Attempt {
 	kept := Attempt{
 		EventID: a.EventID, EventType: a.Type, Number: a.Number, StartedAt: a.StartedAt.UTC(), Connected: a.Connected, FirstByte: a.FirstByte, Duration: a.Duration,
-		Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Err == nil, Halved: a.Halved(),
+		Status: a.Status, Answer: a.Answer, Location: a.Location, Succeeded: a.Err == nil,
+	}
+	if halved := a.Halved(); len(halved) > 0 {
+		kept.Halved = &halved
 	}
 	if headers := a.RequestHeaders(); headers != nil {
 		kept.Request = &Request{headers}

@@ -1,0 +1,21 @@
+package admin_test
+
+import (
+	"reflect"
+	"testing"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook/endpoints"
+)
+
+// Released programs may compare these with ==, which a slice among their fields would break.
+func TestReleasedTypesStayComparable(t *testing.T) {
+	t.Parallel()
+	for _, v := range []any{mesh.FailureGroup{}, outbox.FailureGroup{}, client.FailureGroup{}, client.ListDeadLettersParams{}, endpoints.Attempt{}} {
+		if !reflect.TypeOf(v).Comparable() {
+			t.Errorf("%T is not comparable", v)
+		}
+	}
+}
