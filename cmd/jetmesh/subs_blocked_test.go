@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"jetmesh/internal/meshtest"
+	"jetmesh/internal/natstest"
+	"jetmesh/internal/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func TestSubsShowNamesBlockedAggregates(t *testing.T) {
-	o := operated(t)
+	server, nc := natstest.Start(t)
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	o.Relay(outbox.RelayConfig{})
 	ledger := mesh.OnRaw("ledger", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.RetryAfter(time.Hour, errors.New("closed"))
@@ -22,8 +25,8 @@ func TestSubsShowNamesBlockedAggregates(t *testing.T) {
 	e := meshtest.Event("ledger")
 	e.AggregateType, e.AggregateID = "account", "7"
 	head := o.Write(e, e, e)[0].Row.ID
-	for _, server := range []string{"", " --nats-url " + o.NC.ConnectedUrl()} {
-		o.await("account/7: 2 behind event "+head, "subs show ledger"+server)
-		o.expect(exitOK, `"account/7"`, "", "subs show ledger -o json"+server)
+	for _, flag := range []string{"", " --nats-url " + server.URL()} {
+		o.await("account/7: 2 behind event "+head, "subs show ledger"+flag)
+		o.expect(exitOK, `"account/7"`, "", "subs show ledger -o json"+flag)
 	}
 }
