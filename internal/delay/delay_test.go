@@ -18,7 +18,9 @@ func TestManyBytesTakeOneRoundTrip(t *testing.T) {
 		client, near := net.Pipe()
 		far, server := net.Pipe()
 		defer client.Close()
-		go join(t.Context(), near, far, roundTrip)
+		var p Proxy
+		p.SetRoundTrip(roundTrip)
+		go p.join(t.Context(), near, far)
 		go io.Copy(server, server)
 		sent, got := make([]byte, 8<<20), make([]byte, 8<<20)
 		rand.Read(sent)

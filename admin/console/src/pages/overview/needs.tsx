@@ -57,7 +57,7 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
 export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
-  if (isBlocked(c)) return c.text.replace(/ in \S+\.$/, () => ` in ${c.who}`);
+  if (isBlocked(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
   if (c.code === 'events-waiting') return `Events for ${c.who} are waiting for a handler`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
