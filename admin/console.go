@@ -27,7 +27,8 @@ func (l *lookout) register(ctx context.Context, seen *sight) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
-	if id, err := l.s.Jobs.own.read(ctx); err != nil || id.unadopted() { // a copy would announce itself as its original
+	// A copy has no id of its own yet: it would announce its original's, or one that its first relay replaces.
+	if id, err := l.s.Jobs.own.read(ctx); err != nil || id.Source != seen.relay.Source {
 		return
 	}
 	own := client.Outbox{Source: seen.relay.Source, ConsoleUrl: l.s.console.URL, SeenAt: time.Now().UTC(), Name: l.s.Jobs.own.name}

@@ -124,12 +124,12 @@ func TestOverview(t *testing.T) {
 	if o := answered(); o.State != "ok" || o.Verdict != "Everything works." || len(o.Causes) != 0 || len(o.Servers) != 2 {
 		t.Errorf("of an empty mesh: %+v", o)
 	}
+
+	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the outbox to be registered", func() bool {
 		o := overview()
 		return len(o.Outboxes) == 1 && o.Outboxes[0].ConsoleUrl == "https://shop.example.com" && o.Outboxes[0].Own
 	})
-
-	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no stock")) }))
 	env.Write(meshtest.Event("orders"), meshtest.Event("orders"))
 	meshtest.Await(t, "the failures to be shown", func() bool {
