@@ -136,6 +136,6 @@ func (m *Mesh) buryQueued(ctx context.Context, d queued, rec *Record) (sibling.Q
 		return sibling.QueueResult{}, err
 	}
 	d.Log.Error().Str("subscription", d.Queue).Str("event_id", d.event.ID).Str("type", d.event.Type).Str("error", rec.ErrorMessage).
-		Msg("a webhook was given up and is a dead letter")
+		Msg("a webhook is exhausted and was stored as a dead letter")
 	return sibling.QueueResult{Done: true}, nil
 }

@@ -53,7 +53,7 @@ func TestConsoleWorksWhileNATSIsDown(t *testing.T) {
 	b.sees("Token")
 	b.press("Token")
 	b.keys(token + kb.Enter)
-	for _, text := range []string{"NATS is down", "Works Services still write events", "Waits Handlers", "Refused Replay, skip, pause", "Figures from NATS are", " old."} {
+	for _, text := range []string{"NATS is down", "Works Services can still write events", "Waits Handlers", "Refused Replay, skip, pause", "Figures from NATS are", " old."} {
 		b.sees(text)
 	}
 	b.press("Run checks")

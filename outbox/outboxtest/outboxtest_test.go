@@ -95,7 +95,7 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	spy.Fails("sent for mail (test 1): pending", func() { env.RequireGivenUp(id, "") })
 	env.Settle()
 	spy.Fails("failed at attempt 1 with handler_error: busy", func() { env.RequireDispatched(id) })
-	spy.Fails(`given up with "gone"`, func() { env.RequireGivenUp(id, "gone") })
+	spy.Fails(`exhausted event with "gone"`, func() { env.RequireGivenUp(id, "gone") })
 	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
 	env.RequireDeadLetters(1, "audit")
 	spy.Fails("disk full", func() { env.RequireDeadLetters(0, "audit") })

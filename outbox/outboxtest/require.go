@@ -60,7 +60,7 @@ func (e *Env) RequireGivenUp(id, text string) outbox.Row {
 	e.tb.Helper()
 	row, _ := e.Event(id)
 	if row.Status != outbox.StatusFailed || row.NextRetryAt != nil || !strings.Contains(row.ErrorCode+": "+row.ErrorMessage, text) {
-		e.tb.Fatalf("outboxtest: want an event given up with %q, got %s", text, describe(row))
+		e.tb.Fatalf("outboxtest: want an exhausted event with %q, got %s", text, describe(row))
 	}
 	return row
 }

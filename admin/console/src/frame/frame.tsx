@@ -130,7 +130,7 @@ function Parts(): JSX.Element {
 function Away(): JSX.Element | null {
   const live = overview.value;
   if (live && isSilent()) {
-    return <Bar kind="is-bad" shape="dead" end={<button class="link" type="button" onClick={live.again}>Try again</button>}>The admin server has not responded for {span(now.value - live.at)}. The data shown is out of date.</Bar>;
+    return <Bar kind="is-bad" shape="dead" end={<button class="link" type="button" onClick={live.again}>Try again</button>}>The admin server has not responded for {span(now.value - live.at)}. This data is out of date.</Bar>;
   }
   return <OutageBars />;
 }
