@@ -49,7 +49,7 @@ func TestHistoryTellsWhatHappened(t *testing.T) {
 	b.press("Since")
 	b.confirm("Last hour")
 	b.sees("asked to replay: 14 events (type payout.send, consumer payouts, variant 503")
-	b.sees("replayed event payout.send for payout good-")
+	b.sees("replayed event payout.send of payout good-")
 	b.open("/audit?to=1h")
 	b.sees("No matching entries")
 }
