@@ -29,7 +29,7 @@ func TestLoginLeadsBackToTheAddress(t *testing.T) {
 	if cookies := eval[string](b, `document.cookie`); cookies != "" {
 		t.Errorf("scripts see the cookie %s", cookies)
 	}
-	b.press("Events") // which this token must not see
+	b.open("/events") // which this token must not see, so the menu leaves it out
 	b.sees("You do not have permission to view")
 	b.press("Log out")
 	b.sees("No token?")
