@@ -90,6 +90,9 @@ func arguments(t *testing.T, call reflect.Type) []reflect.Value {
 					field.Set(reflect.MakeSlice(field.Type(), 2, 2))
 				case reflect.Pointer: // to false, which is another thing than nothing
 					field.Set(reflect.New(field.Type().Elem()))
+					if list := field.Elem(); list.Kind() == reflect.Slice {
+						list.Set(reflect.MakeSlice(list.Type(), 2, 2))
+					}
 				default:
 					field.Set(reflect.ValueOf(time.Unix(7, 0)))
 				}

@@ -59,7 +59,7 @@ func (p platformDemo) handle(ctx context.Context) error { return p.Handle(ctx) }
 func (p platformDemo) live(ctx context.Context) error { return p.Live(ctx) }
 
 func (p platformDemo) line(_ context.Context, f figures) (string, error) {
-	return fmt.Sprintf("customer actions %d  published %d  pending %s  failing %s", p.Actions(), f.published, f.pending, f.failed), nil
+	return fmt.Sprintf("customer actions %d  published %d  pending %s  failed %s", p.Actions(), f.published, f.pending, f.failed), nil
 }
 
 // check prints whether the handlers' effects match the platform's tables.

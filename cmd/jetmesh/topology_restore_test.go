@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -98,7 +99,8 @@ func (m *lossyMesh) configured() string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return string(text) + m.expect(exitOK, "", "", "rules ls -o json") + m.expect(exitOK, "", "", "webhooks ls -o json")
+	backlog := regexp.MustCompile(`"(pending|waiting)": \d+`) // grows when a restored queue is refilled
+	return string(text) + m.expect(exitOK, "", "", "rules ls -o json") + backlog.ReplaceAllString(m.expect(exitOK, "", "", "webhooks ls -o json"), "")
 }
 
 func (m *lossyMesh) readyz() string {
