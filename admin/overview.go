@@ -198,7 +198,7 @@ func (s *service) sagaCauses(o *client.Overview, seen *sight) {
 		}
 		oldest := &seen.dead.Items[n-1]
 		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
-			SagaId: oldest.ID, Error: oldest.Cause, Command: "sagas ls --outcome dead"})
+			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
 }
 

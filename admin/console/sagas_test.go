@@ -16,7 +16,9 @@ func TestDeadSagaSaysWhyItsUndoFailed(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := newTab(t, serve(t, env).base, phone)
-	b.open("/sagas")
-	b.sees("the register is closed")
-	b.gone("card declined")
+	for _, page := range []string{"/sagas", "/"} {
+		b.open(page)
+		b.sees("the register is closed")
+		b.gone("card declined")
+	}
 }
