@@ -146,6 +146,7 @@ func TestSavingAnEndpointWarns(t *testing.T) {
 			t.Errorf("%s: code %d, stderr %q", flags, code, errs)
 		}
 	}
+	o.expect(exitOK, "", "", "webhooks update "+id+" --transform=") // whichever came last
 	put := func(more string) string {
 		body := `{"name":"acme","url":"http://127.0.0.1"` + more + `}`
 		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPut, o.url+"/api/v1/admin/outbox/webhook-endpoints/"+id, strings.NewReader(body))
