@@ -63,7 +63,8 @@ func (f Finding) String() string {
 //     failed, the success is what counts.
 //   - The stream store was wiped while the event was under way. An attempt whose outcome had not reached
 //     the row by then is made again under its old number, so the count is what it would have been, but the log may miss
-//     attempts, and a Once handler that had succeeded need not fail again: its count may be lower.
+//     attempts, and a Once handler that had succeeded need not fail again: its count may be lower. If a webhook router is back before the
+//     owner, the event is handed over and tried again from the start: what had failed counts twice.
 //   - Postgres lost what became of the event. It is tried again from the start, and what failed then counts twice.
 func Judge(e Evidence) []Finding {
 	o := newOracle(e)
@@ -262,6 +263,9 @@ func (o *oracle) count(row Row) {
 	least, most := fate.RetryCount(), fate.RetryCount()
 	if once && !fate.Never {
 		most = workload.MaxRetries
+	}
+	if wiped && o.e.Webhooks != nil && slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.consumer == row.Consumer }) {
+		most *= 2
 	}
 	if once && wiped && fate.Final() == "dispatched" {
 		least = 0
