@@ -18,15 +18,15 @@ console: ## the bundle of the web console, from its source
 	scripts/console.sh
 
 reference: postgres ## docs/settings.md and docs/metrics.md, from the help of flags and metrics
-	UPDATE_REFERENCE=1 go test -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal
+	UPDATE_REFERENCE=1 go test -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal/repotest
 
 pictures: postgres build ## those of the console in docs/pictures, of a demo that runs for some minutes
 	@scripts/chromium.sh
 	mkdir -p docs/pictures
-	go run ./internal/pictures bin/jetmesh docs/pictures
+	go run ./internal/lab/pictures bin/jetmesh docs/pictures
 
 publish: ## a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.2.0 TO=URL|folder; with the whole test suite: FULL=1
-	@go run ./internal/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
+	@go run ./internal/lab/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 
 # Whatever has to pass before a change lands: lint, and every test once. The race detector slows the tests' NATS servers:
 # beside the other tests, they would miss the product's timeouts.
@@ -54,7 +54,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/publish ./cmd/jetmesh ./mesh ./admin ./internal/drill ./admin/console ./saga/... ./webhook/... ./... # the slowest first
+	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/lab/publish ./cmd/jetmesh ./mesh ./admin ./internal/lab/drill ./admin/console ./saga/... ./webhook/... ./... # the slowest first
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests
@@ -65,19 +65,19 @@ SEED ?= 1
 CLUSTER ?= 1
 
 soak: setup ## faults against a whole mesh, then a count: make soak DURATION=20m SEED=1; with three NATS servers: CLUSTER=3
-	go run ./internal/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
+	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
 soak-tests: setup ## the tests that take long
 	go test -tags soak -run Soak -timeout 30m -count 1 -v ./...
 
 saga-gate: setup ## removes one element of the saga protocol at a time; the tests must find each out
-	go run ./internal/sagagate
+	go run ./internal/lab/sagagate
 
 RUNS ?= 5
 
 # A module of its own; -mod=mod lets it follow this one's versions.
 peers: postgres ## what others reach on this machine, for docs/peers.md: make peers RUNS=5
-	cd internal/bench/peers && go run -mod=mod . -runs $(RUNS)
+	cd internal/lab/bench/peers && go run -mod=mod . -runs $(RUNS)
 
 lint:
 	@test -z "$$(gofmt -l . | tee /dev/stderr)" || { echo "run gofmt -w on these files" >&2; exit 1; }

@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -193,8 +193,8 @@ func (f AuditFilter) matches(e client.AuditEntry) bool {
 func (a *Audit) read(ctx context.Context, from, before uint64, fn func(client.AuditEntry)) error {
 	ctx, cancel := context.WithTimeout(ctx, auditReadTime)
 	defer cancel()
-	entries := read.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
-	err := entries.Log(ctx, from, before, func(msg *read.Message) {
+	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*")}
+	err := entries.Log(ctx, from, before, func(msg *streamread.Message) {
 		var e client.AuditEntry
 		if json.Unmarshal(msg.Data, &e) == nil {
 			e.Seq, e.DryRun = int64(msg.Seq), e.DryRun || wasPreview(&e)

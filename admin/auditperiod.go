@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -37,11 +37,11 @@ func (a *Audit) narrow(ctx context.Context, f AuditFilter, state jetstream.Strea
 
 // bisect narrows a range of sequences to a small one around the first entry that was stored at or after a time.
 func (a *Audit) bisect(ctx context.Context, at time.Time, low, high uint64) (uint64, uint64, error) {
-	entries := read.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
+	entries := streamread.Source{JS: a.m.JetStream(), Stream: a.m.Names.AuditStream(), Subject: a.m.Names.AuditSubject("*", "*"), HeadersOnly: true}
 	for low+auditWindow < high {
 		middle := low + (high-low)/2
 		var stored time.Time // stays zero if the entry has just expired
-		if err := entries.Log(ctx, middle, middle+1, func(msg *read.Message) { stored = msg.Time }); err != nil {
+		if err := entries.Log(ctx, middle, middle+1, func(msg *streamread.Message) { stored = msg.Time }); err != nil {
 			return 0, 0, fmt.Errorf("admin: read the audit log: %w", err)
 		}
 		if stored.Before(at) {

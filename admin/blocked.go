@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -26,8 +26,8 @@ func (b bucket) remove(ctx context.Context, key string, revision uint64) error {
 }
 
 // follow watches the keys that match a pattern until ctx ends. set gets each key and its value, or nil for a deleted key.
-func (b bucket) follow(ctx context.Context, pattern string, set func(key string, data []byte), f read.Follower) {
-	f.Take = func(msg *read.Message) {
+func (b bucket) follow(ctx context.Context, pattern string, set func(key string, data []byte), f streamread.Follower) {
+	f.Take = func(msg *streamread.Message) {
 		key := strings.TrimPrefix(msg.Subject, b.Subject(""))
 		if msg.Deleted() {
 			set(key, nil)
@@ -35,7 +35,7 @@ func (b bucket) follow(ctx context.Context, pattern string, set func(key string,
 			set(key, msg.Data)
 		}
 	}
-	read.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
+	streamread.Source{JS: b.Mesh.JetStream(), Stream: b.Stream(), Subject: b.Subject(pattern)}.Follow(ctx, f)
 }
 
 // family returns a key's kind, for messages. The rest of the key could identify a caller or a request.

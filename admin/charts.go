@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/charts"
-	"jetmesh/internal/logging"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 var chartRanges = map[string]struct{ length, step time.Duration }{

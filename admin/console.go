@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 )
 
 const (

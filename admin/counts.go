@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

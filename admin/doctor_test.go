@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

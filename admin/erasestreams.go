@@ -12,20 +12,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/read"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
 
 // scan reads a stream and collects the steps that match returns; nil: the message stays.
-func (x *erasing) scan(ctx context.Context, source read.Source, match func(jetstream.Stream, *read.Message) func() error) (steps []func() error, err error) {
+func (x *erasing) scan(ctx context.Context, source streamread.Source, match func(jetstream.Stream, *streamread.Message) func() error) (steps []func() error, err error) {
 	source.JS = x.Mesh.JetStream()
 	if source.Opened, err = x.Mesh.Open(ctx, source.Stream); err != nil {
 		return nil, err
 	}
-	err = source.All(ctx, func(msg *read.Message) bool {
+	err = source.All(ctx, func(msg *streamread.Message) bool {
 		if step := match(source.Opened, msg); step != nil {
 			steps = append(steps, step)
 		}
@@ -72,7 +72,7 @@ func deletion(ctx context.Context, s jetstream.Stream, seq uint64) func() error 
 // messages finds events in a stream.
 func (x *erasing) messages(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
-		return x.scan(ctx, read.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *read.Message) func() error {
+		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 			e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message may still name the aggregate
 			if !x.ours(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
@@ -96,7 +96,7 @@ func (x *erasing) mentioned(data []byte) bool {
 // mentions finds the entries of a log that name one of the events or commands.
 func (x *erasing) mentions(stream string) finder {
 	return func(ctx context.Context) ([]func() error, error) {
-		return x.scan(ctx, read.Source{Stream: stream, Subject: ">"}, func(s jetstream.Stream, msg *read.Message) func() error {
+		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">"}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 			if !x.mentioned(msg.Data) {
 				return nil
 			}
@@ -111,7 +111,7 @@ func (x *erasing) covers(n *notify.Notification) bool {
 
 // notifications finds those that were sent to a subject. They may outlive the rows that they are about.
 func (x *erasing) notifications(ctx context.Context) ([]func() error, error) {
-	return x.scan(ctx, read.Source{Stream: x.Mesh.Names.NotificationsStream(), Subject: ">"}, func(s jetstream.Stream, msg *read.Message) func() error {
+	return x.scan(ctx, streamread.Source{Stream: x.Mesh.Names.NotificationsStream(), Subject: ">"}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 		var n notify.Notification
 		if !x.mentioned(msg.Data) && (json.Unmarshal(msg.Data, &n) != nil || !x.covers(&n)) {
 			return nil
@@ -131,7 +131,7 @@ func (x *erasing) notices(ctx context.Context) (steps []func() error, err error)
 }
 
 func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
-	return x.scan(ctx, read.Source{Stream: "KV_" + x.Mesh.Names.CommandsBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *read.Message) func() error {
+	return x.scan(ctx, streamread.Source{Stream: "KV_" + x.Mesh.Names.CommandsBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var c command.Command
 		if json.Unmarshal(msg.Data, &c) != nil || !x.ours(c.ID, "", c.AggregateType, c.AggregateID) {
 			return nil
@@ -146,7 +146,7 @@ func (x *erasing) commands(ctx context.Context) ([]func() error, error) {
 }
 
 func (x *erasing) records(ctx context.Context) ([]func() error, error) {
-	return x.scan(ctx, read.Source{Stream: "KV_" + x.Mesh.Names.FailuresBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *read.Message) func() error {
+	return x.scan(ctx, streamread.Source{Stream: "KV_" + x.Mesh.Names.FailuresBucket(), Subject: ">"}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var r mesh.Record
 		if json.Unmarshal(msg.Data, &r) != nil || !x.ours(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
 			return nil
@@ -202,7 +202,7 @@ func (x *erasing) shows(a *answer) bool {
 // answers finds the answers that are kept for repeated requests. Their keys stay, so a repetition still does nothing twice.
 func (x *erasing) answers(ctx context.Context) ([]func() error, error) {
 	b := mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.AdminBucket()}
-	return x.scan(ctx, read.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *read.Message) func() error {
+	return x.scan(ctx, streamread.Source{Stream: b.Stream(), Subject: b.Subject("idem.*")}, func(_ jetstream.Stream, msg *streamread.Message) func() error {
 		var a answer
 		if json.Unmarshal(msg.Data, &a) != nil || !x.mentioned(a.Body) && !x.shows(&a) {
 			return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

@@ -17,9 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/pgrights"
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/version"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/obs/version"
+	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -18,9 +18,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/api"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

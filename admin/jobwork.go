@@ -9,9 +9,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/logging"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 )
 
 // lateQueuesEvery spaces the looks at the queues' oldest events, each of which reads up to 200 payloads.

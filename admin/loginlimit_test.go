@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/overdue"
-	"jetmesh/internal/roster"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/overdue"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

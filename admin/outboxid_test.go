@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {

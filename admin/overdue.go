@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/overdue"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/engine/overdue"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // overdueEvents finds nothing for a database user who may not read the scheduled events: the rest of the overview does not need them.

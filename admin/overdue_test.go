@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

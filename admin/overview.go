@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

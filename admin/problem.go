@@ -15,8 +15,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/pgrights"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

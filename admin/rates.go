@@ -15,8 +15,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/read"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 const (
@@ -89,7 +89,7 @@ func (r *rates) take(ctx context.Context, seen *sight) {
 
 // run keeps the stored rates in memory until ctx ends.
 func (r *rates) run(ctx context.Context) error {
-	follower := read.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
+	follower := streamread.Follower{Failed: func(err error) { r.log.Debug().Err(err).Msg("follow the rates") }}
 	var following sync.WaitGroup
 	defer following.Wait()
 	following.Go(func() { r.s.bucket.follow(ctx, writtenKey+">", r.takeLastSeq, follower) })

@@ -7,7 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/api"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/logging"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/kv"
-	"jetmesh/internal/roster"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 )
 

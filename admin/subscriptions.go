@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 

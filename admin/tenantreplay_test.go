@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestTenantRunsOneReplayAtATime(t *testing.T) {

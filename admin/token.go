@@ -19,8 +19,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/backup"
-	"jetmesh/internal/logging"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )
 
@@ -238,10 +238,10 @@ func (t *Tokens) Run(ctx context.Context) error {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		takeToken(t.known, key, data)
-	}, read.Follower{
+	}, streamread.Follower{
 		Every: tokensEvery,
 		Begin: func() { reading = map[string]*Token{} },
-		Current: func(read.Moment) {
+		Current: func(streamread.Moment) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if t.watchedAt = time.Now(); reading != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -191,7 +191,7 @@ func (t *tracer) backlogOf(ctx context.Context, tap *stalledTap) (func(*outbox.R
 	stream, err := t.s.Mesh.Open(ctx, names.Queues())
 	var oldest *jetstream.RawStreamMsg
 	if err == nil {
-		oldest, err = read.First(ctx, stream, names.QueueSubject(tap.subscription), 1)
+		oldest, err = streamread.First(ctx, stream, names.QueueSubject(tap.subscription), 1)
 	}
 	return func(r *outbox.Row) bool { return oldest != nil && oldest.Time.Before(r.PublishedAt.Add(routingSlack)) }, err
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 

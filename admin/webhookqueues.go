@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

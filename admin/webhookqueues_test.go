@@ -10,9 +10,9 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

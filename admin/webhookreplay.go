@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

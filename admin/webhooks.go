@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

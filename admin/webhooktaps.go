@@ -9,7 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // An assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their code says.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A BlockedKey is an aggregate whose events wait, at an ordered subscription, until one of them
@@ -31,7 +31,7 @@ func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, 
 		return nil, err
 	}
 	heads := blockedHeads{}
-	err = m.ledger.each(ctx, m.ledger.subject(subscription, "*"), func(msg *read.Message) {
+	err = m.ledger.each(ctx, m.ledger.subject(subscription, "*"), func(msg *streamread.Message) {
 		var rec Record
 		if json.Unmarshal(msg.Data, &rec) == nil && rec.blocks() {
 			heads.add(&rec)

@@ -3,7 +3,7 @@ package mesh
 import (
 	"context"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and name.<subscription>.

@@ -1,6 +1,6 @@
 package mesh
 
-import "jetmesh/internal/sibling"
+import "jetmesh/internal/engine/sibling"
 
 // Within makes a subscription share a budget of memory with others.
 func (engine) Within(s Subscription, b *sibling.Budget) Subscription {

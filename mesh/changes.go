@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // A change of running subscriptions has three stages. Its journal says which one is next, so the same command goes on after a failure.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // A claim says whose a name or a consumer is, in the KV bucket mesh-floors. It is made by

@@ -7,8 +7,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/testkit/natstest"
 )
 
 func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {

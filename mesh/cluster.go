@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 )
 
@@ -53,7 +53,7 @@ func Unreachable(err error) bool {
 	if errors.As(err, new(*UnansweredError)) {
 		return true
 	}
-	away := []error{read.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded}
+	away := []error{streamread.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded}
 	return slices.ContainsFunc(away, func(target error) bool { return errors.Is(err, target) })
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

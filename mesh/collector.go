@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/read"
-	"jetmesh/internal/version"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/obs/version"
 )
 
 // A scrape queries the server on demand, with this minimum interval and this timeout. A scrape that meets
@@ -242,9 +242,9 @@ func (m *Mesh) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[
 		}
 	}
 	if len(missing) > deadAsked {
-		letters := read.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
+		letters := streamread.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 		looked := 0
-		err := letters.All(ctx, func(msg *read.Message) bool {
+		err := letters.All(ctx, func(msg *streamread.Message) bool {
 			if name := m.Names.deadOf(msg.Subject); missing[name] {
 				by[name] = deadLetters{by[name].depth, msg.Time}
 				delete(missing, name)

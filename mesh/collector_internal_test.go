@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/natstest"
 )
 
 // The ages of dead letters take as many questions at 1,000 subscriptions as at 20.

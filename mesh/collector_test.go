@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 )
 
 const (

@@ -1,6 +1,6 @@
 package mesh
 
-import "jetmesh/internal/sibling"
+import "jetmesh/internal/engine/sibling"
 
 // InDatabase is for package outbox: no program can name its arguments.
 func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {

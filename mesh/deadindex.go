@@ -6,13 +6,13 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted letters from the index.
 func (v *View) followDead(ctx context.Context) {
-	letters := read.Source{JS: v.m.js, Stream: v.m.Names.DeadStream(), Subject: v.m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
-	letters.Follow(ctx, read.Follower{
+	letters := streamread.Source{JS: v.m.js, Stream: v.m.Names.DeadStream(), Subject: v.m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
+	letters.Follow(ctx, streamread.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(v.m.log, err).Msg("index of dead letters is stale, trying again") },
 		Begin: func() { // another stream has other numbers
@@ -20,7 +20,7 @@ func (v *View) followDead(ctx context.Context) {
 			defer v.mu.Unlock()
 			v.dead = map[string][]uint64{}
 		},
-		Take: func(msg *read.Message) {
+		Take: func(msg *streamread.Message) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			id := strings.Clone(percentDecode(msg.Header.Get(hdrID))) // "" of a malformed message, which a search must still find

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A DeadLetter is an event that its subscription has given up, as MESH_DEAD keeps it.
@@ -154,8 +154,8 @@ func (m *Mesh) deadFilter(f DeadFilter) (string, error) {
 func (m *Mesh) deadBetween(ctx context.Context, filters []string, from, to uint64) ([]DeadLetter, error) {
 	var found []DeadLetter
 	for _, filter := range filters {
-		letters := read.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: filter, HeadersOnly: true}
-		err := letters.Between(ctx, from, to, func(msg *read.Message) bool {
+		letters := streamread.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: filter, HeadersOnly: true}
+		err := letters.Between(ctx, from, to, func(msg *streamread.Message) bool {
 			found = append(found, parseDeadLetter(msg.Header, nil, msg.Seq))
 			return true
 		})

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"testing"
 
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 

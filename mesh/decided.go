@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // decided are the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
@@ -43,7 +43,7 @@ func (d *decided) tell(subscription string, fn func()) {
 	d.told[subscription] = fn
 }
 
-func (d *decided) add(msg *read.Message) {
+func (d *decided) add(msg *streamread.Message) {
 	var changed func()
 	d.mu.Lock()
 	for _, one := range parseDecisions(msg.Data) {
@@ -94,11 +94,11 @@ func (d *decided) load(ctx context.Context, subscription string) error {
 
 // follow keeps the set up to date until ctx ends.
 func (d *decided) follow(ctx context.Context, m *Mesh) {
-	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, read.Follower{
-		Take:   func(msg *read.Message) { d.add(msg); d.lookSoon(); m.notice(msg.Subject) },
+	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, streamread.Follower{
+		Take:   func(msg *streamread.Message) { d.add(msg); d.lookSoon(); m.notice(msg.Subject) },
 		Look:   d.look,
 		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch open operator decisions, retrying") },
-		Current: func(read.Moment) {
+		Current: func(streamread.Moment) {
 			if err := d.drop(ctx); err != nil && ctx.Err() == nil {
 				logRare(m.log, err).Msg("cannot list open operator decisions, retrying")
 			}
@@ -119,7 +119,7 @@ func (d *decided) drop(ctx context.Context) error {
 	if len(known) == 0 {
 		return nil
 	}
-	err := d.l.each(ctx, d.l.decisionSubject("*", "*"), func(msg *read.Message) {
+	err := d.l.each(ctx, d.l.decisionSubject("*", "*"), func(msg *streamread.Message) {
 		d.add(msg)
 		for _, one := range parseDecisions(msg.Data) {
 			delete(known, Decision{Subscription: one.Subscription, EventID: one.EventID})

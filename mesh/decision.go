@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A Decision is an operator's word about one event at one subscription: it raised the record's
@@ -58,7 +58,7 @@ func (m engine) CloseDecision(ctx context.Context, d Decision) error {
 // OpenDecisions lists the open decisions of all subscriptions.
 func (m engine) OpenDecisions(ctx context.Context) ([]Decision, error) {
 	var list []Decision
-	err := m.ledger.each(ctx, m.ledger.decisionSubject("*", "*"), func(msg *read.Message) {
+	err := m.ledger.each(ctx, m.ledger.decisionSubject("*", "*"), func(msg *streamread.Message) {
 		list = append(list, parseDecisions(msg.Data)...)
 	})
 	return list, err
@@ -69,13 +69,13 @@ func (l ledger) decisionSubject(subscription, eventID string) string {
 }
 
 // source is the part of the bucket that matches.
-func (l ledger) source(filter string) read.Source {
-	return read.Source{JS: l.JS, Stream: l.Stream, Subject: filter}
+func (l ledger) source(filter string) streamread.Source {
+	return streamread.Source{JS: l.JS, Stream: l.Stream, Subject: filter}
 }
 
 // each calls fn with the last message of every subject that matches.
-func (l ledger) each(ctx context.Context, filter string, fn func(*read.Message)) error {
-	err := l.source(filter).All(ctx, func(msg *read.Message) bool { fn(msg); return true })
+func (l ledger) each(ctx context.Context, filter string, fn func(*streamread.Message)) error {
+	err := l.source(filter).All(ctx, func(msg *streamread.Message) bool { fn(msg); return true })
 	if err != nil {
 		return fmt.Errorf("mesh: list failure records: %w", err)
 	}

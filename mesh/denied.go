@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/obs/logging"
 )
 
 // PermissionError says that the server does not let this connection's user use a subject. It wraps

@@ -10,10 +10,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // EachLast calls fn with the messages that a stream of this mesh holds under the
@@ -16,7 +16,7 @@ import (
 //
 // Deprecated: use [Documents.All], or a consumer of your own.
 func (m *Mesh) EachLast(ctx context.Context, stream, filter string, fn func(jetstream.Msg)) error {
-	err := read.Source{JS: m.js, Stream: stream, Subject: filter}.All(ctx, func(msg *read.Message) bool {
+	err := streamread.Source{JS: m.js, Stream: stream, Subject: filter}.All(ctx, func(msg *streamread.Message) bool {
 		fn(storedMsg{msg, stream})
 		return true
 	})
@@ -30,7 +30,7 @@ func (m *Mesh) EachLast(ctx context.Context, stream, filter string, fn func(jets
 //
 // Deprecated: [Documents] leaves such messages out.
 func Deleted(msg jetstream.Msg) bool {
-	return (&read.Message{Header: msg.Headers()}).Deleted()
+	return (&streamread.Message{Header: msg.Headers()}).Deleted()
 }
 
 // Forget deletes an unused consumer.
@@ -44,7 +44,7 @@ func Forget(ctx context.Context, js jetstream.JetStream, stream string, c jetstr
 
 // A storedMsg was read, not delivered: there is nothing to answer.
 type storedMsg struct {
-	*read.Message
+	*streamread.Message
 	stream string
 }
 

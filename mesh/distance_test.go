@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/delay"
+	"jetmesh/internal/lab/delay"
 	"jetmesh/mesh"
 )
 

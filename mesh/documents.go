@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // documentTimeout bounds one request to NATS, whatever time its caller has left.
@@ -72,17 +72,17 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 	defer stop()
 	documents, current := b.open().Source(pattern), false
 	documents.HeadersOnly = true
-	documents.Follow(open, read.Follower{
+	documents.Follow(open, streamread.Follower{
 		Failed: func(err error) {
 			logFault(b.Mesh.log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
 		},
 		Begin: func() { current = false },
-		Take: func(*read.Message) {
+		Take: func(*streamread.Message) {
 			if current {
 				fn()
 			}
 		},
-		Current: func(read.Moment) {
+		Current: func(streamread.Moment) {
 			if !current {
 				current = true
 				fn()

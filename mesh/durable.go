@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A process that starts binds bindMost subscriptions at once. Later it binds only rebindMost: each takes a dozen requests, and

@@ -1,6 +1,6 @@
 package mesh
 
-import "jetmesh/internal/sibling"
+import "jetmesh/internal/engine/sibling"
 
 // An engine has the steps that relays, command executors, webhooks and the admin API take on a mesh. Its methods stand in the
 // files of their subjects.

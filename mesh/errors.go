@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // ErrConflict means that a record or document was changed concurrently. Read it again before deciding.

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
 
-	"jetmesh/internal/natsd"
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/mesh"
 )
 

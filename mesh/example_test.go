@@ -7,7 +7,7 @@ import (
 	"log"
 	"time"
 
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // failedIDs are the events of a subscription that had a record when its durable was bound, and after
@@ -55,7 +55,7 @@ func (l ledger) ids(ctx context.Context, subscription string) (map[string]bool, 
 	ids := map[string]bool{}
 	err := l.Use(ctx, func(s jetstream.Stream) error {
 		records.Opened = s
-		return records.All(ctx, func(msg *read.Message) bool {
+		return records.All(ctx, func(msg *streamread.Message) bool {
 			ids[strings.TrimPrefix(msg.Subject, prefix)] = true
 			return true
 		})

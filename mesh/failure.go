@@ -7,7 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"jetmesh/internal/spans"
+	"jetmesh/internal/obs/spans"
 )
 
 // A Failure describes a failed attempt.

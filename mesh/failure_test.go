@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/natsd"
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/mesh"
 )
 

@@ -3,7 +3,7 @@ package mesh
 import (
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
+	"jetmesh/internal/obs/logging"
 )
 
 // logFailure logs an attempt that failed and will be retried. Repeats of a kind are logged at debug level, and summarised.

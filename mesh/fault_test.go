@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

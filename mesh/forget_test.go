@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had
@@ -157,7 +157,7 @@ func (m *Mesh) willMiss(ctx context.Context, stream jetstream.Stream, d Durable,
 	if ahead == 0 {
 		return Gap{}, nil
 	}
-	first, err := read.First(ctx, stream, filter, max(d.AckFloor, counted)+1)
+	first, err := streamread.First(ctx, stream, filter, max(d.AckFloor, counted)+1)
 	if first == nil || first.Sequence >= before {
 		return Gap{}, err // without an error, whoever has purged them just now has counted them
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/errorgroup"
+	"jetmesh/internal/obs/errorgroup"
 )
 
 // A FailureGroup is how many records a subscription has that failed for the same reason, or were skipped after it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/natstest"
 )
 
 // A server that dies, or hangs, owes answers for ever. The client leaves it at that for an ordered consumer.

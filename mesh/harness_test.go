@@ -19,9 +19,9 @@ import (
 	"github.com/rs/zerolog"
 	"go.uber.org/goleak"
 
-	"jetmesh/internal/leaktest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 )
 
 // heartbeat keeps unanswered messages alive on the server, settles those whose handler ignores

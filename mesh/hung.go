@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/roster"
 )
 
 // hungLook is how often a process checks whether it has hung handlers to tell operators of.

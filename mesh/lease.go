@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/expiry"
+	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/retry"
 )
 

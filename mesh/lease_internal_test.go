@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/expiry"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/testkit/natstest"
 )
 
 func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {

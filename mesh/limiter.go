@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // A Limit bounds the handlers of a subscription in all its processes together. Zero means no bound. An event that waits for the

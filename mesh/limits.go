@@ -1,7 +1,7 @@
 package mesh
 
 import (
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // The mesh asks for its defaults first, since programs of the first release compare them exactly. Only when the server refuses does

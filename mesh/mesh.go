@@ -19,10 +19,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/sync/semaphore"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/logging"
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/obs/logging"
 )
 
 // Config of a [Mesh]. The zero value means the documented defaults.

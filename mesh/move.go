@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/read"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription exists; with some
@@ -230,10 +230,10 @@ func (m *Mesh) filtersFor(subscription, consumer string) []string {
 
 func (m *Mesh) findUnsettled(ctx context.Context, d Durable, filter string, store moveStore) (open []uint64, err error) {
 	const most = 5000 // messages in memory
-	source := read.Source{JS: m.js, Stream: m.Names.EventsStream(), Subject: filter, HeadersOnly: true}
+	source := streamread.Source{JS: m.js, Stream: m.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
 		var batch []sibling.Delivered
-		err := source.Between(ctx, next, d.Delivered+1, func(msg *read.Message) bool {
+		err := source.Between(ctx, next, d.Delivered+1, func(msg *streamread.Message) bool {
 			if e, err := ParseMessage(msg.Header, msg.Data); err == nil {
 				batch = append(batch, sibling.Delivered{Source: e.Source, EventID: e.ID, Generation: e.Generation, StreamSeq: msg.Seq})
 			}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // relaysNotice is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/expiry"
+	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/retry"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
 

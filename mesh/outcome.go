@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/jsonscan"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsonx/jsonscan"
 )
 
 // An Outcome is what one attempt came to. It travels from the handler's process to the

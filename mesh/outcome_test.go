@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsd"
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/mesh"
 )
 

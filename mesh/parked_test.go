@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/natsd"
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/mesh"
 )
 

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/roster"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
 )
 
 // A passer decides which events a tap passes over: those of types that none of its processes has ever handled.

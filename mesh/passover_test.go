@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/roster"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 )
 

@@ -10,7 +10,7 @@ import (
 	"reflect"
 	"strings"
 
-	"jetmesh/internal/jsonfields"
+	"jetmesh/internal/jsonx/jsonfields"
 )
 
 // Payloads configures how a typed handler, such as one made with [On], decodes payloads. The zero

@@ -1,6 +1,6 @@
 package mesh
 
-import "jetmesh/internal/hookstream"
+import "jetmesh/internal/jsx/hookstream"
 
 // A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's permissions.
 type Role string

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/roster"
-	"jetmesh/internal/version"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/obs/version"
 )
 
 func (m *Mesh) processes(ctx context.Context) ([]roster.Process, error) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/roster"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/read"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 )
 
 const (
@@ -156,7 +156,7 @@ func (p *puller) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := p.await(ctx, p.request(read.Batch(r.consumer, room))); err != nil {
+		if err := p.await(ctx, p.request(streamread.Batch(r.consumer, room))); err != nil {
 			return err
 		}
 	}

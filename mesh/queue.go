@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/kv"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/kv"
 )
 
 // A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream MESH_HOOKS, on a subject of
-// its own: a copy that exists is still to be delivered. Failure records and dead letters are those of any tap. Package internal/hookqueue
+// its own: a copy that exists is still to be delivered. Failure records and dead letters are those of any tap. Package internal/engine/hookqueue
 // stores and schedules the copies.
 //
 // This document is stored under queue.<name> in the bucket mesh-floors.

@@ -8,8 +8,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A queued is an event of a [Queue] with its handler.

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/jsx/hookstream"
 )
 
 // WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a stream has already.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // recallChunk is the number of naks sent before the server must confirm them.
@@ -57,7 +57,7 @@ func (o *order) nextMatch(ctx context.Context, next map[string]uint64, from uint
 	for filter := range next {
 		if next[filter] < from {
 			asking, cancel := context.WithTimeout(ctx, publishTimeout)
-			msg, err := read.First(asking, stream, filter, from)
+			msg, err := streamread.First(asking, stream, filter, from)
 			cancel()
 			if err != nil {
 				return 0, err

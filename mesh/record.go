@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // States of a [Record].

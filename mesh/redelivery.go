@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A redelivered event may already have a result in its failure record.

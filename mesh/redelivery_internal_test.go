@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/natstest"
 )
 
 // A delivery that stayed active would keep an ordered subscription from ending its next takeover.

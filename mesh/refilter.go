@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 )
 
 // RefilterOptions of [Mesh.RefilterSubscription].

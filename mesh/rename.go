@@ -12,9 +12,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // RenameSubscription gives a subscription another name. Its place, failure records, open decisions
@@ -122,11 +122,11 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 // moveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
 // consumers that the subscription keeps, and returns the keys that it needs no more.
 func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
-	var records, decisions []*read.Message
-	if err := m.ledger.each(ctx, m.ledger.subject(from, "*"), func(msg *read.Message) { records = append(records, msg) }); err != nil {
+	var records, decisions []*streamread.Message
+	if err := m.ledger.each(ctx, m.ledger.subject(from, "*"), func(msg *streamread.Message) { records = append(records, msg) }); err != nil {
 		return nil, err
 	}
-	if err := m.ledger.each(ctx, m.ledger.decisionSubject(from, "*"), func(msg *read.Message) { decisions = append(decisions, msg) }); err != nil {
+	if err := m.ledger.each(ctx, m.ledger.decisionSubject(from, "*"), func(msg *streamread.Message) { decisions = append(decisions, msg) }); err != nil {
 		return nil, err
 	}
 	for _, msg := range records {
@@ -182,7 +182,7 @@ func (m *Mesh) copyReplays(ctx context.Context, stream jetstream.Stream, next, b
 // eachReplay calls fn with the matching events in a half-open range of sequences.
 func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, next, below uint64, fn func(*jetstream.RawStreamMsg, Event) error) error {
 	for {
-		msg, err := read.First(ctx, stream, filter, next)
+		msg, err := streamread.First(ctx, stream, filter, next)
 		if msg == nil || msg.Sequence >= below {
 			return err
 		}

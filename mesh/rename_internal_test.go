@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/testkit/natstest"
 )
 
 // A process that still runs under the old name may write a record between its copy and the purge.

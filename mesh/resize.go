@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets. sizes holds bytes by

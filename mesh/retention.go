@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // Closed reports whether no attempt is planned or wanted any more.
@@ -19,7 +19,7 @@ func (r *Record) Closed() bool { return r.Status == RecordDispatched || r.Status
 // EachRecord reads every failure record, in no order that counts, and calls fn with it and the revision
 // that [engine.ForgetRecord] wants. fn must return soon.
 func (m engine) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
-	return m.ledger.each(ctx, m.ledger.subject("*", "*"), func(msg *read.Message) {
+	return m.ledger.each(ctx, m.ledger.subject("*", "*"), func(msg *streamread.Message) {
 		if msg.Deleted() {
 			return
 		}
@@ -60,7 +60,7 @@ func (m engine) Outstanding(ctx context.Context, subscription, consumer, eventTy
 		floor = info.AckFloor.Stream
 	}
 	for _, subject := range []string{m.Names.EventSubject(consumer, eventType), m.Names.ReplaySubject(subscription, consumer, eventType)} {
-		msg, err := read.First(ctx, stream, subject, floor+1)
+		msg, err := streamread.First(ctx, stream, subject, floor+1)
 		if err != nil {
 			return oldest, err
 		}

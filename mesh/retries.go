@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // noteRetries stores the subscription's retry limit if it has changed.
@@ -24,10 +24,10 @@ func (r *runner) noteRetries(ctx context.Context) {
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
 	m := v.m
-	m.checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, read.Follower{
+	m.checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
 		Every:  viewFresh,
 		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
-		Take: func(msg *read.Message) {
+		Take: func(msg *streamread.Message) {
 			n := 0
 			if msg.Deleted() || json.Unmarshal(msg.Data, &n) != nil {
 				return

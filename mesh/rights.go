@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/natsrights"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/natsrights"
 )
 
 // CheckRights returns a [*PermissionError] if the connection's user cannot do the main work of [Config].Role. A user who may do a

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 )
 
 // abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

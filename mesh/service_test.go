@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/internal/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
 )
 
 // Settings are those of a [Subscription] that its durable keeps. A zero field leaves the setting as it is.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 )
 
 // Outcomes are stored in batches, limited by outcomeBatch, outcomeWait and max_payload. While outcomeRush of them come within each

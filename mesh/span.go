@@ -8,7 +8,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/spans"
+	"jetmesh/internal/obs/spans"
 )
 
 // startSpan begins the span of a handler's run, "process <consumer>": a child of the span that wrote the event,

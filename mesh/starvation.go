@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/roster"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // manyConsumers is the consumer limit of the mesh's streams. A server allows 1,000 on a stream

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 )
 
 // AnyType, as the event type given to [OnRaw], makes a handler for every type of the

@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
 )
 
 // A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.

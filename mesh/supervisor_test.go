@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/freeport"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/roster"
 )
 
 const (

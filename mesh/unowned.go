@@ -3,7 +3,7 @@ package mesh
 import (
 	"context"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 )
 
 // forTaps reports whether an owner has met a message that was published before its consumer had one. The relay sends the event

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/errorgroup"
+	"jetmesh/internal/obs/errorgroup"
 )
 
 // A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.

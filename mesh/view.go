@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
@@ -87,14 +87,14 @@ func (v *View) follow(ctx context.Context) {
 	failed := func(err error) {
 		logFault(v.m.log, err).Msg("view of failure records is stale, trying again")
 	}
-	v.m.ledger.Source(">").Follow(ctx, read.Follower{
+	v.m.ledger.Source(">").Follow(ctx, streamread.Follower{
 		Every: viewFresh / 5, Failed: failed, Take: v.take,
 		Begin: func() {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.next = newSeen()
 		},
-		Current: func(at read.Moment) {
+		Current: func(at streamread.Moment) {
 			taps, owners, err := v.readTaps(ctx)
 			if err != nil {
 				if ctx.Err() == nil {
@@ -117,7 +117,7 @@ func (v *View) follow(ctx context.Context) {
 	})
 }
 
-func (v *View) take(msg *read.Message) {
+func (v *View) take(msg *streamread.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	old, rec := cmp.Or(v.next, v.seen).take(msg)
@@ -152,7 +152,7 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 }
 
 // take applies one message of the bucket. It returns the record before and after; either may be nil.
-func (s *seen) take(msg *read.Message) (old, rec *viewed) {
+func (s *seen) take(msg *streamread.Message) (old, rec *viewed) {
 	key := strings.Join(strings.Split(msg.Subject, ".")[2:], ".")
 	old = s.records[key]
 	s.drop(key)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 )
 
 // The wire form is a CloudEvents 1.0 message in binary mode. These names are read by

@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 )
 
 // A backlog is published by single messages or by atomic batches, whichever this server takes faster. With

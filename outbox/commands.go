@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/upkeep"
 )
 
 var deadSweepEvery = 10 * time.Second

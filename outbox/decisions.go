@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
-	"jetmesh/internal/pgrights"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // A Database is where an outbox, or the inbox of handlers made with [Once], is kept. A zero field is that of the [Operator].

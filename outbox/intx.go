@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/commit"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/lazytx"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // beginner is a pool or a connection.
@@ -54,8 +54,8 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 // runTx is [InTx] for a transaction that was begun on db.
 func runTx(ctx context.Context, db beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
 	var wrote []Schema
-	own, wakesWithCommit := tx.(*commit.Tx)
-	err := commit.Func(ctx, tx, func() error {
+	own, wakesWithCommit := tx.(*lazytx.Tx)
+	err := lazytx.Func(ctx, tx, func() error {
 		err := fn(&ownedTx{Tx: tx, wrote: &wrote})
 		if len(wrote) > 0 && wakesWithCommit {
 			own.AfterCommit(wakeAfterCommit(wrote))
@@ -82,11 +82,11 @@ func runTx(ctx context.Context, db beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 func beginOn(ctx context.Context, db beginner) (pgx.Tx, error) {
 	switch db := db.(type) {
 	case *pgxpool.Pool:
-		return commit.OnPool(ctx, db)
+		return lazytx.OnPool(ctx, db)
 	case *pgxpool.Conn:
-		return commit.OnConn(ctx, db.Conn())
+		return lazytx.OnConn(ctx, db.Conn())
 	case *pgx.Conn:
-		return commit.OnConn(ctx, db)
+		return lazytx.OnConn(ctx, db)
 	}
 	return db.Begin(ctx)
 }

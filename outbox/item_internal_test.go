@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // A read is bounded by bytes also where the sizes are not added up beforehand, and loses no row and no payload to that.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/expiry"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 )
 

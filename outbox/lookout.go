@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 

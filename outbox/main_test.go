@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/leaktest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/readcommitted"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 )
 
 //go:embed migrations/*.sql

@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

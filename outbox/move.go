@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

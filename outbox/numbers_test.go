@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -41,7 +41,7 @@ func (o Operator) shares(ctx context.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("outbox: look up durable %s: %w", names.OutcomesDurable(id), err)
 	}
-	oldest, err := read.First(ctx, stream, names.OutcomeSubject(id), 1)
+	oldest, err := streamread.First(ctx, stream, names.OutcomeSubject(id), 1)
 	if oldest == nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // Write and Get run in the caller's transaction, whose settings they must not change. In the text protocols datestyle and

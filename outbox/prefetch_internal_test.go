@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // A row is settled after the prefetch has read it, so the result shows which read the relay has used.

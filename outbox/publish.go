@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/logging"
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 )
 

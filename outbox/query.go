@@ -11,8 +11,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/errorgroup"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for

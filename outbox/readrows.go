@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 // Rows that are not to be published are read for their number alone.

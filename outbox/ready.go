@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // After a failed write to its disk, NATS stores nothing more in that stream until it is restarted. It stays connected and answers

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/taptypes"
 	"jetmesh/mesh"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/taptypes"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh"
 )
 

@@ -11,12 +11,12 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/kv"
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/readcommitted"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
 

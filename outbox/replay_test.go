@@ -3,7 +3,7 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -3,10 +3,10 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 
@@ -24,14 +24,14 @@ func TestHandlersRelayAndListsObeyMaxRequestBatch(t *testing.T) {
 	env.AwaitCount(outbox.StatusDispatched, n)
 	stop()
 
-	source := read.Source{JS: m.JetStream(), Stream: m.Names.EventsStream(), Subject: m.Names.EventSubject("listed", "x")}
+	source := streamread.Source{JS: m.JetStream(), Stream: m.Names.EventsStream(), Subject: m.Names.EventSubject("listed", "x")}
 	for range n {
 		if _, err := source.JS.Publish(t.Context(), source.Subject, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
 	listed := 0
-	if err := source.All(t.Context(), func(*read.Message) bool { listed++; return true }); err != nil || listed != n {
+	if err := source.All(t.Context(), func(*streamread.Message) bool { listed++; return true }); err != nil || listed != n {
 		t.Errorf("listed %d of %d: %v", listed, n, err)
 	}
 }

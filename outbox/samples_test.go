@@ -3,7 +3,7 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

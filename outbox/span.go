@@ -12,7 +12,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/spans"
+	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh"
 )
 

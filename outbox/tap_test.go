@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/roster"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/errorgroup"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

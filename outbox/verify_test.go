@@ -3,8 +3,8 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/outbox"
 )
 

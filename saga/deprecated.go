@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/saga"
 )
 

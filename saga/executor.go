@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
 

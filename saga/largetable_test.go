@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/saga"
 )
 

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/leaktest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) {

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/commit"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/lazytx"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 
@@ -104,7 +104,7 @@ func (o Operator) operate(ctx context.Context, op, id string, decision Decision,
 	if err != nil {
 		return Detail{}, fmt.Errorf("saga: %s saga %s: %w", op, id, err)
 	}
-	err = commit.Func(ctx, tx, func() error {
+	err = lazytx.Func(ctx, tx, func() error {
 		s, busy, err := o.lock(ctx, tx, id)
 		switch {
 		case err != nil:

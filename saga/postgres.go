@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 

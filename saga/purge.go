@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

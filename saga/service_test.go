@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
 

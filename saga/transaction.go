@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"jetmesh/internal/commit"
+	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/retry"
 )
 
@@ -64,7 +64,7 @@ func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach
 	stop := context.AfterFunc(ctx, cancel)
 	detach = func() error {
 		if stop(); ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", commit.ErrNotTried, ctx.Err())
+			return fmt.Errorf("%w: %w", lazytx.ErrNotTried, ctx.Err())
 		}
 		stop = time.AfterFunc(commitTimeout, cancel).Stop
 		return nil
@@ -125,7 +125,7 @@ func (r *run) rolledBack(ctx context.Context, err error) bool {
 			return status == "aborted"
 		}
 	}
-	if errors.Is(err, commit.ErrNotTried) || errors.Is(err, pgx.ErrTxCommitRollback) {
+	if errors.Is(err, lazytx.ErrNotTried) || errors.Is(err, pgx.ErrTxCommitRollback) {
 		return true
 	}
 	// Postgres answers COMMIT with an ERROR only after it has rolled back, whatever the code. The exceptions come from a proxy

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
 

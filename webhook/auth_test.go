@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/webhook"
 )
 

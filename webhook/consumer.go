@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"jetmesh"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/webhook"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 	"golang.org/x/time/rate"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -188,10 +188,10 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 		subscription, endpoint, _ := strings.Cut(key, ".")
 		take(Known{subscription, endpoint, st})
 	}
-	read.Source{JS: s.m.JetStream(), Stream: d.Stream(), Subject: prefix + ">"}.Follow(ctx, read.Follower{
+	streamread.Source{JS: s.m.JetStream(), Stream: d.Stream(), Subject: prefix + ">"}.Follow(ctx, streamread.Follower{
 		Failed: func(err error) { s.m.Logger().Debug().Err(err).Msg("cannot watch the states of webhook endpoints") },
 		Begin:  func() { stale = maps.Clone(known) },
-		Take: func(msg *read.Message) {
+		Take: func(msg *streamread.Message) {
 			var st State
 			key := strings.TrimPrefix(msg.Subject, prefix)
 			delete(stale, key)
@@ -202,7 +202,7 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 			}
 			tell(key, st)
 		},
-		Current: func(read.Moment) {
+		Current: func(streamread.Moment) {
 			for key := range stale { // lost with the bucket
 				delete(known, key)
 				tell(key, State{})

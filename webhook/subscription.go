@@ -14,7 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -90,8 +90,10 @@ func (b *Backup) Run(ctx context.Context) error {
 	defer following.Wait()
 	for _, k := range kinds {
 		documents := k.documents(b.cfg.Mesh)
-		source := read.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: true}
-		following.Go(func() { source.Follow(ctx, read.Follower{Begin: tell, Take: func(*read.Message) { tell() }}) })
+		source := streamread.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: true}
+		following.Go(func() {
+			source.Follow(ctx, streamread.Follower{Begin: tell, Take: func(*streamread.Message) { tell() }})
+		})
 	}
 	lost := 0
 	for ctx.Err() == nil {

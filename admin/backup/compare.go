@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -52,8 +52,8 @@ func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
 	}
 	d := &difference{store: storeOf(s), last: s.CachedInfo().State.LastSeq}
 	documents, seen := k.documents(b.cfg.Mesh), map[string]bool{}
-	source := read.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: k != Token}
-	err = source.All(ctx, func(m *read.Message) bool {
+	source := streamread.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: k != Token}
+	err = source.All(ctx, func(m *streamread.Message) bool {
 		key := m.Subject[len(documents.Subject("")):]
 		c := copies[key]
 		seen[key] = true
@@ -139,7 +139,7 @@ func (b *Backup) copy(ctx context.Context, k *Kind, key string) error {
 	if err != nil {
 		return fmt.Errorf("backup: read bucket %s: %w", documents.Bucket, err)
 	}
-	if (&read.Message{Header: msg.Header}).Deleted() {
+	if (&streamread.Message{Header: msg.Header}).Deleted() {
 		return b.forget(ctx, k, []string{key})
 	}
 	r, err := b.newRow(k, key, msg.Data, storeOf(s), msg.Sequence)

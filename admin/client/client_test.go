@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/freeport"
+	"jetmesh/internal/devserver/freeport"
 )
 
 // wire is a network and what stands in it, as they go wrong: it gives the n-th request the n-th answer, and the last from then on.

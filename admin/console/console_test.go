@@ -9,7 +9,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/admin"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestLoginLeadsBackToTheAddress(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/leaktest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) {

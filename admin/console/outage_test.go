@@ -10,11 +10,11 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"jetmesh/admin"
-	"jetmesh/internal/delay"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

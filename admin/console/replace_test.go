@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"jetmesh/admin"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestEditAndReplay(t *testing.T) {

@@ -3,7 +3,7 @@ package console_test
 import (
 	"testing"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestDeadSagaSaysWhyItsUndoFailed(t *testing.T) {

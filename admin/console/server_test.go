@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

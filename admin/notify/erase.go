@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 

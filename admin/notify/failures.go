@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 	"jetmesh/webhook"
@@ -72,7 +72,7 @@ func (f feed) follow(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("notify: make the durable on bucket %s: %w", f.bucket, err)
 	}
-	batch := read.Batch(c, feedAhead)
+	batch := streamread.Batch(c, feedAhead)
 	cc, err := c.Consume(func(msg jetstream.Msg) { f.take(ctx, msg) }, jetstream.PullMaxMessages(batch))
 	if err != nil {
 		return fmt.Errorf("notify: read bucket %s: %w", f.bucket, err)
@@ -92,7 +92,7 @@ func (f feed) follow(ctx context.Context) error {
 		if _, err := c.Info(ctx); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("notify: ask for the durable on bucket %s: %w", f.bucket, err)
 		}
-		if limit := read.Batch(c, batch); limit < batch {
+		if limit := streamread.Batch(c, batch); limit < batch {
 			return fmt.Errorf("notify: read bucket %s: the server has lowered max_request_batch to %d", f.bucket, limit)
 		}
 	}
@@ -114,7 +114,7 @@ func (f feed) take(ctx context.Context, msg jetstream.Msg) {
 
 func (f feed) handle(ctx context.Context, msg jetstream.Msg) error {
 	meta, err := msg.Metadata()
-	if err != nil || (&read.Message{Header: msg.Headers()}).Deleted() || f.n.m.Now().Sub(meta.Timestamp) > feedMostAge {
+	if err != nil || (&streamread.Message{Header: msg.Headers()}).Deleted() || f.n.m.Now().Sub(meta.Timestamp) > feedMostAge {
 		return nil
 	}
 	about, mended, ok := f.decode(strings.TrimPrefix(msg.Subject(), f.subject("")), msg.Data())

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/kv"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh"
 )
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"jetmesh/internal/consoleurl"
-	"jetmesh/internal/logging"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -25,7 +25,7 @@ type view struct {
 	waiting   map[string]map[string]*notice // by lane and key
 	told      map[string]told               // all notices by key
 	documents map[string]document           // incidents and findings by key
-	asOf      read.Moment                   // everything that was stored by then is known; zero: not all was read yet
+	asOf      streamread.Moment             // everything that was stored by then is known; zero: not all was read yet
 	agreed    chan struct{}                 // closed when asOf changes
 	look      chan struct{}                 // holds one when the bucket's leader is to be asked at once
 	changed   chan struct{}                 // holds one when there may be something to do
@@ -53,7 +53,7 @@ func newView(b mesh.Documents) *view {
 
 func (v *view) resetLocked() {
 	v.rules, v.waiting, v.told = map[string]Rule{}, map[string]map[string]*notice{}, map[string]told{}
-	v.documents, v.asOf = map[string]document{}, read.Moment{}
+	v.documents, v.asOf = map[string]document{}, streamread.Moment{}
 }
 
 func (v *view) wake() { tell(v.changed) }
@@ -67,15 +67,15 @@ func tell(who chan struct{}) {
 
 // follow keeps the view up to date until ctx ends.
 func (v *view) follow(ctx context.Context, failed func(error)) {
-	all := read.Source{JS: v.bucket.Mesh.JetStream(), Stream: v.bucket.Stream(), Subject: v.bucket.Subject(">")}
-	all.Follow(ctx, read.Follower{
+	all := streamread.Source{JS: v.bucket.Mesh.JetStream(), Stream: v.bucket.Stream(), Subject: v.bucket.Subject(">")}
+	all.Follow(ctx, streamread.Follower{
 		Begin: func() {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.resetLocked()
 		},
 		Take: v.take,
-		Current: func(at read.Moment) {
+		Current: func(at streamread.Moment) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.asOf = at
@@ -84,7 +84,7 @@ func (v *view) follow(ctx context.Context, failed func(error)) {
 		},
 		Failed: func(err error) {
 			v.mu.Lock()
-			v.asOf = read.Moment{}
+			v.asOf = streamread.Moment{}
 			v.mu.Unlock()
 			failed(err)
 		},
@@ -92,7 +92,7 @@ func (v *view) follow(ctx context.Context, failed func(error)) {
 	})
 }
 
-func (v *view) take(msg *read.Message) {
+func (v *view) take(msg *streamread.Message) {
 	key := strings.TrimPrefix(msg.Subject, v.bucket.Subject(""))
 	v.mu.Lock()
 	defer v.mu.Unlock()

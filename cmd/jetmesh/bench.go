@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh"
-	"jetmesh/internal/bench"
-	"jetmesh/internal/natsd"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/bench"
 	"jetmesh/outbox"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/internal/bench"
+	"jetmesh/internal/lab/bench"
 )
 
 // benchFlags are those of bench and its subcommands, of which each has some.

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/roster"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

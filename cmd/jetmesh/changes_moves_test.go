@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

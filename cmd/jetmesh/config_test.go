@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // noVariables hides the variables of whoever runs the test.

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin"
-	"jetmesh/internal/postgres"
+	"jetmesh/internal/devserver/postgres"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

@@ -14,9 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/postgres"
+	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // A devChild is `jetmesh dev` as a process of its own, killed when the test ends.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"jetmesh/examples/platform/demo"
-	"jetmesh/internal/freeport"
+	"jetmesh/internal/devserver/freeport"
 )
 
 // The demo shows every state that it lists, by the command that it names, and at its end the books balance.

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natsroles"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/devserver/natsroles"
 	"jetmesh/mesh"
 )
 

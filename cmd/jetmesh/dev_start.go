@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
-	"jetmesh/internal/postgres"
+	"jetmesh/internal/devserver/postgres"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

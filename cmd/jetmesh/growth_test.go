@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/freeport"
+	"jetmesh/internal/devserver/freeport"
 	"jetmesh/mesh"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/freeport"
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/freeport"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // A monitored is a `jetmesh serve` that listens.

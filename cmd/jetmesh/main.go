@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 )
 
 // Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodes.

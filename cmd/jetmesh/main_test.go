@@ -9,11 +9,11 @@ import (
 	"sync"
 	"testing"
 
-	"jetmesh/internal/leaktest"
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/version"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // programs is the folder of the programs that tests build; TestMain removes it.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // command runs a command line in this process.

@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/freeport"
+	"jetmesh/internal/devserver/freeport"
 )
 
 // nobody is an address at which nothing listens, and which no other test's server gets.

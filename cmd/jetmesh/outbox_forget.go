@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/input"
-	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

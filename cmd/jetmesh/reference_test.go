@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/doctest"
+	"jetmesh/internal/testkit/doctest"
 )
 
 // Each setting is listed once, under the commands that share it.

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

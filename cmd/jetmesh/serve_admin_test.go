@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/freeport"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 )
 
 // The admin API answers whoever looks for what is wrong, also if it starts while both servers are away. Then it works with them.

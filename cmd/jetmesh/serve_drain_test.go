@@ -5,8 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestAdminRoleStopsAfterTheOthersHaveDrained(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/freeport"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

@@ -11,11 +11,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

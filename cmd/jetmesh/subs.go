@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

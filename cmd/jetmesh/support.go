@@ -14,7 +14,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 )
 
 // A supportFile is what `jetmesh support` writes.

@@ -19,7 +19,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/errorgroup"
+	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

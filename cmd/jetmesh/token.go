@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestTokenIsRevokedWhileNATSIsDown(t *testing.T) {

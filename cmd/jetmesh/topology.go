@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/natsroles"
+	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 

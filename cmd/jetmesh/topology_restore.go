@@ -11,8 +11,8 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

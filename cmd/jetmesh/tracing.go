@@ -16,7 +16,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 )
 
 // flushSpansWithin bounds how long a missing collector delays the shutdown.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/freeport"
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )

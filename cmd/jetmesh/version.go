@@ -6,7 +6,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 )
 
 func newVersion() *cobra.Command {

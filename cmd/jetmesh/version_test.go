@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
 	"jetmesh/outbox"
 )
 

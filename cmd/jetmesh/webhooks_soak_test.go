@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

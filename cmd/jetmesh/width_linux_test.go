@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/leaktest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"jetmesh/internal/roster"
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/roster"
 )
 
 // checkClashes looks for subscriptions that processes run in different ways.

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // What a coordinator or a standby has forgotten is named, with what it holds back.

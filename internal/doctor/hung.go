@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"jetmesh/internal/roster"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/roster"
 )
 
 // checkHung names the processes whose handlers have ignored their Timeout. Only a restart frees what those hold.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
 )
 
 const namedJobs = 20

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
 

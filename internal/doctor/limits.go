@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // Below these a limit is worth a warning.

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natsd"
-	"jetmesh/internal/natstest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/natsconn"
-	"jetmesh/internal/natsrights"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/natsrights"
 )
 
 // slowPing is a round trip at which requests begin to time out.

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func postgresPatient(t *testing.T) *patient {

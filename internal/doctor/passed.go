@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/taptypes"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/readcommitted"
-	"jetmesh/internal/version"
+	"jetmesh/internal/obs/version"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 

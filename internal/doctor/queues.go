@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/webhook/endpoints"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/natsconn"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // farBehind is the lag, in operations, of a replica that is catching up. Under traffic a healthy one lags by up to some hundred.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/overdue"
+	"jetmesh/internal/engine/overdue"
 )
 
 var overdueAdvice = map[string]string{

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

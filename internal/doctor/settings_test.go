@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/doctor"
-	"jetmesh/internal/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestDoctorWorksUnderAnySettingsAndNamesTheHarmfulOnes(t *testing.T) {

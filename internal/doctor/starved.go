@@ -3,8 +3,8 @@ package doctor
 import (
 	"context"
 
-	"jetmesh/internal/roster"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/upkeep"
+	"jetmesh/internal/jsx/roster"
 )
 
 // checkStarved names the processes whose Once handlers get no database connection. That wait fails no attempt, so nothing else shows it.

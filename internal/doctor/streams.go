@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/upkeep"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/postgres"
+	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

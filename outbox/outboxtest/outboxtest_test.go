@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/fataltest"
-	"jetmesh/internal/leaktest"
+	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"

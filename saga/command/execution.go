@@ -13,9 +13,9 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
-	"jetmesh/internal/spans"
 	"jetmesh/mesh"
 )
 

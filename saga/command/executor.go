@@ -14,9 +14,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 

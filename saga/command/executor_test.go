@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

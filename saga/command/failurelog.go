@@ -3,7 +3,7 @@ package command
 import (
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
+	"jetmesh/internal/obs/logging"
 )
 
 // logFailure logs an attempt that failed; cmd is the command after it. Repeats of a kind are logged at debug level, and summarised.

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logtest"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -102,7 +102,7 @@ func newTeller(s store, log zerolog.Logger) *teller {
 }
 
 // add notes what a message of the bucket says.
-func (t *teller) add(id, state string, msg *read.Message) {
+func (t *teller) add(id, state string, msg *streamread.Message) {
 	n := news{seq: msg.Seq, id: id, state: state, outboxes: outboxesOf(msg.Header.Get(hdrOutboxes)), unknown: len(msg.Header.Values(hdrOutboxes)) == 0}
 	if !n.unknown && len(n.outboxes) == 0 {
 		return

@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/natstest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/saga/command"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -142,7 +142,7 @@ func (s *served) pull(ctx, handling context.Context) error {
 		}
 		return e.Subject == subject
 	})()
-	batch, err := s.durable.Fetch(read.Batch(s.durable, free), jetstream.FetchContext(pulling))
+	batch, err := s.durable.Fetch(streamread.Batch(s.durable, free), jetstream.FetchContext(pulling))
 	if err != nil {
 		return fmt.Errorf("command: pull hints: %w", err)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -62,8 +62,8 @@ type store struct{ m *mesh.Mesh }
 func (s store) stream() string { return "KV_" + s.m.Names.CommandsBucket() }
 
 // source is the whole bucket.
-func (s store) source() read.Source {
-	return read.Source{JS: s.m.JetStream(), Stream: s.stream(), Subject: s.subject("*")}
+func (s store) source() streamread.Source {
+	return streamread.Source{JS: s.m.JetStream(), Stream: s.stream(), Subject: s.subject("*")}
 }
 
 func (s store) subject(id string) string { return "$KV." + s.m.Names.CommandsBucket() + "." + id }

@@ -13,10 +13,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/logging"
-	"jetmesh/internal/read"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 )
 
@@ -85,9 +85,9 @@ func (w *sweep) run(ctx context.Context) {
 	watching.Go(func() {
 		documents := w.s.source()
 		documents.HeadersOnly = true
-		documents.Follow(ctx, read.Follower{
+		documents.Follow(ctx, streamread.Follower{
 			Begin: w.begin, Take: w.take, Every: fresh,
-			Current: func(read.Moment) {
+			Current: func(streamread.Moment) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				w.current = true
@@ -110,7 +110,7 @@ func (w *sweep) begin() {
 	w.open, w.current = map[string]*openCommand{}, false
 }
 
-func (w *sweep) take(msg *read.Message) {
+func (w *sweep) take(msg *streamread.Message) {
 	id := strings.TrimPrefix(msg.Subject, w.s.subject(""))
 	i, ok := parseIndex(msg.Header)
 	if ok && w.seen != nil {
@@ -140,7 +140,7 @@ func (w *sweep) told() uint64 {
 }
 
 // tell has the command's status reported to its outboxes.
-func (w *sweep) tell(id string, i *index, msg *read.Message) {
+func (w *sweep) tell(id string, i *index, msg *streamread.Message) {
 	_, known := w.open[id]
 	switch {
 	case i.settled():

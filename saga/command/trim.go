@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/kv"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
 )
 
@@ -67,7 +67,7 @@ func (t *trimmer) trim(ctx context.Context) error {
 		next, looked := told+1, 0
 		documents := t.w.s.source()
 		documents.HeadersOnly = true
-		err := documents.Between(ctx, t.next, told+1, func(msg *read.Message) bool {
+		err := documents.Between(ctx, t.next, told+1, func(msg *streamread.Message) bool {
 			if i, ok := parseIndex(msg.Header); ok && i.status == StatusSucceeded {
 				ids = append(ids, strings.TrimPrefix(msg.Subject, t.w.s.subject("")))
 			}

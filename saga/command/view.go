@@ -15,8 +15,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/read"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -78,7 +78,7 @@ func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 func (v *View) Run(ctx context.Context) error {
 	ctx, stop := v.s.m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
-	v.s.source().Follow(ctx, read.Follower{
+	v.s.source().Follow(ctx, streamread.Follower{
 		Begin: v.begin, Take: v.take, Current: v.current, Held: v.held, Every: fresh / 5,
 		Failed: func(err error) { logFault(v.log, err).Msg("view of commands is stale, trying again") },
 	})
@@ -91,7 +91,7 @@ func (v *View) begin() {
 	v.next = newListing()
 }
 
-func (v *View) take(msg *read.Message) {
+func (v *View) take(msg *streamread.Message) {
 	id := strings.TrimPrefix(msg.Subject, v.s.subject(""))
 	c := &viewed{revision: msg.Seq}
 	doc := listed{Command: &c.Command}
@@ -209,7 +209,7 @@ func (l *listing) removeLocked(c *viewed) {
 const expireEvery = 10 * time.Second
 
 // current notes that everything was taken, and forgets what is over.
-func (v *View) current(read.Moment) {
+func (v *View) current(streamread.Moment) {
 	now := now(v.s.m)
 	v.mu.Lock()
 	defer v.mu.Unlock()

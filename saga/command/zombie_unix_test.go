@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga/command"
 )
 

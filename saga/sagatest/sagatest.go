@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/logging"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -118,8 +118,8 @@ func (l Attempts) Forget(ctx context.Context, endpoint string) error {
 
 // Of calls fn with those of an endpoint that were about some events, the oldest first. It gets a halved batch once for each of them.
 func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]bool, fn func(Attempt)) error {
-	attempts := read.Source{JS: l.Mesh.JetStream(), Stream: l.Mesh.Names.AttemptsStream(), Subject: l.Mesh.Names.AttemptSubject(endpoint)}
-	return attempts.All(ctx, func(msg *read.Message) bool {
+	attempts := streamread.Source{JS: l.Mesh.JetStream(), Stream: l.Mesh.Names.AttemptsStream(), Subject: l.Mesh.Names.AttemptSubject(endpoint)}
+	return attempts.All(ctx, func(msg *streamread.Message) bool {
 		var a Attempt
 		if json.Unmarshal(msg.Data, &a) != nil {
 			return true

@@ -7,7 +7,7 @@ import (
 	"os"
 	"os/exec"
 
-	"jetmesh/internal/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
 
@@ -79,7 +79,7 @@ func (d *directory) read(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		prefix := d.documents.Subject(keyPrefix)
-		err := read.Source{JS: js, Stream: d.documents.Stream(), Subject: prefix + "*", Opened: stream}.Between(ctx, from, 0, func(msg *read.Message) bool {
+		err := streamread.Source{JS: js, Stream: d.documents.Stream(), Subject: prefix + "*", Opened: stream}.Between(ctx, from, 0, func(msg *streamread.Message) bool {
 			id := strings.TrimPrefix(msg.Subject, prefix)
 			delete(missing, id)
 			if from = msg.Seq + 1; msg.Deleted() {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

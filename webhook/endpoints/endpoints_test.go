@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/pgtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/delay"
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

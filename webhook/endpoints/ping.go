@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/hookstream"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/sibling"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -16,9 +16,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/meshtest"
-	"jetmesh/internal/promtest"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

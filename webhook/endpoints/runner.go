@@ -14,11 +14,11 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/time/rate"
 
-	"jetmesh/internal/hookqueue"
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/logging"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/sibling"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

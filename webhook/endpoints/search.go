@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/hookstream"
-	"jetmesh/internal/read"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/streamread"
 )
 
 // A Query chooses attempts; all fields that are set must match.
@@ -30,9 +30,9 @@ func (q *Query) matches(a *Attempt) bool {
 }
 
 // open returns an endpoint's part of the log of failures, or of all attempts if that is not asked for or not there.
-func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log read.Source, err error) {
+func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log streamread.Source, err error) {
 	n := l.Mesh.Names
-	log = read.Source{JS: l.Mesh.JetStream(), Stream: n.AttemptsStream(), Subject: n.AttemptSubject(endpoint)}
+	log = streamread.Source{JS: l.Mesh.JetStream(), Stream: n.AttemptsStream(), Subject: n.AttemptSubject(endpoint)}
 	if failures {
 		if failures, err = hookstream.Usable(ctx, l.Mesh.JetStream(), hookstream.Of(n).Failures()); err != nil {
 			return log, err
@@ -70,7 +70,7 @@ func (l Attempts) Search(ctx context.Context, q Query, limit int, before uint64)
 		}
 		from, seen := before-min(window, before-first), 0
 		var found []Attempt
-		err := log.Between(ctx, from, before, func(msg *read.Message) bool {
+		err := log.Between(ctx, from, before, func(msg *streamread.Message) bool {
 			seen++
 			a := Attempt{Seq: msg.Seq, Endpoint: msg.Subject[strings.LastIndexByte(msg.Subject, '.')+1:]}
 			if (q.Among == nil || q.Among(a.Endpoint)) && json.Unmarshal(msg.Data, &a) == nil && q.matches(&a) {

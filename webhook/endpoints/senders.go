@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/engine/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/readcommitted"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
 

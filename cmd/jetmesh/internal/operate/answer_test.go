@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/freeport"
+	"jetmesh/internal/devserver/freeport"
 )
 
 // ask asks a server for its relays.

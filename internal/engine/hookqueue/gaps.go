@@ -1,0 +1,113 @@
+package hookqueue
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/internal/jsx/kv"
+)
+
+// A Gap is a span of time in which a queue was full. Its events are still in their outbox.
+type Gap struct {
+	Consumer string    `json:"consumer"`
+	Source   string    `json:"source"` // the outbox
+	Since    time.Time `json:"since"`
+	Until    time.Time `json:"until"`
+	After    int64     `json:"after,omitempty"`    // rows up to this number were refilled
+	Refusals int       `json:"refusals,omitempty"` // of refills, by a full queue
+	Events   int       `json:"events,omitempty"`   // that wait in it; an estimate, and too low if another release has written the gap
+}
+
+func (g Gap) sameOrigin(o Gap) bool {
+	return g.Consumer == o.Consumer && g.Source == o.Source
+}
+
+func (g Gap) covers(o Gap) bool {
+	return g.sameOrigin(o) && !o.Since.Before(g.Since) && !o.Until.After(g.Until)
+}
+
+func gapsKey(name string) string { return "queue-gaps." + name }
+
+// Gaps lists the open gaps of all queues that have some, the oldest first.
+func (s Store) Gaps(ctx context.Context) (map[string][]Gap, error) {
+	gaps, err := kv.Under[[]Gap](ctx, s.floors, gapsKey(""))
+	maps.DeleteFunc(gaps, func(_ string, list []Gap) bool { return len(list) == 0 })
+	return gaps, err
+}
+
+// AddGap stores a gap unless it is known.
+func (s Store) AddGap(ctx context.Context, name string, g Gap) error {
+	return s.addGap(ctx, name, g, false)
+}
+
+// keptGaps is the number of gaps from which a new one is joined to the latest. The events between the two are then sent twice.
+const keptGaps = 50
+
+// addGap extends the latest gap if the queue was full ever since, and no refill of that gap has begun.
+func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) error {
+	_, err := kv.Change(ctx, s.floors, gapsKey(name), func(gaps *[]Gap, _ bool) bool {
+		for i, old := range slices.Backward(*gaps) {
+			if !old.sameOrigin(g) {
+				continue
+			}
+			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= keptGaps {
+				if old.After = 0; g.Since.Before(old.Since) {
+					old.Since = g.Since
+				}
+				if g.Until.After(old.Until) {
+					old.Until = g.Until
+				}
+				(*gaps)[i] = old
+				return true
+			}
+			break
+		}
+		*gaps = append(*gaps, g)
+		return true
+	})
+	return err
+}
+
+// countInGap adds events to the latest gap of their origin, unless it has been refilled.
+func (s Store) countInGap(ctx context.Context, o origin, events int) error {
+	_, err := kv.Change(ctx, s.floors, gapsKey(o.queue), func(gaps *[]Gap, _ bool) bool {
+		for i, g := range slices.Backward(*gaps) {
+			if g.Consumer == o.consumer && g.Source == o.source {
+				(*gaps)[i].Events += events
+				return true
+			}
+		}
+		return false
+	})
+	return err
+}
+
+// AdvanceGap notes that a gap was refilled with some events, up to the row g.After or wholly. Events added to the gap meanwhile
+// remain to be refilled.
+func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int, done bool) error {
+	_, err := kv.Change(ctx, s.floors, gapsKey(name), func(gaps *[]Gap, _ bool) bool {
+		i := slices.IndexFunc(*gaps, func(old Gap) bool { return old.covers(g) && old.Since.Equal(g.Since) })
+		if i < 0 {
+			return false
+		}
+		rest, added := g, (*gaps)[i]
+		extended := added.Until.After(g.Until)
+		if !extended {
+			rest.Events = added.Events
+		}
+		rest.Events = max(rest.Events-refilled, 0)
+		var left []Gap
+		if !done {
+			left = append(left, rest)
+		}
+		if extended {
+			added.Since, added.After, added.Events = g.Until, 0, max(added.Events-g.Events, 0)
+			left = append(left, added)
+		}
+		*gaps = slices.Replace(*gaps, i, i+1, left...)
+		return true
+	})
+	return err
+}

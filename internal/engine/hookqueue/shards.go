@@ -1,0 +1,152 @@
+package hookqueue
+
+import (
+	"context"
+	"errors"
+	"hash/crc32"
+	"maps"
+	"math/bits"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/jsx/kv"
+)
+
+// Queues are split into shards by their names, and each shard is leased to one process. All leases are in one document, which every process
+// rewrites by compare-and-set, see [shardLease.rest]. A holder starts deliveries for shardTTL after it began a write that succeeded; the others
+// drop an entry that has not changed for a second longer. No two clocks are compared.
+const (
+	shardsKey  = "queues.shards"
+	shardCount = 32 // stored: the bits of a shardSet
+	shardRenew = time.Second
+	shardTTL   = 7 * time.Second
+	maxRest    = 3 * time.Second
+)
+
+type shardSet uint32
+
+func shardOf(queue string) shardSet { return 1 << (crc32.ChecksumIEEE([]byte(queue)) % shardCount) }
+
+// lowest is the set's first n shards.
+func (s shardSet) lowest(n int) shardSet {
+	for bits.OnesCount32(uint32(s)) > max(n, 0) {
+		s &^= 1 << (bits.Len32(uint32(s)) - 1)
+	}
+	return s
+}
+
+// A shardHolder is the entry of one process.
+type shardHolder struct {
+	Instance string    `json:"instance"`
+	Shards   shardSet  `json:"shards"`
+	Beat     uint64    `json:"beat"`
+	At       time.Time `json:"at"` // by the server's clock, for operators
+}
+
+// Runners lists the instances that deliver queues now. ever reports whether any process has done so.
+func (s Store) Runners(ctx context.Context) (instances []string, ever bool, err error) {
+	if _, err := s.m.Events(ctx); err != nil { // sets the clock
+		return nil, false, err
+	}
+	var holders map[string]shardHolder
+	_, ever, err = s.floors.Load(ctx, shardsKey, &holders)
+	for _, h := range holders {
+		if s.m.Now().Sub(h.At) < 4*shardTTL {
+			instances = append(instances, h.Instance)
+		}
+	}
+	return instances, ever, err
+}
+
+type shardLease struct {
+	Store
+	id   string
+	beat uint64
+	seen map[string]shardBeat // of the other holders
+
+	readAt time.Time     // when the document was last read
+	failed bool          // NATS has failed since
+	trip   time.Duration // of the last write
+}
+
+type shardBeat struct {
+	beat uint64
+	at   time.Time // when this process first saw it
+}
+
+// rest is the pause after a renewal. Two processes conflict when one writes between the other's read and write, so on a slow NATS
+// a process that has had its turn leaves time for all others to have theirs.
+func (l *shardLease) rest() time.Duration {
+	return min(max(2*time.Duration(len(l.seen))*l.trip, shardRenew), maxRest)
+}
+
+// renew returns this process's fair share of the shards, as far as they are free, and when the lease ends. Shards that are busy stay
+// leased beyond that share, until their deliveries have ended. A process that is leaving has no share.
+func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
+	for began := time.Now(); ; {
+		share, ends, err = l.try(ctx, busy, leaving)
+		if !errors.Is(err, kv.ErrConflict) {
+			l.failed = err != nil
+			return share, ends, err
+		}
+		if time.Since(began) > shardTTL {
+			return 0, ends, err
+		}
+	}
+}
+
+func (l *shardLease) try(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
+	ctx, cancel := context.WithTimeout(ctx, shardTTL/2)
+	defer cancel()
+	var doc map[string]shardHolder
+	revision, _, err := l.floors.Load(ctx, shardsKey, &doc)
+	if err != nil {
+		return 0, ends, err
+	}
+	held, holders := doc[l.id].Shards, l.living(doc)
+	free := ^held
+	for _, h := range holders {
+		free &^= h.Shards
+	}
+	holders[l.id] = shardHolder{}
+	fair := shardCount / len(holders)
+	if slices.Index(slices.Sorted(maps.Keys(holders)), l.id) < shardCount%len(holders) {
+		fair++
+	}
+	if leaving {
+		fair = 0
+	}
+	share = held.lowest(fair) | free.lowest(fair-bits.OnesCount32(uint32(held)))
+	l.beat++
+	holders[l.id] = shardHolder{l.m.Instance(), share | held&busy, l.beat, l.m.Now().UTC()}
+	if leaving && held&busy == 0 {
+		delete(holders, l.id)
+	}
+	asked := time.Now()
+	err = l.floors.Save(ctx, shardsKey, holders, revision)
+	l.trip = time.Since(asked)
+	return share, expiry.After(asked, shardTTL), err
+}
+
+// living are the other holders whose leases have not run out. The time of an outage does not count: the others could not renew
+// either, and their requests to endpoints may still be running.
+func (l *shardLease) living(doc map[string]shardHolder) map[string]shardHolder {
+	if l.failed {
+		for id, b := range l.seen {
+			l.seen[id] = shardBeat{b.beat, b.at.Add(time.Since(l.readAt))}
+		}
+	}
+	l.readAt, l.failed = time.Now(), false
+	holders, seen := map[string]shardHolder{}, map[string]shardBeat{}
+	for id, h := range doc {
+		if seen[id] = l.seen[id]; seen[id].beat != h.Beat {
+			seen[id] = shardBeat{h.Beat, time.Now()}
+		}
+		if id != l.id && time.Since(seen[id].at) <= shardTTL+time.Second {
+			holders[id] = h
+		}
+	}
+	l.seen = seen
+	return holders
+}

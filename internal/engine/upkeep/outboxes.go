@@ -1,0 +1,71 @@
+package upkeep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh"
+)
+
+// Errors of [ForgetOutbox].
+var (
+	ErrNoOutbox    = errors.New("mesh: no outbox of this source id has a durable or outcomes here")
+	ErrOutboxInUse = errors.New("mesh: a relay reads the outcomes of this outbox: stop that relay permanently, then try again in 5 s")
+)
+
+// UnreadOutcomes counts the messages of the outcomes stream by source id, also those of an outbox whose durable was deleted.
+func UnreadOutcomes(ctx context.Context, m *mesh.Mesh) (map[string]uint64, error) {
+	info, err := natsconn.Of(m.JetStream()).CountSubjects(ctx, m.Names.OutcomesStream(), m.Names.OutcomeSubject("*"))
+	if err != nil {
+		return nil, err
+	}
+	unread := map[string]uint64{}
+	for subject, n := range info.State.Subjects {
+		unread[strings.TrimPrefix(subject, m.Names.OutcomeSubject(""))] = n
+	}
+	return unread, nil
+}
+
+// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable; deleting the durable alone frees
+// nothing. confirm, unless nil, gets the number of messages first and can refuse with an error. It needs the admin role.
+func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func(messages uint64) error) (purged uint64, err error) {
+	if id, err := uuid.Parse(source); err != nil || id.String() != source { // a wildcard would purge the outcomes of others
+		return 0, fieldErrorf("source", "must be a UUID as `jetmesh doctor` prints it, not %.60q", source)
+	}
+	stream, err := m.JetStream().Stream(ctx, m.Names.OutcomesStream())
+	if err != nil {
+		return 0, fmt.Errorf("mesh: look up stream %s: %w", m.Names.OutcomesStream(), err)
+	}
+	durable := m.Names.OutcomesDurable(source)
+	seen, err := natsconn.Of(m.JetStream()).Observe(ctx, m.Names.OutcomesStream(), durable)
+	if err != nil || seen.Pulled || seen.Acked {
+		return 0, cmp.Or(err, ErrOutboxInUse)
+	}
+	unread, err := UnreadOutcomes(ctx, m)
+	if err != nil {
+		return 0, err
+	}
+	if !seen.Exists && unread[source] == 0 {
+		return 0, ErrNoOutbox
+	}
+	if confirm != nil {
+		if err := confirm(unread[source]); err != nil {
+			return 0, err
+		}
+		return ForgetOutbox(ctx, m, source, nil) // a relay may have started meanwhile
+	}
+	if err := stream.Purge(ctx, jetstream.WithPurgeSubject(m.Names.OutcomeSubject(source))); err != nil {
+		return 0, fmt.Errorf("mesh: purge the outcomes of %s: %w", source, err)
+	}
+	if err := stream.DeleteConsumer(ctx, durable); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return 0, fmt.Errorf("mesh: delete durable %s: %w", durable, err)
+	}
+	return unread[source], nil
+}

@@ -1,0 +1,60 @@
+package kv
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/jsx/streamread"
+)
+
+// A Version is a key of a bucket, and the revision that was read.
+type Version struct {
+	Subject  string
+	Revision uint64
+}
+
+// Purge deletes keys up to the revisions that were read: later writes stay.
+func Purge(ctx context.Context, js jetstream.JetStream, stream string, keys ...Version) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return fmt.Errorf("mesh: open stream %s: %w", stream, err)
+	}
+	purging, ctx := errgroup.WithContext(ctx)
+	purging.SetLimit(16)
+	for _, k := range keys {
+		purging.Go(func() error {
+			if err := s.Purge(ctx, jetstream.WithPurgeSubject(k.Subject), jetstream.WithPurgeSequence(k.Revision+1)); err != nil {
+				return fmt.Errorf("mesh: delete %s: %w", k.Subject, err)
+			}
+			return nil
+		})
+	}
+	return purging.Wait()
+}
+
+// markersAtOnce bounds the markers that one call of [Bucket.ForgetDeleted] purges.
+const markersAtOnce = 10_000
+
+// ForgetDeleted purges the delete markers that are older than a given time. It needs the rights of the admin.
+func (b *Bucket) ForgetDeleted(ctx context.Context, before time.Time) error {
+	markers := b.Source(">")
+	markers.HeadersOnly = true
+	var old []Version
+	err := markers.All(ctx, func(msg *streamread.Message) bool {
+		if msg.Deleted() && msg.Time.Before(before) {
+			old = append(old, Version{msg.Subject, msg.Seq})
+		}
+		return len(old) < markersAtOnce
+	})
+	if err != nil {
+		return b.Explain("list", "delete markers", err)
+	}
+	return Purge(ctx, b.JS, b.Stream, old...)
+}

@@ -1,0 +1,176 @@
+package natsconn
+
+import (
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/obs/logging"
+)
+
+// connectGrace is how long the first connect may take without a warning. By then mesh.New has usually supplied the logger.
+const connectGrace = time.Second
+
+// A connLog logs the outages of one connection, once, however many meshes share it.
+type connLog struct {
+	hooked sync.Once
+
+	mu     sync.Mutex
+	log    zerolog.Logger // unset until a mesh supplies one
+	lostAt time.Time
+}
+
+func (c *connLog) logger() *zerolog.Logger {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return new(logging.Or(c.log, logging.Default()))
+}
+
+// Logger returns the logger that gets a connection's outages.
+func Logger(nc *nats.Conn) *zerolog.Logger { return sharedBy(nc, new(connLog)).log.logger() }
+
+// LogOutages logs when the connection is lost and when it is back, to the first logger that a mesh on it was given.
+// The connection's own handlers are still called.
+func LogOutages(nc *nats.Conn, log zerolog.Logger) {
+	c := sharedBy(nc, new(connLog)).log
+	c.mu.Lock()
+	if logging.IsZero(c.log) || c.log.GetLevel() == zerolog.Disabled {
+		c.log = logging.Or(log, c.log)
+	}
+	c.mu.Unlock()
+	c.hooked.Do(func() { c.hook(nc) })
+}
+
+func (c *connLog) hook(nc *nats.Conn) {
+	server := serverFields(&nc.Opts)
+	next, nextOld := nc.DisconnectErrHandler(), nc.Opts.DisconnectedCB
+	nc.SetDisconnectErrHandler(func(nc *nats.Conn, err error) {
+		if err != nil { // nil when the program itself closes or reconnects
+			c.swapLostAt(time.Now())
+			c.logger().Warn().Fields(server).Err(err).Msg("NATS is away")
+		}
+		if next != nil {
+			next(nc, err)
+		} else if nextOld != nil {
+			nextOld(nc)
+		}
+	})
+	nc.SetReconnectHandler(runBefore(nc.ReconnectHandler(), func() {
+		if lostAt := c.swapLostAt(time.Time{}); !lostAt.IsZero() {
+			// A warning, so that every log that shows the outage shows its end.
+			c.logger().Warn().Fields(server).Dur("after", time.Since(lostAt).Round(time.Millisecond)).Msg("NATS is back")
+		}
+	}))
+}
+
+func (c *connLog) swapLostAt(t time.Time) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t, c.lostAt = c.lostAt, t
+	return t
+}
+
+func runBefore(next nats.ConnHandler, first func()) nats.ConnHandler {
+	return func(nc *nats.Conn) {
+		if first(); next != nil {
+			next(nc)
+		}
+	}
+}
+
+// serverFields name the addresses and the user of a connection, without passwords or tokens.
+func serverFields(o *nats.Options) map[string]any {
+	var hosts []string
+	for _, server := range append([]string{o.Url}, o.Servers...) {
+		if u, err := parseServer(server[strings.LastIndex(server, "@")+1:]); err == nil && u.Host != "" {
+			hosts = append(hosts, u.Host)
+		}
+	}
+	fields := map[string]any{"address": strings.Join(hosts, ",")}
+	if user := UserOf(strings.Join(o.Servers, ",")); user != "" {
+		fields["user"] = user
+	}
+	return fields
+}
+
+// A firstConnect warns when a new connection does not come up. It runs on a timer, because the client reports nothing
+// while it waits for an address that does not answer.
+type firstConnect struct {
+	log    *connLog
+	server map[string]any
+
+	mu      sync.Mutex
+	timer   *time.Timer // nil when nothing is watched
+	nc      *nats.Conn  // nil during the first attempt
+	cause   error
+	warned  bool
+	refused bool // a warning has named the credentials
+}
+
+func (f *firstConnect) watch(o *nats.Options) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.server, f.cause = serverFields(o), errors.New("no answer from a NATS server")
+	f.timer = time.AfterFunc(connectGrace, f.check)
+	o.ReconnectErrCB = func(nc *nats.Conn, err error) {
+		f.failed(nc, err)
+		nc.Status() // by its lock: the client writes the variable that it gave us as err again for its next attempt
+	}
+	o.ClosedCB = runBefore(o.ClosedCB, func() { f.stop() })
+	o.ConnectedCB = runBefore(o.ConnectedCB, func() {
+		if f.stop() {
+			f.log.logger().Warn().Fields(f.server).Msg("NATS is connected now")
+		}
+	})
+}
+
+func (f *firstConnect) failed(nc *nats.Conn, err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.nc = nc; err != nil {
+		f.cause = err
+	}
+}
+
+func (f *firstConnect) stop() (warned bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.timer != nil {
+		f.timer.Stop()
+		f.timer = nil
+	}
+	return f.warned
+}
+
+func (f *firstConnect) check() {
+	// The warning comes first: questions to the connection block while it dials.
+	switch nc := f.warn(); {
+	case nc == nil:
+	case nc.IsClosed():
+		f.stop()
+	default:
+		f.failed(nc, nc.LastError()) // no callback reports a server that came up later and refuses the user
+	}
+}
+
+func (f *firstConnect) warn() *nats.Conn {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.timer == nil {
+		return nil
+	}
+	switch {
+	case !f.refused && errors.Is(f.cause, nats.ErrAuthorization):
+		f.refused = true
+		f.log.logger().Warn().Fields(f.server).Err(f.cause).Msg("NATS does not accept the user or its password, trying again")
+	case !f.warned:
+		f.log.logger().Warn().Fields(f.server).Err(f.cause).Msg("cannot connect to NATS, trying again: check the address and port")
+	}
+	f.warned = true
+	f.timer.Reset(connectGrace)
+	return f.nc
+}

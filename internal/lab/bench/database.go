@@ -1,0 +1,181 @@
+package bench
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/devserver/postgres"
+)
+
+// Durability are the settings without which a commit does not wait for the disk.
+type Durability struct {
+	Fsync             string `json:"fsync" about:"Postgres setting"`
+	SynchronousCommit string `json:"synchronous_commit" about:"Postgres setting"`
+	FullPageWrites    string `json:"full_page_writes" about:"Postgres setting"`
+}
+
+func (d Durability) check() error {
+	if slices.Contains([]string{d.Fsync, d.SynchronousCommit, d.FullPageWrites}, "off") {
+		return fmt.Errorf("this Postgres is not durable (fsync %s, synchronous_commit %s, full_page_writes %s): all three must be on for figures that mean something",
+			d.Fsync, d.SynchronousCommit, d.FullPageWrites)
+	}
+	return nil
+}
+
+// startPostgres makes a database for the run, on the given server or on a private one.
+func (b *bench) startPostgres(ctx context.Context, dir string) error {
+	server, whose := b.DatabaseURL, "the given server"
+	if server == "" {
+		settings := map[string]string{}
+		if b.Databases > 0 { // each with a relay's pool and a connection of the run
+			settings["max_connections"] = strconv.Itoa(100 + 6*b.Databases)
+		}
+		if b.SharedBuffers > 0 {
+			settings["shared_buffers"] = fmt.Sprintf("%dMB", b.SharedBuffers)
+		}
+		private, err := postgres.Start(ctx, postgres.Config{Dir: dir, Durable: true, Settings: settings})
+		if err != nil {
+			return err
+		}
+		b.closers = append(b.closers, private.Stop)
+		b.postgresDone, b.postgresPid = private.Done(), private.Pid()
+		server, whose = private.URL("postgres"), "a private server"
+	}
+	name := "jetmesh_bench_" + strings.ToLower(rand.Text()[:8])
+	b.databaseName = name
+	var err error
+	if b.databaseURL, err = withDatabase(server, name); err != nil {
+		return err
+	}
+	if err := execute(ctx, server, "create database "+name); err != nil {
+		return err
+	}
+	b.closers = append(b.closers, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		return execute(ctx, server, "drop database "+name+" with (force)")
+	})
+
+	if b.pool, err = b.openPool(ctx, b.databaseURL); err != nil {
+		return err
+	}
+
+	found, d := &b.result, &b.result.Durability
+	const settings = `select current_setting('server_version'), current_setting('shared_buffers'),
+		current_setting('fsync'), current_setting('synchronous_commit'), current_setting('full_page_writes')`
+	if err := b.pool.QueryRow(ctx, settings).Scan(&found.PostgresVersion, &found.SharedBuffers, &d.Fsync, &d.SynchronousCommit, &d.FullPageWrites); err != nil {
+		return fmt.Errorf("read Postgres's settings: %w", err)
+	}
+	found.PostgresVersion, _, _ = strings.Cut(found.PostgresVersion, " ") // the rest names the package
+	b.say("Postgres %s, %s: fsync %s, synchronous_commit %s, full_page_writes %s",
+		found.PostgresVersion, whose, d.Fsync, d.SynchronousCommit, d.FullPageWrites)
+	return d.check()
+}
+
+// openPool opens a pool that is closed with the run.
+func (b *bench) openPool(ctx context.Context, url string) (*pgxpool.Pool, error) {
+	cfg, err := pgxpool.ParseConfig(url)
+	if err != nil {
+		return nil, errUnreadableURL
+	}
+	cfg.MaxConns = int32(max(insertConnections, b.Connections)) + 4
+	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
+		return nil, fmt.Errorf("connect to Postgres: %w", err)
+	}
+	b.atEnd(pool.Close)
+	return pool, nil
+}
+
+// errUnreadableURL hides the parser's error: it may hold a password.
+var errUnreadableURL = errors.New("the database URL cannot be parsed")
+
+// withDatabase is a URL, or a list of keywords, for another database of the same server.
+func withDatabase(server, name string) (string, error) {
+	if !strings.HasPrefix(server, "postgres://") && !strings.HasPrefix(server, "postgresql://") {
+		return server + " dbname=" + name, nil // the last one counts
+	}
+	u, err := url.Parse(server)
+	if err != nil {
+		return "", errUnreadableURL
+	}
+	u.Path = "/" + name
+	query := u.Query()
+	query.Del("dbname")
+	query.Del("database")
+	u.RawQuery = query.Encode()
+	return u.String(), nil
+}
+
+// execute runs a statement on its own connection, and waits for it once it is sent: a cancelled statement has an unknown outcome.
+func execute(ctx context.Context, server, statement string) error {
+	conn, err := pgx.Connect(ctx, server)
+	if parse := (*pgconn.ParseConfigError)(nil); errors.As(err, &parse) {
+		return errUnreadableURL
+	}
+	if err != nil {
+		return fmt.Errorf("connect to Postgres: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	defer conn.Close(ctx)
+	if _, err := conn.Exec(ctx, statement); err != nil {
+		return fmt.Errorf("%s: %w", statement, err)
+	}
+	return nil
+}
+
+// resetOutbox makes the schema anew.
+func (b *bench) resetOutbox(ctx context.Context) error {
+	conn, err := b.pool.Acquire(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to Postgres: %w", err)
+	}
+	defer conn.Release()
+	if _, err := conn.Exec(ctx, "drop schema if exists "+b.quotedSchema()+" cascade"); err != nil {
+		return fmt.Errorf("drop schema: %w", err)
+	}
+	b.firstRow = 0
+	return b.Schema.Migrate(ctx, conn.Conn())
+}
+
+// settleDisk leaves Postgres no work of the past to do while something is measured.
+func (b *bench) settleDisk(ctx context.Context) error {
+	command := "vacuum (analyze) "
+	if b.noVacuum {
+		command = "analyze "
+	}
+	if _, err := b.pool.Exec(ctx, command+b.table("outbox")); err != nil {
+		return fmt.Errorf("vacuum: %w", err)
+	}
+	_, err := b.pool.Exec(ctx, "checkpoint")
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
+		b.say("no checkpoint: the database's user may not take one")
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("checkpoint: %w", err)
+	}
+	return nil
+}
+
+// table is a table of the outbox, for SQL.
+func (b *bench) table(name string) string { return pgx.Identifier{string(b.Schema), name}.Sanitize() }
+
+func (b *bench) quotedSchema() string { return pgx.Identifier{string(b.Schema)}.Sanitize() }
+
+// schemaSQL writes the schema's name into a statement.
+func (b *bench) schemaSQL(statement string) string {
+	return strings.ReplaceAll(statement, "{{schema}}", b.quotedSchema())
+}

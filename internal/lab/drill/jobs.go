@@ -1,0 +1,119 @@
+//go:build unix
+
+package drill
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/internal/lab/drill/workload"
+)
+
+const (
+	jobEvery    = 2 * time.Second
+	jobPatience = time.Minute
+)
+
+// JobCounts are those of the bulk jobs whose end the drill saw.
+type JobCounts struct{ Finished, Replayed int }
+
+// runJobs has each admin server replay its outbox's failed events of workload.Replayed, again and again until stop is called.
+func (d *drill) runJobs(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	for _, name := range admins {
+		all.Go(func() {
+			// Faults fail requests, and a wipe loses tokens and jobs. The next job takes the events that are left.
+			for ; ctx.Err() == nil; sleep(ctx, jobEvery) {
+				c, err := d.login(ctx, name)
+				if err != nil {
+					continue
+				}
+				for ; err == nil; sleep(ctx, jobEvery) {
+					err = d.runJob(ctx, c, name)
+				}
+				c.Close()
+			}
+		})
+	}
+	return func() { cancel(); all.Wait() }
+}
+
+// login makes a client of an admin server, with a new token.
+func (d *drill) login(ctx context.Context, process string) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	_, token, err := admin.NewTokens(d.servers.mesh, zerolog.Nop()).Create(ctx, "drill", []string{"*"}, 24*time.Hour)
+	if err != nil {
+		return nil, err
+	}
+	return client.New(client.Config{URL: "http://" + d.adminAddresses[process], Token: token, Timeout: 10 * time.Second})
+}
+
+// runJob starts one job and judges its result.
+func (d *drill) runJob(ctx context.Context, c *client.Client, process string) error {
+	ctx, cancel := context.WithTimeout(ctx, jobPatience)
+	defer cancel()
+	truncated := d.truncated.Load()
+	job, err := c.ReplayEvents(ctx, client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{workload.Replayed}}, Reason: "drill"})
+	if err == nil {
+		job, err = c.Wait(ctx, job.Id, nil)
+	}
+	if err != nil {
+		return err
+	}
+	// An earlier job may have been first with an event. But only a truncate makes the event unknown.
+	for _, r := range job.Refused {
+		if r.Code == "not_found" && d.truncated.Load() == truncated {
+			d.note(Finding{Rule: "job", EventID: r.Id, Text: fmt.Sprintf("was not found by job %s of %s, which had selected it", job.Id, process)})
+			break
+		}
+	}
+	if job.Replayed+job.RefusedCount != job.Total {
+		d.note(Finding{Rule: "job", Text: fmt.Sprintf("job %s of %s is %s, with %d replayed and %d refused of %d",
+			job.Id, process, job.State, job.Replayed, job.RefusedCount, job.Total)})
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.jobs.Finished++
+	d.jobs.Replayed += job.Replayed
+	return nil
+}
+
+// checkJobs waits for all jobs to end, also those that the drill has lost sight of.
+func (d *drill) checkJobs(ctx context.Context) error {
+	for _, name := range admins {
+		err := d.unfinishedJob(ctx, name)
+		for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < jobPatience; err = d.unfinishedJob(ctx, name) {
+			sleep(ctx, time.Second)
+		}
+		if err != nil {
+			d.note(Finding{Rule: "job", Text: fmt.Sprintf("%s: %v", name, err)})
+		}
+	}
+	return ctx.Err()
+}
+
+// unfinishedJob returns nil if an admin server lists only jobs that have ended.
+func (d *drill) unfinishedJob(ctx context.Context, process string) error {
+	c, err := d.login(ctx, process)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for job, err := range c.Jobs(ctx) {
+		if err != nil {
+			return err
+		}
+		if job.FinishedAt.IsZero() {
+			return fmt.Errorf("job %s is still %s, at %d of %d", job.Id, job.State, job.Done, job.Total)
+		}
+	}
+	return nil
+}

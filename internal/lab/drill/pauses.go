@@ -1,0 +1,88 @@
+//go:build unix
+
+package drill
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/lab/drill/workload"
+)
+
+const (
+	pauseTakesEffect = 2 * time.Second
+	recoversWithin   = 5 * time.Second // a process has reconnected this long after a fault
+)
+
+// A pause lasts from when it was confirmed to when the resume was requested.
+type pause struct {
+	subscription string
+	period
+}
+
+// pause pauses a subscription, and resumes it. While NATS is away there may be no pause.
+func (d *drill) pause(ctx context.Context, f Fault) error {
+	m := d.servers.mesh
+	request, cancel := context.WithTimeout(ctx, 5*time.Second)
+	// The pause also ends by itself, in case a request that timed out arrives after the resume.
+	_, err := m.PauseSubscription(request, f.Target, time.Now().Add(f.For+20*time.Second))
+	cancel()
+	if err == nil {
+		from := workload.Monotonic()
+		sleep(ctx, f.For)
+		d.mu.Lock()
+		d.pauses = append(d.pauses, pause{f.Target, period{from, workload.Monotonic()}})
+		d.mu.Unlock()
+	}
+	ctx, cancel = context.WithTimeout(ctx, currentWithin)
+	defer cancel()
+	for ; ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
+		request, cancel := context.WithTimeout(ctx, 30*time.Second)
+		_, err = m.ResumeSubscription(request, f.Target)
+		if cancel(); err == nil {
+			return nil
+		}
+		if d.cfg.Verbose {
+			d.say("resume %s: %v", f.Target, err)
+		}
+	}
+	return fmt.Errorf("drill: resume %s: %w", f.Target, err)
+}
+
+// pauses finds handlers that began more than two seconds into a pause. A process is excused if a fault may have kept the news from it,
+// or have delayed a handler that it had started in time.
+func (o *oracle) pauses() {
+	for _, entry := range o.e.Journal {
+		if entry.Word != workload.Begin {
+			continue
+		}
+		for _, p := range o.e.Pauses {
+			if entry.At <= p.from+pauseTakesEffect || entry.At >= p.to || o.orders[entry.EventID].Consumer != p.subscription {
+				continue
+			}
+			excuses := func(f struckFault) bool {
+				return f.overlaps(period{p.from - recoversWithin, entry.At}) && delays(f.Fault, entry.Process, p.subscription)
+			}
+			if !slices.ContainsFunc(o.e.Faults, excuses) {
+				o.wrong("pause", entry.EventID, "began in %s, %s into a pause of %s", entry.Process, entry.At-p.from, p.subscription)
+			}
+		}
+	}
+}
+
+// delays reports whether a fault can hold up a process's work for a subscription.
+func delays(f Fault, process, subscription string) bool {
+	target, server, _ := strings.Cut(f.Target, "/")
+	switch {
+	case f.Kind == Failover: // freezes all handlers
+		return true
+	case target == postgresServer || target == process && server == postgresServer:
+		return subscription == workload.Once
+	case target == process:
+		return server == natsServer || f.Kind == Stop
+	}
+	return slot(target) == natsServer && f.Kind != Full
+}

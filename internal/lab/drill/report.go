@@ -1,0 +1,149 @@
+//go:build unix
+
+package drill
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/lab/drill/workload"
+)
+
+// A Report is the result of a drill.
+type Report struct {
+	Seed     uint64
+	Events   int // committed
+	Repeats  int // successful runs of a handler that were not the first of their event
+	Commands int // committed
+	// CommandRepeats are successful executions that were not the first of their command.
+	CommandRepeats int
+	Features       FeatureCounts
+	Jobs           JobCounts
+	Webhooks       WebhookCounts
+	Stalls         []string // work that made no progress for a minute, with the check of doctor that named it
+	Faults         map[Kind]int
+	Exits          []string  // processes that ended by themselves, and were started again
+	Findings       []Finding // what is wrong
+	Details        []string  // history of the first events with findings
+	Dir            string    // logs, journals and databases, if they were kept
+}
+
+// FeatureCounts say how much work the features had, so that a clean result can be weighed.
+type FeatureCounts struct {
+	Scheduled, Cancelled int // events
+	Limited, PeakRunning int // events of the subscription with a Limit, and the most handlers that ran at once
+	TappedFirst          int // events that the tap saw before their owner's first handler began
+	Pauses               int // that took effect
+}
+
+func (r *Report) countFeatures(e Evidence) {
+	o := newOracle(e)
+	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.limit(), Pauses: len(e.Pauses)}
+	r.Webhooks = o.webhooks()
+	ownerBegan := time.Duration(math.MaxInt64)
+	for _, order := range e.Orders {
+		if order.Due != nil {
+			r.Features.Scheduled++
+		}
+		if order.Consumer == workload.Limited {
+			r.Features.Limited++
+		}
+		if runs := o.runs[order.EventID]; order.Consumer == workload.Late && runs != nil && runs.begun > 0 {
+			ownerBegan = min(ownerBegan, runs.first)
+		}
+	}
+	tapped := map[string]bool{}
+	for _, entry := range e.Journal {
+		if entry.Word == workload.Tapped && entry.At < ownerBegan {
+			tapped[entry.EventID] = true
+		}
+	}
+	r.Features.TappedFirst = len(tapped)
+}
+
+const mostShown = 40
+
+// Clean reports whether everything is as it was promised.
+func (r Report) Clean() bool { return len(r.Findings) == 0 }
+
+// Write writes it for a person. The last line says how it ended.
+func (r Report) Write(w io.Writer) {
+	fmt.Fprintf(w, "soak: seed %d\n", r.Seed)
+	faults := 0
+	for _, kind := range slices.Sorted(maps.Keys(r.Faults)) {
+		fmt.Fprintf(w, "soak: %4d × %s\n", r.Faults[kind], kind)
+		faults += r.Faults[kind]
+	}
+	fmt.Fprintf(w, "soak: %d repeated runs of handlers\n", r.Repeats)
+	fmt.Fprintf(w, "soak: %d compensation commands, %d repeated runs of them\n", r.Commands, r.CommandRepeats)
+	n := r.Features
+	fmt.Fprintf(w, "soak: %d scheduled events, and %d that were cancelled\n", n.Scheduled, n.Cancelled)
+	fmt.Fprintf(w, "soak: %d events under a limit of %d, at most %d at once\n", n.Limited, workload.MaxRunning, n.PeakRunning)
+	fmt.Fprintf(w, "soak: %d events were tapped before their owner started\n", n.TappedFirst)
+	fmt.Fprintf(w, "soak: %d pauses; %d bulk jobs replayed %d events\n", n.Pauses, r.Jobs.Finished, r.Jobs.Replayed)
+	hooks := r.Webhooks
+	fmt.Fprintf(w, "soak: %d webhooks, %d checked for order, %d repeats; the slowest took %s\n",
+		hooks.Accepted, hooks.InOrder, hooks.Repeats, hooks.LongestDelay.Round(time.Second))
+	for _, stall := range r.Stalls {
+		fmt.Fprintf(w, "soak: %s\n", stall)
+	}
+	for _, exit := range r.Exits {
+		fmt.Fprintf(w, "soak: ended by itself and was started again: %s\n", exit)
+	}
+	byRule := map[string]int{}
+	for i, f := range r.Findings {
+		byRule[f.Rule]++
+		if i < mostShown {
+			fmt.Fprintf(w, "soak: WRONG: %s\n", f)
+		}
+	}
+	for _, line := range r.Details {
+		fmt.Fprintln(w, line)
+	}
+	if r.Dir != "" {
+		fmt.Fprintf(w, "soak: logs, journals and databases are in %s\n", r.Dir)
+	}
+	if r.Clean() {
+		fmt.Fprintf(w, "soak: %d events, %d faults, clean\n", r.Events, faults)
+		return
+	}
+	var rules []string
+	for _, rule := range slices.Sorted(maps.Keys(byRule)) {
+		rules = append(rules, fmt.Sprintf("%d of %s", byRule[rule], rule))
+	}
+	fmt.Fprintf(w, "soak: %d events, %d faults, %d things wrong: %s\n", r.Events, faults, len(r.Findings), strings.Join(rules, ", "))
+}
+
+// details collects the history of the first events with findings.
+func (r *Report) details(e Evidence) {
+	const most = 10
+	seen := map[string]bool{}
+	for _, f := range r.Findings {
+		if f.Rule == "order" && len(seen) > most/2 {
+			continue // leave room for others: there are many of these at once, and their text says it
+		}
+		if f.EventID == "" || seen[f.EventID] || len(seen) == most {
+			continue
+		}
+		seen[f.EventID] = true
+		r.Details = append(r.Details, "event "+f.EventID)
+		for _, row := range e.Rows {
+			if row.EventID == f.EventID {
+				r.Details = append(r.Details, fmt.Sprintf("  row %+v; fate %+v", row, workload.FateOf(row.Consumer, row.EventID)))
+			}
+		}
+		if n, any := e.Effects[f.EventID]; any {
+			r.Details = append(r.Details, fmt.Sprintf("  %d effects", n))
+		}
+		for _, entry := range e.Journal {
+			if entry.EventID == f.EventID {
+				r.Details = append(r.Details, fmt.Sprintf("  %s %s, attempt %d, by %s", entry.At, entry.Word, entry.Attempt, entry.Process))
+			}
+		}
+	}
+}

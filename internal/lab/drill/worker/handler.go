@@ -1,0 +1,123 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/mesh"
+)
+
+type handler struct {
+	name      string
+	ownerFile string
+	pool      *pgxpool.Pool
+	journal   *workload.Journal
+	log       zerolog.Logger
+}
+
+func (h *handler) run(ctx context.Context) error {
+	nc, err := connect(h.log)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	m, err := h.newMesh(nc)
+	if err != nil {
+		return err
+	}
+	m.Handle(h.subscriptions()...)
+	m.Handle(stalledSubscriptions()...)
+	x := h.executor(m)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return m.Run(ctx) })
+	g.Go(func() error { return x.Run(ctx) })
+	g.Go(func() error { return h.runLateOwner(ctx, nc) })
+	return g.Wait()
+}
+
+func (h *handler) newMesh(nc *nats.Conn) (*mesh.Mesh, error) {
+	return mesh.New(nc, mesh.Config{Instance: h.name, DrainTimeout: 10 * time.Second, Logger: h.log})
+}
+
+func (h *handler) subscriptions() []mesh.Subscription {
+	limited := mesh.OnRaw(workload.Limited, workload.EventType, h.handle)
+	limited.Limit = mesh.Limit{Concurrency: workload.MaxRunning, Rate: 50}
+	return withShortWaits(
+		mesh.OnRaw(workload.Plain, workload.EventType, h.handle),
+		h.once(),
+		h.ordered(workload.Ordered),
+		limited,
+		mesh.OnRaw(workload.Replayed, workload.EventType, h.handleReplayed),
+		h.tap(),
+	)
+}
+
+// withShortWaits lets retries and redeliveries happen within the drill.
+func withShortWaits(subs ...mesh.Subscription) []mesh.Subscription {
+	for i := range subs {
+		subs[i].AckWait = 5 * time.Second
+		subs[i].Timeout = 2 * time.Minute // longer than any pause of a process
+		subs[i].MaxRetries = workload.MaxRetries
+		subs[i].Backoff = mesh.Backoff{Base: 200 * time.Millisecond, Cap: 2 * time.Second}
+	}
+	return subs
+}
+
+// handle is a handler whose effect is its line in the journal.
+func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	return h.noted(ctx, d, func(fate workload.Fate) error { return fate.Of(d.Attempt) })
+}
+
+// handleReplayed fails an event until it is replayed.
+func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	return h.noted(ctx, d, func(workload.Fate) error {
+		if d.Generation == 0 {
+			return mesh.Permanent(errors.New("the drill's event needs a replay"))
+		}
+		return nil
+	})
+}
+
+// handleOnce is a handler whose effect is a row. A failed attempt must leave no row.
+func (h *handler) handleOnce(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+	return h.noted(ctx, d, func(fate workload.Fate) error {
+		if _, err := tx.Exec(ctx, workload.InsertEffect, d.ID, d.Attempt, h.name); err != nil {
+			return err
+		}
+		return fate.Of(d.Attempt)
+	})
+}
+
+// noted runs do between two entries of the journal.
+func (h *handler) noted(ctx context.Context, d mesh.Delivery[[]byte], do func(workload.Fate) error) (err error) {
+	h.journal.Note(workload.Begin, d.ID, d.Attempt)
+	fate := workload.FateOf(d.Consumer, d.ID)
+	select {
+	case <-ctx.Done():
+		h.journal.Note(workload.CutOff, d.ID, d.Attempt)
+		return ctx.Err()
+	case <-time.After(fate.Work):
+	}
+	defer func() {
+		switch p := recover(); {
+		case p != nil:
+			h.journal.Note(workload.Failed, d.ID, d.Attempt)
+			panic(p)
+		case err != nil:
+			h.journal.Note(workload.Failed, d.ID, d.Attempt)
+		default:
+			h.journal.Note(workload.Succeeded, d.ID, d.Attempt)
+		}
+	}()
+	return do(fate)
+}

@@ -1,0 +1,37 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/mesh"
+)
+
+// tap listens to the consumer whose owner starts late.
+func (h *handler) tap() mesh.Subscription {
+	return mesh.Tap("drill-tap", mesh.OnRaw(workload.Late, workload.EventType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		h.journal.Note(workload.Tapped, d.ID, d.Attempt)
+		return nil
+	}))
+}
+
+// runLateOwner runs the owner of the tapped consumer, from when the conductor has created ownerFile.
+func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
+	for _, err := os.Stat(h.ownerFile); err != nil; _, err = os.Stat(h.ownerFile) {
+		if pause(ctx, 200*time.Millisecond); ctx.Err() != nil {
+			return nil
+		}
+	}
+	m, err := h.newMesh(nc)
+	if err != nil {
+		return err
+	}
+	m.Handle(withShortWaits(h.ordered(workload.Late))...)
+	return m.Run(ctx)
+}

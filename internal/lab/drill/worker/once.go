@@ -1,0 +1,14 @@
+//go:build unix
+
+package main
+
+import (
+	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// once is the subscription whose effects happen exactly once.
+func (h *handler) once() mesh.Subscription {
+	return outbox.OnceRaw(h.pool, workload.Once, workload.EventType, h.handleOnce)
+}

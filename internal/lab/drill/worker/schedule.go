@@ -1,0 +1,52 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/outbox"
+)
+
+// scheduledActions are the events of a new aggregate that are all due at one time, so their order is that of writing.
+func scheduledActions() []action {
+	key, delay := newKey(), rand.N(4*time.Second)+time.Millisecond
+	actions := make([]action, 4)
+	for i := range actions {
+		actions[i] = key.next()
+		actions[i].delay = delay
+	}
+	return actions
+}
+
+// due is the time of a scheduled action, and null for any other. It goes by the database's clock, since the writer's may be stepped.
+func (a action) due(ctx context.Context, tx pgx.Tx) (due pgtype.Timestamptz, err error) {
+	if a.delay == 0 {
+		return due, nil
+	}
+	var micros int64 // a number reads the same under any datestyle
+	err = tx.QueryRow(ctx, `select (extract(epoch from now()) * 1e6)::bigint`).Scan(&micros)
+	return pgtype.Timestamptz{Time: time.UnixMicro(micros + a.delay.Microseconds()), Valid: true}, err
+}
+
+// cancel tries to cancel a scheduled event. The business's row tells the oracle whether it did.
+func (w *writer) cancel(ctx context.Context, key string) {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	_ = outbox.InTx(ctx, w.pool, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `select pg_advisory_xact_lock_shared($1)`, workload.WritersLock); err != nil {
+			return err
+		}
+		tag, err := tx.Exec(ctx, workload.CancelOrder, key)
+		if err != nil || tag.RowsAffected() == 0 {
+			return err
+		}
+		return outbox.Cancel(ctx, tx, key)
+	})
+}

@@ -1,0 +1,27 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/mesh"
+)
+
+// stalledSubscriptions get events only at the drill's end, and never finish them.
+func stalledSubscriptions() []mesh.Subscription {
+	hang := func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		<-d.Stopping()
+		return mesh.Permanent(errors.New("the drill is over"))
+	}
+	slot := mesh.OnRaw(workload.StallSlot, workload.EventType, hang)
+	slot.Limit, slot.Timeout = mesh.Limit{Concurrency: 1}, time.Second
+	return []mesh.Subscription{
+		slot,
+		mesh.OnRaw(workload.StallHung, workload.EventType, hang),
+		mesh.OnRaw(workload.StallPaused, workload.EventType, hang),
+	}
+}

@@ -1,0 +1,115 @@
+package logging
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/obs/errorgroup"
+)
+
+const (
+	summaryEvery = 30 * time.Second
+	maxKinds     = 100 // bounds memory and log volume when every error text differs
+)
+
+// A Failure is a handler's failed attempt.
+type Failure struct {
+	Subscription string // empty for a command
+	Consumer     string
+	Type         string
+	ID           string // of the event or command
+	Code, Text   string
+}
+
+// kind is the failure without the parts that differ from event to event.
+func (f Failure) kind() Failure {
+	f.ID, f.Text = "", errorgroup.Pattern(f.Text)
+	return f
+}
+
+// A Flood lets the first failure of each kind through and summarises the others every 30 seconds. It forgets a kind
+// that did not recur between two summaries. It is safe for concurrent use.
+type Flood struct {
+	Log zerolog.Logger // receives the summaries
+
+	mu       sync.Mutex
+	kinds    map[Failure]*repeats
+	overflow repeats // failures of kinds beyond maxKinds
+	timer    *time.Timer
+}
+
+type repeats struct {
+	count int
+	last  Failure
+}
+
+// First reports whether the caller should log the failure. If not, the next summary counts it.
+func (fl *Flood) First(f Failure) bool {
+	f.Text, _, _ = strings.Cut(f.Text, "\n") // without a panic's stack
+	kind := f.kind()
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	if fl.timer == nil {
+		fl.kinds, fl.timer = map[Failure]*repeats{}, time.AfterFunc(summaryEvery, fl.tick)
+	}
+	seen := fl.kinds[kind]
+	if seen == nil {
+		if len(fl.kinds) < maxKinds {
+			fl.kinds[kind] = new(repeats)
+			return true
+		}
+		seen = &fl.overflow
+	}
+	seen.count, seen.last = seen.count+1, f
+	return false
+}
+
+func (fl *Flood) tick() {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	fl.summarise()
+	if len(fl.kinds) > 0 {
+		fl.timer.Reset(summaryEvery)
+	} else {
+		fl.timer = nil
+	}
+}
+
+// Flush writes the pending summaries and stops the timer. Call it at shutdown.
+func (fl *Flood) Flush() {
+	fl.mu.Lock()
+	defer fl.mu.Unlock()
+	if fl.timer != nil {
+		fl.timer.Stop()
+		fl.summarise()
+		fl.kinds, fl.timer = nil, nil
+	}
+}
+
+func (fl *Flood) summarise() {
+	for kind, seen := range fl.kinds {
+		if seen.count == 0 {
+			delete(fl.kinds, kind)
+			continue
+		}
+		fl.Log.Warn().EmbedObject(seen).Msg("handler keeps failing")
+		seen.count = 0
+	}
+	if fl.overflow.count > 0 {
+		fl.Log.Warn().EmbedObject(&fl.overflow).Msg("handlers fail with too many different errors to log each")
+		fl.overflow.count = 0
+	}
+}
+
+func (r *repeats) MarshalZerologObject(e *zerolog.Event) {
+	if r.last.Subscription != "" {
+		e.Str("subscription", r.last.Subscription).Str("event_id", r.last.ID)
+	} else {
+		e.Str("command_id", r.last.ID)
+	}
+	e.Str("consumer", r.last.Consumer).Str("type", r.last.Type).Int("failures", r.count).
+		Str("error_code", r.last.Code).Str(zerolog.ErrorFieldName, r.last.Text)
+}

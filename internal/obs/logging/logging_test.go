@@ -1,0 +1,71 @@
+package logging
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/testkit/logtest"
+)
+
+func TestFloodIsSummarisedAndForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log logtest.Log
+		flood := Flood{Log: zerolog.New(&log)}
+		defer flood.Flush()
+		fail := func(i int) bool {
+			return flood.First(Failure{Subscription: "mail", ID: fmt.Sprint(i), Text: fmt.Sprintf("order %d is locked", i)})
+		}
+		for i := range 500 {
+			if first := fail(i); first != (i == 0) {
+				t.Fatalf("failure %d: first is %v", i, first)
+			}
+		}
+		if !flood.First(Failure{Subscription: "mail", Text: "disk full"}) {
+			t.Error("the flood hides another cause")
+		}
+		time.Sleep(summaryEvery + time.Second)
+		if !log.Has("keeps failing", `"failures":499`, `"event_id":"499"`, "order 499 is locked") || strings.Count(log.String(), "\n") != 1 {
+			t.Errorf("summary: %s", &log)
+		}
+		if fail(500) {
+			t.Error("a continuing flood is logged as new")
+		}
+		time.Sleep(2 * summaryEvery)
+		if !fail(501) {
+			t.Error("a failure after a quiet time is not logged at once")
+		}
+	})
+}
+
+func TestFloodOfDifferentErrorsIsBounded(t *testing.T) {
+	var log logtest.Log
+	flood := Flood{Log: zerolog.New(&log)}
+	for i := range maxKinds + 7 {
+		if first := flood.First(Failure{Text: strings.Repeat("x", i)}); first != (i < maxKinds) {
+			t.Fatalf("kind %d: first is %v", i, first)
+		}
+	}
+	if flood.Flush(); !log.Has("too many different errors", `"failures":7`) {
+		t.Errorf("summary: %s", &log)
+	}
+}
+
+func TestSlogReceivesFieldsAndDecidesTheLevel(t *testing.T) {
+	var out logtest.Log
+	var level slog.LevelVar
+	log := FromSlog(slog.New(slog.NewJSONHandler(&out, &slog.HandlerOptions{Level: &level})).With("app", "shop"))
+	if log.Debug().Enabled() {
+		t.Error("a disabled entry is built")
+	}
+	level.Set(slog.LevelDebug)
+	log.Debug().Int64("seq", 1<<60+1).Strs("to", []string{"a"}).Bool("ok", true).Msg("sent")
+	if !out.Has(`"level":"DEBUG","msg":"sent","app":"shop","ok":true,"seq":1152921504606846977,"to":["a"]}`) {
+		t.Error(out.String())
+	}
+}

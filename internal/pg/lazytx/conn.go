@@ -1,0 +1,62 @@
+package lazytx
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/multitracer"
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// connConfig is kept with each connection, because Conn.Config makes a deep copy.
+type connConfig struct {
+	tracer        pgx.QueryTracer
+	missesBatches bool // a tracer would not see a statement that is sent in a batch
+	simple        bool // the simple protocol
+}
+
+func configOf(conn *pgx.Conn) *connConfig {
+	const key = "jetmesh.commit"
+	data := conn.PgConn().CustomData()
+	if known, ok := data[key].(*connConfig); ok {
+		return known
+	}
+	cfg := conn.Config()
+	c := &connConfig{tracer: cfg.Tracer, simple: cfg.DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol}
+	switch t := cfg.Tracer.(type) {
+	case *multitracer.Tracer:
+		c.missesBatches = len(t.BatchTracers) < len(t.QueryTracers)
+	case nil, pgx.BatchTracer:
+	default:
+		c.missesBatches = true
+	}
+	data[key] = c
+	return c
+}
+
+// sendText runs statements as one simple query, which needs no preparation and passes any pooler. It returns the tags of the first
+// and the last statement. A tag is empty unless its statement succeeded.
+func (s *session) sendText(ctx context.Context, sql string) (first, last pgconn.CommandTag, err error) {
+	results := s.conn.PgConn().Exec(ctx, sql)
+	if results.NextResult() {
+		first, _ = results.ResultReader().Close() // results.Close returns the error
+	}
+	for results.NextResult() {
+		last, _ = results.ResultReader().Close()
+	}
+	return first, last, results.Close()
+}
+
+// traceStart and traceEnd report a statement of sendText, which pgx does not trace.
+func (s *session) traceStart(ctx context.Context, sql string) context.Context {
+	if s.config.tracer == nil {
+		return ctx
+	}
+	return s.config.tracer.TraceQueryStart(ctx, s.conn, pgx.TraceQueryStartData{SQL: sql})
+}
+
+func (s *session) traceEnd(ctx context.Context, tag pgconn.CommandTag, err error) {
+	if s.config.tracer != nil {
+		s.config.tracer.TraceQueryEnd(ctx, s.conn, pgx.TraceQueryEndData{CommandTag: tag, Err: err})
+	}
+}

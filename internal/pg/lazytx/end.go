@@ -1,0 +1,77 @@
+package lazytx
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// AfterCommit sets statements that follow COMMIT in the same round trip, as a transaction of their own. Their errors are dropped.
+// The answer to COMMIT waits for them, so they must limit their own time.
+func (tx *Tx) AfterCommit(sql string) { tx.after = sql }
+
+// Commit implements [pgx.Tx].
+func (tx *Tx) Commit(ctx context.Context) error {
+	return tx.end(ctx, "release savepoint ", tx.commit)
+}
+
+// Rollback implements [pgx.Tx].
+func (tx *Tx) Rollback(ctx context.Context) error {
+	return tx.end(ctx, "rollback to savepoint ", tx.rollback)
+}
+
+func (tx *Tx) end(ctx context.Context, endSavepoint string, endTransaction func(context.Context) error) error {
+	if tx.closed() {
+		return pgx.ErrTxClosed
+	}
+	if tx.savepoint != "" {
+		tx.released = true
+		_, err := tx.conn.Exec(ctx, endSavepoint+tx.savepoint)
+		return err
+	}
+	tx.ended = true
+	if tx.pooled != nil {
+		defer tx.pooled.Release()
+	}
+	if !tx.begun && !tx.conn.IsClosed() {
+		return nil // no statement ran
+	}
+	err := endTransaction(ctx)
+	if pg := tx.conn.PgConn(); pg.IsBusy() || pg.TxStatus() != 'I' {
+		_ = tx.conn.Close(ctx)
+	}
+	return err
+}
+
+func (s *session) commit(ctx context.Context) error {
+	if s.native != nil {
+		err := s.native.Commit(ctx)
+		if err == nil && s.after != "" {
+			_, _ = s.conn.Exec(ctx, s.after)
+		}
+		return err
+	}
+	sql := "commit"
+	if s.after != "" && s.conn.PgConn().TxStatus() != 'E' {
+		sql += "; " + s.after
+	}
+	ctx = s.traceStart(ctx, "commit")
+	// Only COMMIT's own tag tells the outcome. Exec of pgx would return the tag or the error of a later statement.
+	tag, _, err := s.sendText(ctx, sql)
+	if tag.String() != "" {
+		err = nil
+	}
+	s.traceEnd(ctx, tag, err)
+	if tag.String() == "ROLLBACK" {
+		return pgx.ErrTxCommitRollback
+	}
+	return err
+}
+
+func (s *session) rollback(ctx context.Context) error {
+	if s.native != nil {
+		return s.native.Rollback(ctx)
+	}
+	_, err := s.conn.Exec(ctx, "rollback")
+	return err
+}

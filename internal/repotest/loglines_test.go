@@ -1,0 +1,88 @@
+package repotest
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// The page for operators explains each warning and error that is logged.
+func TestPageNamesEveryWarning(t *testing.T) {
+	page := manual(t)
+	found := 0
+	for _, dir := range []string{"mesh", "outbox", "saga", "saga/command", "webhook", "webhook/endpoints", "admin", "admin/backup", "admin/notify", "cmd/jetmesh", "internal/obs/logging", "internal/jsx/natsconn", "internal/engine/hookqueue"} {
+		files, err := filepath.Glob("../../" + dir + "/*.go")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range files {
+			if strings.HasSuffix(name, "_test.go") {
+				continue
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			ast.Inspect(file, func(n ast.Node) bool {
+				message, warns := logged(n)
+				if !warns {
+					return true
+				}
+				found++
+				if !strings.Contains(string(page), "| "+message+" |") {
+					t.Errorf("%s logs %q, which the page does not explain", name, message)
+				}
+				return true
+			})
+		}
+	}
+	if found < 40 {
+		t.Errorf("only %d warnings were found", found)
+	}
+}
+
+// logged is the message of an entry, and whether it is a warning or an error: what builds the entry says so.
+func logged(n ast.Node) (message string, warns bool) {
+	call, ok := n.(*ast.CallExpr)
+	if !ok || len(call.Args) != 1 {
+		return "", false
+	}
+	end, ok := call.Fun.(*ast.SelectorExpr)
+	text, isText := call.Args[0].(*ast.BasicLit)
+	if !ok || !isText || end.Sel.Name != "Msg" {
+		return "", false
+	}
+	ast.Inspect(end.X, func(n ast.Node) bool {
+		if id, ok := n.(*ast.Ident); ok {
+			switch id.Name {
+			case "Warn", "Error", "WarnLevel", "ErrorLevel", "logFault", "Retry":
+				warns = true
+			}
+		}
+		return true
+	})
+	message, err := strconv.Unquote(text.Value)
+	return message, warns && err == nil
+}
+
+// manual is the text of all pages in docs.
+func manual(t *testing.T) (text []byte) {
+	t.Helper()
+	pages, err := filepath.Glob("../../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range pages {
+		page, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, page...)
+	}
+	return text
+}

@@ -1,0 +1,36 @@
+package repotest
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.Run(m) })) }
+
+// Without the watch, a hanging test holds the whole check until the timeout of go test.
+func TestPackagesWithServersWatchForHangs(t *testing.T) {
+	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}}{{range .TestImports}} {{.}}{{end}}{{range .XTestImports}} {{.}}{{end}}`, version.Module+"/...").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	watched := 0
+	for line := range strings.Lines(strings.ReplaceAll(string(out), version.Module+"/internal/testkit/", "")) {
+		fields := strings.Fields(line)
+		has := func(name string) bool { return slices.Contains(fields[1:], name) }
+		if has("leaktest") {
+			watched++
+		} else if slices.ContainsFunc([]string{"meshtest", "natstest", "pgtest"}, has) {
+			t.Errorf("%s: run its tests by leaktest.Run or leaktest.Watch in TestMain", fields[0])
+		}
+	}
+	if watched == 0 {
+		t.Error("no package with tests was found")
+	}
+}

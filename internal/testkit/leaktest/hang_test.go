@@ -1,0 +1,56 @@
+package leaktest
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/obs/version"
+)
+
+func TestTestThatHangsIsFoundWhereItStands(t *testing.T) {
+	release, ended := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(ended)
+		t.Run("hangs", func(*testing.T) { <-release })
+	}()
+	defer func() { close(release); <-ended }()
+	receives := regexp.MustCompile(`^chan receive`)
+	for {
+		for _, g := range stacks(receives) {
+			if test := g.waitsInTest(); strings.Contains(test, ".TestTestThatHangsIsFoundWhereItStands") {
+				if strings.Contains(test, "0x") || strings.Contains(g.text, "goroutine ") {
+					t.Errorf("its stack is another each time: %s", g.text)
+				}
+				return
+			}
+		}
+		if t.Context().Err() != nil {
+			t.Fatal("it is not found")
+		}
+	}
+}
+
+func TestTestThatWaitsForItsTurnDoesNotHang(t *testing.T) {
+	for frames, want := range map[string]string{
+		"testing.(*T).Parallel()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":              "",
+		"testing.(*T).Run()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                   "",
+		"testing.tRunner.func1()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                                                  "",
+		"sync.(*WaitGroup).Wait()\n\tx.go:1\nMODULE/mesh_test.TestA.func2()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":       "MODULE/mesh_test.TestA.func2()",
+		"os/exec.(*Cmd).Run()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                 "",
+		"sync.(*WaitGroup).Wait()\n\tx.go:1\nMODULE/mesh.(*Mesh).Run()\n\tx.go:1\ncreated by MODULE/mesh_test.TestA\n\tx": "",
+	} {
+		frames, want = strings.ReplaceAll(frames, "MODULE", version.Module), strings.ReplaceAll(want, "MODULE", version.Module)
+		if got := (stack{text: frames}).waitsInTest(); got != want {
+			t.Errorf("%q: %q, want %q", frames, got, want)
+		}
+	}
+}
+
+func TestStacksShowThisModulesFrames(t *testing.T) {
+	frames := "sync.wait()\n\tsync/a.go:1\nsync.(*Once).Do()\n\tsync/b.go:2\nMODULE/mesh.run()\n\tMODULE/mesh/run.go:3\ntesting.tRunner()\n\ttesting/c.go:4"
+	got := stack{text: strings.ReplaceAll(frames, "MODULE", version.Module)}.ownFrames()
+	if want := "\tsync.(*Once).Do()\n\t" + version.Module + "/mesh.run() run.go:3\n"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

@@ -1,0 +1,82 @@
+// Package natstest gives tests a NATS server with JetStream: in this process, or as a
+// child process that can be killed, paused and restarted, or as a cluster of three such.
+package natstest
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/devserver/natsd"
+)
+
+const startWithin = 2 * time.Minute
+
+const noUsers = "jetstream { max_memory_store: 64MB, max_file_store: 4GB }"
+
+// Start runs a server in this process, with an empty store and no users, on a free port
+// of 127.0.0.1, and connects to it. Both end when the test ends.
+func Start(tb testing.TB) (*natsd.Server, *nats.Conn) {
+	tb.Helper()
+	s := Run(tb, natsd.Config{})
+	nc, err := s.Conn()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(nc.Close)
+	return s, nc
+}
+
+// Run is Start with the caller's configuration and without a connection. Its zero
+// fields mean: no users, a temporary store folder, a free port. In a synctest bubble,
+// set DontListen: a listener's goroutine would keep its clock from moving.
+func Run(tb testing.TB, cfg natsd.Config) *natsd.Server {
+	tb.Helper()
+	if cfg.ConfigText == nil {
+		cfg.ConfigText = []byte(noUsers)
+	}
+	if cfg.StoreDir == "" {
+		cfg.StoreDir = tb.TempDir()
+	}
+	if cfg.Port == 0 {
+		cfg.Port = -1
+	}
+	s, err := natsd.Start(cfg)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := s.Stop(); err != nil {
+			tb.Error(err)
+		}
+	})
+	return s
+}
+
+// Child runs this test binary again as a server with an empty store and no users, on a
+// port that stays the same over Restart; killed when the test ends. Further arguments
+// are those of natsd.RunChild. TestMain must begin with natsd.MaybeChildMain.
+func Child(tb testing.TB, args ...string) *natsd.Child {
+	tb.Helper()
+	for tries := 0; ; tries++ {
+		c, err := startChild(append([]string{"-store", tb.TempDir(), "-port", strconv.Itoa(freeport.Take())}, args...)...)
+		if err == nil {
+			tb.Cleanup(c.Kill)
+			return c
+		}
+		if tries == 3 || !strings.Contains(err.Error(), "address already in use") {
+			tb.Fatalf("%v (does TestMain begin with natsd.MaybeChildMain()?)", err)
+		}
+	}
+}
+
+func startChild(args ...string) (*natsd.Child, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), startWithin)
+	defer cancel()
+	return natsd.StartSelf(ctx, args...)
+}

@@ -1,0 +1,43 @@
+package pgtest
+
+import (
+	"context"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/devserver/postgres"
+)
+
+// Bouncer puts a pgbouncer that pools transactions in front of a database of [URL], and returns
+// the database's address through it. size is the number of its connections to the server. It ends
+// with the test.
+func Bouncer(tb testing.TB, database string, size int) string {
+	tb.Helper()
+	u, err := url.Parse(database)
+	if err != nil {
+		tb.Fatalf("pgtest: %v", err)
+	}
+	dir, err := os.MkdirTemp("", "jetmesh-pgtest-")
+	if err != nil {
+		tb.Fatalf("pgtest: %v", err)
+	}
+	tb.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			tb.Errorf("pgtest: %v", err)
+		}
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	b, err := postgres.StartBouncer(ctx, postgres.BouncerConfig{Dir: dir, Server: database, PoolSize: size})
+	if err != nil {
+		tb.Fatalf("pgtest: %v", err)
+	}
+	tb.Cleanup(func() {
+		if err := b.Stop(); err != nil {
+			tb.Errorf("pgtest: %v", err)
+		}
+	})
+	return b.URL(strings.TrimPrefix(u.Path, "/"))
+}

@@ -1,0 +1,55 @@
+package pgtest
+
+import (
+	"context"
+	"os"
+	"testing"
+
+	"jetmesh/internal/devserver/postgres"
+)
+
+// Server starts a server for this test alone, to be killed or restarted; it is
+// stopped and removed when the test ends. durable is [postgres.Config.Durable]: a test
+// that kills the server and counts what was committed needs it.
+func Server(tb testing.TB, durable bool) *postgres.Server {
+	tb.Helper()
+	return start(tb, func(ctx context.Context, dir string) (*postgres.Server, error) {
+		if err := postgres.Prepare(ctx, dir); err != nil {
+			return nil, err
+		}
+		return postgres.Start(ctx, postgres.Config{Dir: dir, Durable: durable})
+	})
+}
+
+// Standby starts a standby of a server for this test alone, see [postgres.Server.Standby].
+func Standby(tb testing.TB, of *postgres.Server) *postgres.Server {
+	tb.Helper()
+	return start(tb, func(ctx context.Context, dir string) (*postgres.Server, error) {
+		return of.Standby(ctx, postgres.Config{Dir: dir, Durable: true})
+	})
+}
+
+func start(tb testing.TB, server func(ctx context.Context, dir string) (*postgres.Server, error)) *postgres.Server {
+	tb.Helper()
+	dir, err := os.MkdirTemp("", "jetmesh-pgtest-")
+	if err != nil {
+		tb.Fatalf("pgtest: %v", err)
+	}
+	tb.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			tb.Errorf("pgtest: %v", err)
+		}
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	s, err := server(ctx, dir)
+	if err != nil {
+		tb.Fatalf("pgtest: %v", err)
+	}
+	tb.Cleanup(func() {
+		if err := s.Stop(); err != nil {
+			tb.Errorf("pgtest: %v", err)
+		}
+	})
+	return s
+}
