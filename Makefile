@@ -23,10 +23,11 @@ reference: postgres ## docs/settings.md and docs/metrics.md, from the help of fl
 pictures: postgres build ## those of the console in docs/pictures, of a demo that runs for some minutes
 	@scripts/chromium.sh
 	mkdir -p docs/pictures
-	go run ./internal/lab/pictures bin/jetmesh docs/pictures
+	go -C tools/dev run ./pictures ../../bin/jetmesh ../../docs/pictures
 
 publish: ## a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.2.0 TO=URL|folder; with the whole test suite: FULL=1
-	@go run ./internal/lab/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
+	@go -C tools/dev build -o ../../bin/publish ./publish
+	@bin/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 
 # Whatever has to pass before a change lands: lint, and every test once. The race detector slows the tests' NATS servers:
 # beside the other tests, they would miss the product's timeouts.
@@ -34,7 +35,13 @@ check: lint setup
 	@$(MAKE) --no-print-directory -j 2 unmarked tools
 	@$(MAKE) --no-print-directory -j 2 race release-test
 
-PKG ?= ./...
+# tools/dev is a module of its own, so that users of jetmesh do not depend on chromedp or staticcheck. Its workspace lets one go
+# command run on both modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
+WORKSPACE := GOWORK='$(CURDIR)/tools/dev/go.work'
+WORKSPACE_TEST := go test -exec 'env -u GOWORK'
+ALL := ./... ./tools/dev/...
+
+PKG ?= $(ALL)
 
 # Without inlining and debug information this module compiles in 60 % of the time. GOGC trades memory for processor time.
 test race unmarked lint saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
@@ -42,7 +49,7 @@ test race unmarked lint saga-gate tools release-test: export GOGC ?= 400
 
 # Most tests wait for servers, not for the processor: hence more at once than there are cores. Lint has vetted them. Nobody debugs their
 # binaries, which are linked anew each time: without symbols that takes a third less.
-GOTEST := scripts/scratch.sh go test -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 15m
+GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 5 -timeout 15m
 
 test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
 	$(GOTEST) -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(PKG)
@@ -54,7 +61,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -p 1 -race -run '$(MARKED)' $(FLAGS) $(shell scripts/marked.sh -d test:race)
 
 unmarked: setup ## all other tests
-	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./internal/lab/publish ./cmd/jetmesh ./mesh ./admin ./internal/lab/drill ./admin/console ./saga/... ./webhook/... ./... # the slowest first
+	@$(GOTEST) -p 3 -skip '$(MARKED)' $(FLAGS) ./outbox ./tools/dev/publish ./cmd/jetmesh ./mesh ./admin ./internal/lab/drill ./tools/dev/consoletest ./saga/... ./webhook/... $(ALL) # the slowest first
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: ## the tests of the program that builds releases, and of the manifests
@@ -68,7 +75,7 @@ soak: setup ## faults against a whole mesh, then a count: make soak DURATION=20m
 	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
 soak-tests: setup ## the tests that take long
-	go test -tags soak -run Soak -timeout 30m -count 1 -v ./...
+	$(WORKSPACE) $(WORKSPACE_TEST) -tags soak -run Soak -timeout 30m -count 1 -v $(ALL)
 
 saga-gate: setup ## removes one element of the saga protocol at a time; the tests must find each out
 	go run ./internal/lab/sagagate
@@ -79,14 +86,19 @@ RUNS ?= 5
 peers: postgres ## what others reach on this machine, for docs/peers.md: make peers RUNS=5
 	cd internal/lab/bench/peers && go run -mod=mod . -runs $(RUNS)
 
+# The modules that jetmesh and its tests are built from, with their versions.
+VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u
+
 lint:
 	@test -z "$$(gofmt -l . | tee /dev/stderr)" || { echo "run gofmt -w on these files" >&2; exit 1; }
-	go vet -tags soak ./...
+	$(WORKSPACE) go vet -tags soak $(ALL)
 	go mod tidy -diff
-	go tool staticcheck -tags soak ./...
+	go -C tools/dev mod tidy -diff
+	@test "$$($(VERSIONS))" = "$$($(WORKSPACE) $(VERSIONS))" || { echo "tools/dev/go.mod raises a version that go.mod requires: use the same in both" >&2; exit 1; }
+	$(WORKSPACE) go tool staticcheck -tags soak $(ALL)
 	go -C tools vet ./...
 	go -C tools mod tidy -diff
-	cd tools && "$$(go -C .. tool -n staticcheck)" ./...
+	cd tools && "$$(go -C dev tool -n staticcheck)" ./...
 	scripts/console.sh -check
 
 postgres:

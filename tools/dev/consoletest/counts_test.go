@@ -1,0 +1,259 @@
+package consoletest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/engine/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// orderEvents is how many events the healthy owner handles, and each of its taps and endpoints does not.
+const orderEvents = 7
+
+// knownState has events in every state, at owners, taps and webhook endpoints.
+type knownState struct {
+	*server
+	order string // id of an event of the healthy owner
+}
+
+func newKnownState(t *testing.T) knownState {
+	env := meshtest.New(t)
+	s := serve(t, env)
+	api, err := client.New(client.Config{URL: s.base})
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(nil, err)
+	env.Relay(outbox.RelayConfig{})
+
+	succeed := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
+	exhaust := func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no such table")) }
+	retry := func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.RetryAfter(time.Hour, errors.New("busy"))
+	}
+	asNamed := func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		switch d.AggregateID {
+		case "exhausted", "skipped":
+			return exhaust(ctx, d)
+		case "retrying":
+			return retry(ctx, d)
+		}
+		return nil
+	}
+	ledger := mesh.OnRaw("ledger", mesh.AnyType, asNamed)
+	ledger.Ordered = true
+	subs := []mesh.Subscription{
+		mesh.OnRaw("orders", mesh.AnyType, succeed), mesh.OnRaw("mail", mesh.AnyType, asNamed), ledger,
+		mesh.Tap("audit", mesh.OnRaw("orders", mesh.AnyType, exhaust)), mesh.Tap("search", mesh.OnRaw("orders", mesh.AnyType, retry)),
+		mesh.Tap("archive", mesh.OnRaw("orders", mesh.AnyType, succeed)),
+	}
+	for i := range 4 { // more than the overview has lanes for
+		subs = append(subs, mesh.OnRaw(fmt.Sprint("shop", i), mesh.AnyType, exhaust))
+	}
+	m, _ := env.Handle(subs...)
+	meshtest.Await(t, "all durables", func() bool { list, _ := m.Durables(t.Context()); return len(list) == len(subs) })
+	must(m.PauseSubscription(t.Context(), "archive", time.Now().Add(time.Hour)))
+
+	must(m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 8 << 20, QueueDepth: 100, FailureBytes: 1 << 20}))
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: env.NC, Mesh: mesh.Config{Logger: env.Log}, Client: webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}})
+	must(nil, err)
+	env.Run("endpoints", runner.Run)
+	meshtest.Await(t, "a process that delivers queues", func() bool { _, ever, _ := hookqueue.Of(m).Runners(t.Context()); return ever })
+	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnprocessableEntity) }))
+	t.Cleanup(partner.Close)
+	for _, name := range []string{"acme", "globex"} {
+		e, err := api.CreateWebhookEndpoint(t.Context(), client.WebhookEndpointInput{
+			Name: name, Url: partner.URL, Consumers: []string{"orders"}, Secret: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", RetryClientErrors: new(false),
+		}, client.CreateWebhookEndpointParams{})
+		if must(nil, err); name == "acme" {
+			must(api.DisableWebhookEndpoint(t.Context(), e.Id, client.Action{Reason: "maintenance"}, client.DisableWebhookEndpointParams{}))
+		}
+	}
+
+	write := func(consumer, aggregate string, n int) (id string) {
+		for range n {
+			id = env.Write(mesh.Event{Consumer: consumer, Type: consumer + ".changed", AggregateType: "account", AggregateID: aggregate, Payload: []byte(`{}`)})[0].Row.ID
+		}
+		return id
+	}
+	state := knownState{server: s, order: write("orders", "A-1", orderEvents)}
+	write("mail", "exhausted", 3)
+	write("mail", "retrying", 2)
+	write("mail", "handled", 4)
+	write("ledger", "retrying", 5)
+	write("ledger", "handled", 1)
+	for i := range 4 {
+		write(fmt.Sprint("shop", i), "S-1", 1)
+	}
+	skipped := write("mail", "skipped", 1)
+	env.AwaitStatus(skipped, outbox.StatusFailed)
+	must(api.SkipEvent(t.Context(), skipped, client.Action{Reason: "not needed"}, client.SkipEventParams{}))
+	env.AwaitCount(outbox.StatusFailed, 3+2+1+4)
+	env.AwaitCount(outbox.StatusDispatched, orderEvents+4+1)
+	return state
+}
+
+// rows counts the outbox's rows for the consumers that match a pattern. Only blocked events are still unsettled.
+func (k knownState) rows(t *testing.T, consumers string) (c client.Counts) {
+	t.Helper()
+	err := k.env.Pool.QueryRow(t.Context(), `
+		select count(*) filter (where status in ('pending', 'dispatching')), count(*) filter (where status = 'failed' and next_retry_at is not null),
+			count(*) filter (where status = 'failed' and next_retry_at is null), count(*) filter (where status = 'skipped')
+		from mesh.outbox where consumer ~ $1`, consumers).Scan(&c.Blocked, &c.Retrying, &c.Exhausted, &c.Skipped)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// shows waits until one element that matches the selector has all the texts.
+func (b *tab) shows(selector string, texts ...string) {
+	b.t.Helper()
+	b.await(fmt.Sprintf("%q in one %s", texts, selector), func() bool {
+		return eval[bool](b, `((selector, texts) => [...document.querySelectorAll(selector)].some((e) => {
+			const said = ' ' + e.innerText.replace(/\s+/g, ' ').trim() + ' '
+			return texts.every((text) => said.includes(' ' + text + ' '))
+		}))(%s, %s)`, selector, texts)
+	})
+}
+
+// commandLine builds jetmesh in the background. The function that it returns waits until a command prints a text.
+func commandLine(t *testing.T, adminURL string) func(text string, args ...string) {
+	path := filepath.Join(t.TempDir(), "jetmesh")
+	var output strings.Builder
+	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", path, "jetmesh/cmd/jetmesh")
+	build.Stdout, build.Stderr = &output, &output
+	if err := build.Start(); err != nil {
+		t.Fatal(err)
+	}
+	built := sync.OnceValue(build.Wait)
+	t.Cleanup(func() { _ = built() })
+	return func(text string, args ...string) {
+		t.Helper()
+		if err := built(); err != nil {
+			t.Fatalf("go build: %v\n%s", err, &output)
+		}
+		var last string
+		meshtest.Await(t, fmt.Sprintf("jetmesh %s to print %q", args, text), func() bool {
+			cmd := exec.CommandContext(t.Context(), path, append(args, "--admin-url", adminURL)...)
+			cmd.Env = []string{"HOME=" + filepath.Dir(path)}
+			out, _ := cmd.CombinedOutput()
+			if string(out) != last {
+				last = string(out)
+				t.Logf("jetmesh %s:\n%s", args, out)
+			}
+			return strings.Contains(strings.Join(strings.Fields(last), " "), text)
+		})
+	}
+}
+
+func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
+	t.Parallel()
+	k := newKnownState(t)
+	prints := commandLine(t, k.base)
+	f := fmt.Sprintf
+	own, mail, ledger, shop := k.rows(t, ""), k.rows(t, "mail"), k.rows(t, "ledger"), k.rows(t, "shop3")
+	// Taps have no rows. audit and globex exhaust each order, search retries it, and archive and acme leave it pending.
+	all := client.Counts{Pending: 2 * orderEvents, Blocked: own.Blocked, Retrying: own.Retrying + orderEvents, Exhausted: own.Exhausted + 2*orderEvents, Skipped: own.Skipped}
+	mailFailing := f("%d exhausted, %d retrying", mail.Exhausted, mail.Retrying)
+	b := newTab(t, k.base, desk)
+
+	b.open("/")
+	b.shows(".nav a", f("Failures %d", all.Exhausted))
+	b.shows(".stage", f("Stream %d waiting", all.Pending+all.Blocked))
+	b.shows(".stage", "Outbox 0")
+	b.shows(".lanes tr", f("audit 1 0 %d exhausted", orderEvents))
+	b.shows(".lanes tr", "mail 1 0 "+mailFailing)
+	b.shows(".lanes tr", f("6 others %d %d exhausted, %d retrying", orderEvents+ledger.Blocked, shop.Exhausted, orderEvents+ledger.Retrying))
+	b.shows(".lanes tr", f("Webhooks %d %d exhausted", orderEvents, orderEvents))
+	b.shows(".need", "orders.changed is failing in audit", f("%d events exhausted", orderEvents), "Review and replay")
+	b.shows(".need", "mail.changed is failing in mail", f("%d events %s", mail.Exhausted+mail.Retrying, mailFailing), "Pause mail")
+	b.press("Show more problems")
+	b.shows(".need", "account/retrying is blocked in ledger", f("%d events blocked", ledger.Blocked))
+	for _, button := range []string{"Pause orders", "Pause audit", "Pause shop0"} {
+		if strings.Contains(b.text(), button) {
+			t.Errorf("the overview offers %q", button)
+		}
+	}
+	b.press("orders.changed is failing in globex")
+	b.sees(f("%d events in", orderEvents))
+
+	b.open("/subscriptions")
+	b.shows("tr", "healthy orders", "1 0 0")
+	b.shows("tr", "failing audit", f("1 0 %d exhausted", orderEvents))
+	b.shows("tr", "retrying search", f("1 0 %d retrying", orderEvents))
+	b.shows("tr", "archive", f("1 %d 0", orderEvents))
+	b.shows("tr", "failing mail", "1 0 "+mailFailing)
+	b.shows("tr", "ledger account/retrying blocked", f("1 %d %d retrying", ledger.Blocked, ledger.Retrying))
+	details := map[string]client.Counts{"orders": {}, "mail": mail, "ledger": ledger, "audit": {Exhausted: orderEvents}, "search": {Retrying: orderEvents}, "archive": {Pending: orderEvents}}
+	for name, c := range details {
+		b.press(name)
+		b.shows(".pane", name, f("Pending %d In flight 0 Blocked %d Retrying %d Exhausted %d Skipped %d", c.Pending, c.Blocked, c.Retrying, c.Exhausted, c.Skipped))
+		if strings.Contains(b.text(), "All events are handled") != (name == "orders") {
+			t.Errorf("only orders has handled all events, but %s says:\n%s", name, b.text())
+		}
+		if name == "ledger" {
+			b.shows(".pane li", "account/retrying", f("%d events blocked", ledger.Blocked))
+		}
+	}
+
+	b.open("/failures")
+	b.shows(".filters", f("Exhausted %d", all.Exhausted), f("Retrying %d", all.Retrying), f("Skipped %d", all.Skipped))
+	b.open("/failures?handler=mail")
+	b.shows(".filters", f("Exhausted %d", mail.Exhausted), f("Retrying %d", mail.Retrying), f("Skipped %d", mail.Skipped))
+
+	b.open("/events?exhausted=true")
+	for _, n := range []int{own.Exhausted, own.Retrying, 3 * orderEvents} {
+		b.shows("main a", f("%d events", n))
+	}
+	rowsAre := func(n int) {
+		b.await(f("%d rows", n), func() bool { return eval[int](b, `document.querySelectorAll('tbody tr').length`) == n })
+	}
+	rowsAre(own.Exhausted)
+	b.open("/dead-letters")
+	rowsAre(all.Exhausted)
+	b.shows("tr", "orders.changed", "globex")
+	b.gone("hook_")
+
+	b.open("/webhooks")
+	b.shows("tr", "acme", f("%d 0", orderEvents))
+	b.shows("tr", "globex", f("0 %d exhausted", orderEvents))
+
+	b.press("globex")
+	b.shows(".pane", f("Retrying 0 Exhausted %d", orderEvents))
+
+	b.open("/find?id=A-1")
+	b.sees(f("%d records: %d exhausted.", orderEvents, orderEvents))
+	b.open("/events/" + k.order)
+	b.sees("It is retrying at search.")
+	b.sees("It is pending at archive, which is paused.")
+	b.sees("It is pending at webhook endpoint acme, which is disabled.")
+	b.gone("No action is needed")
+	b.gone("hook_")
+	if !eval[bool](b, `!!document.querySelector('.verdict > .is-dead')`) {
+		t.Error("the event is marked as handled, although it is exhausted at a tap")
+	}
+
+	prints(f("Events: %d pending, 0 in flight, %d blocked, %d retrying, %d exhausted, %d skipped.", all.Pending, all.Blocked, all.Retrying, all.Exhausted, all.Skipped), "overview")
+	prints("account/retrying is blocked in ledger", "overview")
+	prints(f("account/retrying: %d behind event", ledger.Blocked), "subs", "show", "ledger")
+	prints("which is disabled", "trace", k.order)
+}

@@ -1,0 +1,55 @@
+package consoletest
+
+import (
+	"strings"
+	"testing"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestHistoryTellsWhatHappened(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var bank payoutBank
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(mesh.OnRaw("payouts", "payout.send", bank.send))
+	writePayouts(env)
+	env.AwaitCount("failed", 17)
+
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/failures")
+	b.press("Replay all")
+	b.sees("Replay 17 events")
+	b.confirm("Cancel")
+	b.open("/audit")
+	b.sees("No matching entries")
+
+	b.open("/failures")
+	b.press("Replay 14 × 503")
+	b.giveReason("the bank is back")
+	b.confirm("Replay 14")
+	b.sees("14 failed again")
+	env.AwaitCount("failed", 17)
+	bank.back.Store(true)
+	b.press("Try one with 503")
+	env.AwaitCount("dispatched", 1)
+
+	b.open("/jobs")
+	b.sees("by anonymous: type payout.send, consumer payouts, variant 503")
+	b.sees("the bank is back")
+	b.press("14 failed again")
+	b.sees("handled")
+	if rows := eval[int](b, `document.querySelectorAll('tbody tr').length`); rows != 14 || strings.Contains(b.text(), "bad-") {
+		t.Errorf("the job lists %d events, want the 14 that it replayed", rows)
+	}
+
+	b.open("/audit")
+	b.press("Since")
+	b.confirm("Last hour")
+	b.sees("asked to replay: 14 events (type payout.send, consumer payouts, variant 503")
+	b.sees("replayed event payout.send of payout good-")
+	b.open("/audit?to=1h")
+	b.sees("No matching entries")
+}

@@ -1,0 +1,7 @@
+//go:build soak
+
+package consoletest
+
+import "testing"
+
+func TestSoakHundredThousandFailures(t *testing.T) { showFailures(t, "100,000") }

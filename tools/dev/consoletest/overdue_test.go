@@ -1,0 +1,21 @@
+package consoletest
+
+import (
+	"testing"
+	"time"
+
+	"jetmesh/internal/testkit/meshtest"
+)
+
+func TestOverviewNamesAnOverdueEvent(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	due, other := receipt(1, 0), meshtest.Event("billing")
+	due.IdempotencyKey, due.NotBefore, other.IdempotencyKey = "k", time.Now().Add(-time.Hour), "k"
+	id := env.Write(due)[0].Row.ID
+	env.Write(other)
+	b := newTab(t, serve(t, env).base, desk)
+	b.open("/")
+	b.sees("Scheduled events for mail are overdue")
+	b.sees(id)
+}

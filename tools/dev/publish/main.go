@@ -1,0 +1,73 @@
+// Command publish releases jetmesh under the path of a repository from which others can import it.
+//
+//	make publish MODULE=github.com/acme/jetmesh VERSION=v0.2.0 TO=git@github.com:acme/jetmesh.git
+//
+// It copies the files, renames the module in them, builds and tests the copy, commits it with a tag on top of the
+// releases before, and pushes both. If anything fails, nothing is pushed.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strings"
+	"syscall"
+)
+
+// quickChecks need no server, and no program but Go and git.
+var quickChecks = []string{
+	"go build ./...",
+	"go build -C tools/dev ./...",
+	"go vet ./...",
+	"go vet -C tools/dev ./...",
+	"go test -short ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
+	"go test -C tools/dev -short ./publish",
+	"go test -run Version ./cmd/jetmesh",
+}
+
+func main() {
+	r := release{log: os.Stderr, checks: quickChecks}
+	flag.StringVar(&r.module, "module", "", "path to publish under, such as github.com/acme/jetmesh")
+	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.2.0")
+	flag.StringVar(&r.to, "to", "", "where to: the URL of a git repository, or a folder, which is made if it does not exist")
+	full := flag.Bool("full", false, "run the whole test suite on the release, not only the quick tests")
+	flag.Parse()
+	if *full {
+		r.checks = []string{"make check"}
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := r.publish(ctx, "."); err != nil {
+		fmt.Fprintln(os.Stderr, "publish:", err)
+		os.Exit(1)
+	}
+	fmt.Printf("published %s@%s to %s\n", r.module, r.version, r.to)
+}
+
+// command runs a program in a folder, and returns what it printed to stdout. Its error tells the rest.
+func command(ctx context.Context, dir string, args ...string) (string, error) {
+	var errs strings.Builder
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.Stderr = dir, &errs
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, strings.TrimSpace(errs.String()))
+	}
+	return strings.TrimRight(string(out), "\r\n"), nil
+}
+
+// show runs a command line, and shows what it prints while it works.
+func show(ctx context.Context, dir, line string, to io.Writer) error {
+	fmt.Fprintln(to, "+", line)
+	args := strings.Fields(line)
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, to, to
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w", line, err)
+	}
+	return nil
+}
