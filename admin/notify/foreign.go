@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"jetmesh/internal/clip"
 )
 
 // Errors, ids and names are written by handlers, partners and tenants. This file keeps such text from acting as anything but text.
@@ -22,7 +24,7 @@ func oneLine(s string) string {
 }
 
 // brief makes foreign text, such as a handler's error, fit one line of a message.
-func brief(s string) string { return clip(oneLine(s), 300) }
+func brief(s string) string { return clip.Text(oneLine(s), 300) }
 
 var (
 	linkMarkup = strings.NewReplacer("<", "< ", "](", "] (", "://", ": //", "www.", "www .")
@@ -70,7 +72,7 @@ func reason(text string, secrets ...string) string {
 			text = strings.ReplaceAll(text, form, "[secret]")
 		}
 	}
-	return clip(strings.Join(strings.Fields(oneLine(text)), " "), 300)
+	return clip.Text(strings.Join(strings.Fields(oneLine(text)), " "), 300)
 }
 
 // secrets are the parts of a webhook receiver that no error may hold. Chats put their secret into the path or the query.

@@ -3,6 +3,8 @@ package notify
 import (
 	"strings"
 	"time"
+
+	"jetmesh/internal/clip"
 )
 
 type object = map[string]any
@@ -14,11 +16,11 @@ var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 func slackMessage(a *Alert) object {
 	plain := func(text string) object { return object{"type": "plain_text", "text": text, "emoji": false} }
 	section := func(text string) object {
-		return object{"type": "section", "text": object{"type": "mrkdwn", "text": clip(text, 2990), "verbatim": true}}
+		return object{"type": "section", "text": object{"type": "mrkdwn", "text": clip.Text(text, 2990), "verbatim": true}}
 	}
-	blocks := []object{{"type": "header", "text": plain(clip(a.Title, 149))}}
+	blocks := []object{{"type": "header", "text": plain(clip.Text(a.Title, 149))}}
 	for _, c := range a.Causes {
-		text := clip(chatEscaper.Replace(c.describe()), 2000)
+		text := clip.Text(chatEscaper.Replace(c.describe()), 2000)
 		if c.hasURL() {
 			text += "\n<" + chatEscaper.Replace(c.Link) + "|Open in the console>"
 		}
@@ -64,7 +66,7 @@ func pagerDutyEvent(a *Alert, routingKey string) object {
 	}
 	event["event_action"], event["client"], event["links"] = "trigger", "jetmesh", links
 	event["payload"] = object{
-		"summary": clip(a.Title, 1020), "source": "jetmesh/" + a.Mesh, "severity": "error", "class": a.Source,
+		"summary": clip.Text(a.Title, 1020), "source": "jetmesh/" + a.Mesh, "severity": "error", "class": a.Source,
 		"timestamp": a.Since.UTC().Format(time.RFC3339), "custom_details": object{"count": a.Count, "details": a.Text()},
 	}
 	return event

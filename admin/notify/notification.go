@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"jetmesh/internal/clip"
 )
 
 // A Notification reports one failure to a program. Its JSON is the body of webhooks and of messages to subjects.
@@ -53,17 +55,8 @@ func (n *Notification) complete(now time.Time) {
 	}
 	for _, text := range []*string{&n.Key, &n.Link, &n.OutboxID, &n.BusinessID, &n.Subscription, &n.Consumer, &n.Type, &n.AggregateType,
 		&n.AggregateID, &n.IdempotencyKey, &n.Status, &n.TraceID, &n.ErrorCode, &n.ErrorMessage} {
-		*text = clip(*text, mostOfText)
+		*text = clip.Text(*text, mostOfText)
 	}
-}
-
-// clip bounds a text.
-func clip(s string, most int) string {
-	s = strings.ToValidUTF8(s, "\ufffd")
-	if len(s) <= most {
-		return s
-	}
-	return strings.ToValidUTF8(s[:most], "") + "…"
 }
 
 // Title is one line about it.
@@ -77,7 +70,7 @@ func (n *Notification) Title() string {
 	if n.ErrorCode != "" {
 		text += " (" + n.ErrorCode + ")"
 	}
-	return clip(oneLine(text), 300)
+	return clip.Text(oneLine(text), 300)
 }
 
 // Text is all of it for people.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"jetmesh/internal/clip"
 )
 
 // A problem is one cause that a survey found. Problems with the same source and key make one incident: an outage of a mail server
@@ -86,7 +88,7 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 }
 
 func sampleOf(aggregateType, aggregateID, failure string) string {
-	return brief(clip(aggregateType+" "+aggregateID, 100) + ": " + failure)
+	return brief(clip.Text(aggregateType+" "+aggregateID, 100) + ": " + failure)
 }
 
 // sightings remembers since when conditions have held in every survey of this process.

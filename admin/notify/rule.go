@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/clip"
 	"jetmesh/mesh"
 )
 
@@ -46,7 +47,7 @@ func (r *Rule) complete() error {
 	wrong := func(field, format string, args ...any) {
 		errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)})
 	}
-	if r.Name == "" || len(r.Name) > 128 || clip(r.Name, 128) != r.Name || strings.ContainsFunc(r.Name, func(c rune) bool { return c < ' ' || c == 0x7f }) {
+	if r.Name == "" || len(r.Name) > 128 || clip.Text(r.Name, 128) != r.Name || strings.ContainsFunc(r.Name, func(c rune) bool { return c < ' ' || c == 0x7f }) {
 		wrong("name", "must be 1 to 128 bytes of text in one line")
 	}
 	if all := Sources(); !slices.Contains(all, r.Source) {

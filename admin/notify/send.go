@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/clip"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -169,7 +170,7 @@ func (n *Notifier) keepLog(it *notice, err error) {
 		Answer: strings.TrimSpace(it.Receiver.Kind + " " + it.Receiver.Shown().Target),
 	}
 	if err != nil {
-		a.Error = clip(err.Error(), 500)
+		a.Error = clip.Text(err.Error(), 500)
 	}
 	endpoints.Attempts{Mesh: n.m}.Note(LogOf(it.RuleID), a)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
+	"jetmesh/internal/obs/measure"
 )
 
 // An adminClient asks an admin API.
@@ -124,7 +125,7 @@ func (b *bench) requests(ctx context.Context, api *adminClient, r *Admin) error 
 			took[i] = time.Since(began)
 		}
 		slices.Sort(took)
-		p50, p99 := round(milliseconds(percentile(took, 50)), 3), round(milliseconds(percentile(took, 99)), 3)
+		p50, p99 := round(measure.Milliseconds(percentile(took, 50)), 3), round(measure.Milliseconds(percentile(took, 99)), 3)
 		*kind.figure = max(*kind.figure, p99)
 		r.Each = append(r.Each, AdminRequest{kind.name, p50, p99})
 		b.say("%s: p50 %.2f ms, p99 %.2f ms", kind.name, p50, p99)

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/obs/measure"
 )
 
 // service is how writers, relays and handlers reach the servers: through delaying proxies if the run has a RoundTrip.
@@ -44,7 +45,7 @@ func (b *bench) connectService(ctx context.Context) error {
 		if err := pool.Ping(ctx); err != nil {
 			return fmt.Errorf("reach Postgres through the delaying proxy: %w", err)
 		}
-		pings[i] = milliseconds(time.Since(began))
+		pings[i] = measure.Milliseconds(time.Since(began))
 	}
 	b.result.RoundTrip = round(median(pings), 2)
 	b.say("both servers are %s away: a ping takes %.2f ms", b.RoundTrip, b.result.RoundTrip)

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/obs/measure"
 	"jetmesh/mesh"
 )
 
@@ -111,8 +112,8 @@ func (p *phase) timeSchedule(ctx context.Context, w *stopwatch) (p50, p99 float6
 		return 0, 0, err
 	}
 	all := w.latencies(p.warm(), n)
-	p50, p99 = milliseconds(percentile(all, 50)), milliseconds(percentile(all, 99))
-	p.say("%[1]s_p50_ms %.3[2]f, %[1]s_p99_ms %.3[3]f, largest %.3f, of %d events", p.name, p50, p99, milliseconds(all[len(all)-1]), len(all))
+	p50, p99 = measure.Milliseconds(percentile(all, 50)), measure.Milliseconds(percentile(all, 99))
+	p.say("%[1]s_p50_ms %.3[2]f, %[1]s_p99_ms %.3[3]f, largest %.3f, of %d events", p.name, p50, p99, measure.Milliseconds(all[len(all)-1]), len(all))
 	return p50, p99, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -70,7 +71,7 @@ func (b *bench) writeScheduled(ctx context.Context, w *stopwatch, s schedule, be
 	for worker := range errs {
 		wg.Go(func() {
 			for i := int(next.Add(1) - 1); i < end; i = int(next.Add(1) - 1) {
-				err := sleep(ctx, time.Until(began.Add(s.due(i))))
+				err := retry.Sleep(ctx, time.Until(began.Add(s.due(i))))
 				if err == nil {
 					behind := int64(time.Since(began) - s.due(i))
 					for old := latest.Load(); behind > old && !latest.CompareAndSwap(old, behind); old = latest.Load() {

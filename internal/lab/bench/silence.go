@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"jetmesh/internal/obs/measure"
+	"jetmesh/internal/retry"
 )
 
 // breakSilence measures one event that is written when nothing has happened for a while: the relay sleeps, and the
 // commit wakes it.
 func (b *bench) breakSilence(ctx context.Context, w *stopwatch, i int) error {
-	if err := sleep(ctx, b.Silence); err != nil {
+	if err := retry.Sleep(ctx, b.Silence); err != nil {
 		return err
 	}
 	if err := b.awaitAsleep(ctx); err != nil {
@@ -21,7 +24,7 @@ func (b *bench) breakSilence(ctx context.Context, w *stopwatch, i int) error {
 	if err := w.awaitHandled(ctx, i); err != nil {
 		return err
 	}
-	b.result.Silence = milliseconds(w.of(i))
+	b.result.Silence = measure.Milliseconds(w.of(i))
 	b.say("silence_ms %.3f, after %s", b.result.Silence, b.Silence)
 	return nil
 }
@@ -35,15 +38,4 @@ func (b *bench) awaitAsleep(ctx context.Context) error {
 		}
 		return left, nil
 	})
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }

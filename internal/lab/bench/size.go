@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -102,7 +103,7 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 		return err
 	}
 	p.say("CPU time of the start: %s", used.since(sizeSample{}))
-	if err := sleep(ctx, p.Duration/2); err != nil { // what the start left to do
+	if err := retry.Sleep(ctx, p.Duration/2); err != nil { // what the start left to do
 		return err
 	}
 	p.say("idling for %s", p.Duration)
@@ -110,7 +111,7 @@ func (p *phase) measureSize(ctx context.Context, r *Size) error {
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, p.Duration); err != nil {
+	if err := retry.Sleep(ctx, p.Duration); err != nil {
 		return err
 	}
 	to, err := look()

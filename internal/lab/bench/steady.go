@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"jetmesh/internal/obs/measure"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -129,7 +132,7 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 		return err
 	}
 	r.WALBytes = round(r.WALBytes/float64(r.Events), 0)
-	r.Late = round(milliseconds(late), 1)
+	r.Late = round(measure.Milliseconds(late), 1)
 	if late > time.Second {
 		b.say("this machine does not keep the schedule: a transaction was %s late, so latencies are those of a full load", late.Round(time.Millisecond))
 	}
@@ -165,7 +168,7 @@ func (b *bench) runSchedule(ctx context.Context, w *stopwatch, s schedule, began
 	}()
 	looked := func() error {
 		for part := range s.parts + 1 {
-			if err := sleep(ctx, time.Until(began.Add(s.start(part)))); err != nil {
+			if err := retry.Sleep(ctx, time.Until(began.Add(s.start(part)))); err != nil {
 				return context.Cause(ctx)
 			}
 			now, err := b.size(ctx)
@@ -217,7 +220,7 @@ func (b *bench) parts(ctx context.Context, w *stopwatch, s schedule, began time.
 		}
 		all = append(all, SteadyPart{
 			Part: part + 1, Settled: round(perSecond(settled[part+1], s.part), 1), Backlog: backlog,
-			P50: round(milliseconds(percentile(latencies, 50)), 3), P99: round(milliseconds(percentile(latencies, 99)), 3),
+			P50: round(measure.Milliseconds(percentile(latencies, 50)), 3), P99: round(measure.Milliseconds(percentile(latencies, 99)), 3),
 			TableBytes: grown(func(s size) int64 { return s.table }), IndexBytes: grown(func(s size) int64 { return s.indexes }),
 		})
 	}

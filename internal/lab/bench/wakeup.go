@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // forceWakeUp puts a trigger between what the relay says of its sleep and what writers read. The trigger keeps what was said;
@@ -48,7 +50,7 @@ func (w *writers) look(ctx context.Context, wake wakeUp) (stop func() error) {
 	ended := make(chan error, 1)
 	go func() {
 		var asleep bool
-		for pause := writersWarmUp; sleep(ctx, pause) == nil; pause = 50 * time.Millisecond {
+		for pause := writersWarmUp; retry.Sleep(ctx, pause) == nil; pause = 50 * time.Millisecond {
 			if err := w.pool.QueryRow(ctx, `select relay_asleep from `+w.table("meta")).Scan(&asleep); err != nil {
 				if ctx.Err() == nil {
 					ended <- fmt.Errorf("read table meta: %w", err)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/retry"
 )
 
 // ballast is a consumer without subscriptions or events.
@@ -25,7 +27,7 @@ func (s *servers) keepFull(ctx context.Context, d time.Duration) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		sleep(ctx, 100*time.Millisecond)
+		retry.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -60,7 +62,7 @@ func (s *servers) unfill(ctx context.Context) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, 200*time.Millisecond)
+		retry.Sleep(ctx, 200*time.Millisecond)
 	}
 }
 

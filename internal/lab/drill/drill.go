@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/natscluster"
 )
 
@@ -207,11 +208,11 @@ func (d *drill) strikeAll(ctx context.Context, plan []Fault) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() {
-		sleep(ctx, d.cfg.Duration/2)
+		retry.Sleep(ctx, d.cfg.Duration/2)
 		d.startLateOwner()
 	})
 	for _, f := range plan {
-		sleep(ctx, time.Until(d.begun.Add(f.At)))
+		retry.Sleep(ctx, time.Until(d.begun.Add(f.At)))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -231,7 +232,7 @@ func (d *drill) strikeAll(ctx context.Context, plan []Fault) error {
 			d.struck = append(d.struck, struckFault{f, period{from, workload.Monotonic()}})
 		})
 	}
-	sleep(ctx, time.Until(d.begun.Add(d.cfg.Duration)))
+	retry.Sleep(ctx, time.Until(d.begun.Add(d.cfg.Duration)))
 	return ctx.Err()
 }
 

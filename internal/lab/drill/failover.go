@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 )
 
 // failOver promotes a lagging standby. Writers pause meanwhile, so the standby lacks only outcomes, not events.
@@ -53,7 +54,7 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 		standing = false
 	}
 	defer goOn()
-	sleep(ctx, time.Second)
+	retry.Sleep(ctx, time.Second)
 	unlock, err := d.lockWriters(ctx)
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func (d *drill) failOver(ctx context.Context, f Fault) (err error) {
 	}
 	from := time.Now()
 	goOn()
-	sleep(ctx, f.For)
+	retry.Sleep(ctx, f.For)
 	if err := pg.Kill(); err != nil {
 		return err
 	}
@@ -109,7 +110,7 @@ func (d *drill) lockWriters(ctx context.Context) (unlock func(), err error) {
 			conns = append(conns, conn)
 		}
 		// Not by waiting in line: writers would wait behind, for as long as one of them holds a transaction.
-		for locked := false; err == nil && !locked; sleep(ctx, 20*time.Millisecond) {
+		for locked := false; err == nil && !locked; retry.Sleep(ctx, 20*time.Millisecond) {
 			err = conn.QueryRow(ctx, `select pg_try_advisory_lock($1)`, workload.WritersLock).Scan(&locked)
 		}
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // strike is one fault, from its beginning to its end. An error says that something did not do what it
@@ -44,18 +46,18 @@ func (d *drill) strike(ctx context.Context, f Fault) error {
 	switch f.Kind {
 	case Kill:
 		err := p.end(syscall.SIGKILL)
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		return errors.Join(err, p.start())
 	case Restart:
 		return errors.Join(p.end(syscall.SIGTERM), p.start())
 	case Stop:
 		p.signal(syscall.SIGSTOP)
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		p.signal(syscall.SIGCONT)
 		return nil
 	case Clock:
 		err := stepClock(d.clock(p.name), f.Size)
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		return errors.Join(err, stepClock(d.clock(p.name), 0))
 	}
 	return fmt.Errorf("drill: no fault %s for %s", f.Kind, f.Target)
@@ -76,7 +78,7 @@ func (d *drill) strikeLinks(ctx context.Context, links []*link, f Fault) error {
 			err = errors.Join(err, l.slow(f.Size))
 		}
 	}
-	sleep(ctx, f.For)
+	retry.Sleep(ctx, f.For)
 	for _, l := range links {
 		err = errors.Join(err, l.mend())
 	}
@@ -89,16 +91,16 @@ func (d *drill) strikeNATS(ctx context.Context, f Fault) error {
 	switch f.Kind {
 	case Kill:
 		node.Kill()
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		return errors.Join(node.Restart(context.WithoutCancel(ctx)), s.awaitCurrent(ctx))
 	case Restart:
 		return errors.Join(node.Restart(context.WithoutCancel(ctx)), s.awaitCurrent(ctx))
 	case Stop:
 		err := node.Pause()
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		return errors.Join(err, node.Resume(), s.awaitCurrent(ctx))
 	case Settings:
-		return s.withNATSSettings(ctx, node, f.Settings, func() { sleep(ctx, f.For) })
+		return s.withNATSSettings(ctx, node, f.Settings, func() { retry.Sleep(ctx, f.For) })
 	case Replace:
 		return d.replace(ctx, node, f)
 	case Wipe:
@@ -120,12 +122,12 @@ func (d *drill) strikePostgres(ctx context.Context, f Fault) error {
 	switch f.Kind {
 	case Kill:
 		err := pg.Kill()
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		return errors.Join(err, pg.Restart(context.WithoutCancel(ctx)))
 	case Restart:
 		return pg.Restart(context.WithoutCancel(ctx))
 	case Settings:
-		return d.servers.withPostgresSettings(ctx, f.Settings, func() { sleep(ctx, f.For) })
+		return d.servers.withPostgresSettings(ctx, f.Settings, func() { retry.Sleep(ctx, f.For) })
 	case Truncate:
 		return d.truncate(ctx, f)
 	case Failover:

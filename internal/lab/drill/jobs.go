@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -30,12 +31,12 @@ func (d *drill) runJobs(ctx context.Context) (stop func()) {
 	for _, name := range admins {
 		all.Go(func() {
 			// Faults fail requests, and a wipe loses tokens and jobs. The next job takes the events that are left.
-			for ; ctx.Err() == nil; sleep(ctx, jobEvery) {
+			for ; ctx.Err() == nil; retry.Sleep(ctx, jobEvery) {
 				c, err := d.login(ctx, name)
 				if err != nil {
 					continue
 				}
-				for ; err == nil; sleep(ctx, jobEvery) {
+				for ; err == nil; retry.Sleep(ctx, jobEvery) {
 					err = d.runJob(ctx, c, name)
 				}
 				c.Close()
@@ -91,7 +92,7 @@ func (d *drill) checkJobs(ctx context.Context) error {
 	for _, name := range admins {
 		err := d.unfinishedJob(ctx, name)
 		for began := time.Now(); err != nil && ctx.Err() == nil && time.Since(began) < jobPatience; err = d.unfinishedJob(ctx, name) {
-			sleep(ctx, time.Second)
+			retry.Sleep(ctx, time.Second)
 		}
 		if err != nil {
 			d.note(Finding{Rule: "job", Text: fmt.Sprintf("%s: %v", name, err)})

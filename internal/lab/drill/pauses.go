@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 )
 
 const (
@@ -32,14 +33,14 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 	cancel()
 	if err == nil {
 		from := workload.Monotonic()
-		sleep(ctx, f.For)
+		retry.Sleep(ctx, f.For)
 		d.mu.Lock()
 		d.pauses = append(d.pauses, pause{f.Target, period{from, workload.Monotonic()}})
 		d.mu.Unlock()
 	}
 	ctx, cancel = context.WithTimeout(ctx, currentWithin)
 	defer cancel()
-	for ; ctx.Err() == nil; sleep(ctx, 250*time.Millisecond) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, 250*time.Millisecond) {
 		request, cancel := context.WithTimeout(ctx, 30*time.Second)
 		_, err = m.ResumeSubscription(request, f.Target)
 		if cancel(); err == nil {

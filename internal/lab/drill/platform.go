@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/examples/platform/demo"
+	"jetmesh/internal/retry"
 )
 
 // checkBooks waits until nothing is under way on the platform, and notes where its books do not balance.
@@ -19,7 +20,7 @@ func (d *drill) checkBooks(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	for least, since := 0, time.Now(); ; sleep(ctx, 250*time.Millisecond) {
+	for least, since := 0, time.Now(); ; retry.Sleep(ctx, 250*time.Millisecond) {
 		var sagas int
 		err := db.QueryRow(ctx, `select count(*) from mesh.saga where outcome in ('running', 'aborting')`).Scan(&sagas)
 		if err != nil {

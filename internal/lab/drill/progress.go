@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // say writes a line of progress.
@@ -24,7 +26,7 @@ func (d *drill) sayProgress(ctx context.Context) (stop func()) {
 	var all sync.WaitGroup
 	all.Go(func() {
 		for {
-			sleep(ctx, progressEvery)
+			retry.Sleep(ctx, progressEvery)
 			if ctx.Err() != nil {
 				return
 			}
@@ -62,6 +64,6 @@ func (d *drill) awaitEvents(ctx context.Context) error {
 			}
 			return fmt.Errorf("drill: the mesh did not begin to work within %s: %d events are settled; %v", beginWithin, n, err)
 		}
-		sleep(ctx, 100*time.Millisecond)
+		retry.Sleep(ctx, 100*time.Millisecond)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/natscluster"
 	"jetmesh/mesh"
 )
@@ -77,7 +78,7 @@ func (l list) complete(ctx context.Context) (entries map[string]bool, err error)
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("drill: the list of %s has %d entries: %w", l.name, len(entries), cmp.Or(err, ctx.Err()))
 		}
-		sleep(ctx, 100*time.Millisecond)
+		retry.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
@@ -112,7 +113,7 @@ func (d *drill) replace(ctx context.Context, node *natscluster.Node, f Fault) er
 // compare reads a list again and again until ctx ends.
 func (d *drill) compare(ctx context.Context, l list, before map[string]bool, node string) {
 	lists, short, worst, without := 0, 0, len(before), ""
-	for ; ctx.Err() == nil; sleep(ctx, 10*time.Millisecond) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, 10*time.Millisecond) {
 		read, cancel := context.WithTimeout(ctx, 5*time.Second)
 		found, err := l.read(read)
 		cancel()

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/natscluster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -118,7 +119,7 @@ func (s *servers) awaitCurrent(ctx context.Context) error {
 	if s.cluster == nil {
 		return nil
 	}
-	for began := time.Now(); ; sleep(ctx, 50*time.Millisecond) {
+	for began := time.Now(); ; retry.Sleep(ctx, 50*time.Millisecond) {
 		ask, cancel := context.WithTimeout(ctx, 2*time.Second)
 		behind := s.cluster.Behind(ask)
 		cancel()
@@ -215,7 +216,7 @@ func lose(ctx context.Context, node *natscluster.Node, f Fault) error {
 	if err := os.RemoveAll(node.Store); err != nil {
 		return err
 	}
-	sleep(ctx, f.For)
+	retry.Sleep(ctx, f.For)
 	return node.Restart(context.WithoutCancel(ctx))
 }
 
@@ -234,7 +235,7 @@ func (s *servers) wipe(ctx context.Context, f Fault) error {
 		if apply.Err() != nil {
 			return fmt.Errorf("drill: NATS is not back: %w", apply.Err())
 		}
-		sleep(apply, 20*time.Millisecond)
+		retry.Sleep(apply, 20*time.Millisecond)
 	}
 	_ = s.mesh.ApplyTopology(apply, s.topology)
 	return nil
@@ -265,12 +266,5 @@ func (s *servers) stop() {
 	}
 	if s.postgres != nil {
 		_ = s.postgres.Stop()
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(max(d, 0)):
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 )
 
 // openWork selects the events that still have to go on. $1 says that the late owner has started.
@@ -75,6 +76,6 @@ func (d *drill) awaitSettled(ctx context.Context, patience time.Duration) (left 
 		if time.Since(since) > patience || time.Since(begun) > settleAtMost {
 			return max(least, 1), nil // one, where the servers did not tell
 		}
-		sleep(ctx, 250*time.Millisecond)
+		retry.Sleep(ctx, 250*time.Millisecond)
 	}
 }

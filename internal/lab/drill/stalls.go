@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/internal/doctor"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -78,7 +79,7 @@ func (d *drill) watchStalls(ctx context.Context, settle func(context.Context) er
 	go func() { settled <- settle(ctx) }()
 	w, deadline := newStallWatch(), time.Now().Add(3*stalledAfter)
 	for len(settled) == 0 || len(expected) > 0 && time.Now().Before(deadline) && ctx.Err() == nil {
-		sleep(ctx, 500*time.Millisecond)
+		retry.Sleep(ctx, 500*time.Millisecond)
 		states, err := d.queues(ctx)
 		if err != nil {
 			continue
@@ -153,7 +154,7 @@ func (d *drill) causeStalls(ctx context.Context) error {
 		if err == nil {
 			break
 		}
-		if sleep(ctx, 250*time.Millisecond); ctx.Err() != nil {
+		if retry.Sleep(ctx, 250*time.Millisecond); ctx.Err() != nil {
 			return err
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/retry"
 )
 
 // truncate empties the outbox of eventsDB while writers wait, and once everything that they committed is settled: no event is lost by
@@ -61,7 +63,7 @@ func (d *drill) truncate(ctx context.Context, f Fault) error {
 			return err
 		}
 	}
-	sleep(ctx, f.For)
+	retry.Sleep(ctx, f.For)
 	return nil
 }
 
@@ -91,7 +93,7 @@ func (d *drill) empty(ctx context.Context, conn *pgx.Conn, killRelays bool) (las
 func pass(ctx context.Context, conn *pgx.Conn, last int64) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // the writers may be down
 	defer cancel()
-	for written := int64(0); written < beginWhenEvents && ctx.Err() == nil; sleep(ctx, 20*time.Millisecond) {
+	for written := int64(0); written < beginWhenEvents && ctx.Err() == nil; retry.Sleep(ctx, 20*time.Millisecond) {
 		if err := conn.QueryRow(ctx, `select count(*) from mesh.outbox`).Scan(&written); err != nil {
 			return err
 		}

@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 )
 
 // allowReceiver lets webhooks reach the receiver, which listens on loopback.
@@ -26,7 +27,7 @@ var allowReceiver = []string{"--webhook-ssrf-allowed-hosts", "127.0.0.1"}
 // startWebhooks starts the receiver and creates the endpoints. After each wipe it restores them, until stop is called.
 func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 	server := httptest.NewServer(&d.receiver)
-	for began := time.Now(); ; sleep(ctx, 200*time.Millisecond) {
+	for began := time.Now(); ; retry.Sleep(ctx, 200*time.Millisecond) {
 		if _, err = d.createEndpoints(ctx, server.URL); err == nil {
 			break
 		}
@@ -38,7 +39,7 @@ func (d *drill) startWebhooks(ctx context.Context) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var restoring sync.WaitGroup
 	restoring.Go(func() {
-		for ; ctx.Err() == nil; sleep(ctx, time.Second) {
+		for ; ctx.Err() == nil; retry.Sleep(ctx, time.Second) {
 			wipes := d.wipesToRestore()
 			if len(wipes) == 0 {
 				continue

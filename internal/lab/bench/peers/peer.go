@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/obs/measure"
 )
 
 const batch = 500 // events of a transaction, in a backlog
@@ -57,8 +59,8 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 	latencies := w.latencies(r.events + r.rate)
 	return figures{
 		PerSecond: perSecond(r.events, w.last(r.events)),
-		P50:       milliseconds(percentile(latencies, 50)),
-		P99:       milliseconds(percentile(latencies, 99)),
+		P50:       measure.Milliseconds(percentile(latencies, 50)),
+		P99:       measure.Milliseconds(percentile(latencies, 99)),
 	}, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -24,7 +25,7 @@ func (h *handler) tap() mesh.Subscription {
 // runLateOwner runs the owner of the tapped consumer, from when the conductor has created ownerFile.
 func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
 	for _, err := os.Stat(h.ownerFile); err != nil; _, err = os.Stat(h.ownerFile) {
-		if pause(ctx, 200*time.Millisecond); ctx.Err() != nil {
+		if retry.Sleep(ctx, 200*time.Millisecond); ctx.Err() != nil {
 			return nil
 		}
 	}

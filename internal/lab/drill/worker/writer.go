@@ -17,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -88,7 +89,7 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 			// business actions.
 			key, late = newKey(), keyOf(workload.Late)
 			for try := 0; try < 20 && ctx.Err() == nil && !w.transact(ctx, actions, 0, true); try++ {
-				pause(ctx, 200*time.Millisecond)
+				retry.Sleep(ctx, 200*time.Millisecond)
 			}
 		case cancel != "":
 			w.cancel(ctx, cancel)
@@ -99,7 +100,7 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 		if late.n > 50 {
 			late = keyOf(workload.Late)
 		}
-		pause(ctx, time.Duration(float64(events)/rate*float64(time.Second))-time.Since(begun))
+		retry.Sleep(ctx, time.Duration(float64(events)/rate*float64(time.Second))-time.Since(begun))
 	}
 }
 
@@ -182,7 +183,7 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 			}
 		}
 		if hold > 0 {
-			pause(ctx, hold)
+			retry.Sleep(ctx, hold)
 		}
 		note(workload.About)
 		if !commit {
@@ -238,11 +239,4 @@ func (w *writer) enqueue(ctx context.Context, tx pgx.Tx, a action) (id string, e
 	}
 	_, err = tx.Exec(ctx, workload.InsertCommand, e.Command.ID, w.name)
 	return e.Command.ID, err
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(max(d, 0)):
-	}
 }
