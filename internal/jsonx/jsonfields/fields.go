@@ -21,7 +21,7 @@ type field struct {
 
 var fieldCache sync.Map // []field by reflect.Type
 
-// fieldsOf lists a struct's fields in the order of their declaration.
+// fieldsOf lists a struct's fields in declaration order.
 func fieldsOf(t reflect.Type) []field {
 	if known, ok := fieldCache.Load(t); ok {
 		return known.([]field)
@@ -87,7 +87,7 @@ func declaredFields(t reflect.Type) (all []field) {
 				}
 				f.optional = unsettable || slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
 				if all = append(all, f); twice {
-					all = append(all, f) // the two hide each other
+					all = append(all, f) // a struct embedded twice at one level: the duplicates hide each other
 				}
 			}
 		}
@@ -103,7 +103,8 @@ func validName(name string) bool {
 	})
 }
 
-// fieldFor finds the one field that a key sets: that of the exact name, else the first that differs in case. It is -1 for none.
+// fieldFor returns the index of the field that a key sets, or -1. An exact match wins over the first case-insensitive
+// match.
 func fieldFor(fields []field, key string) int {
 	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == key }); i >= 0 {
 		return i
@@ -111,8 +112,8 @@ func fieldFor(fields []field, key string) int {
 	return slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.name, key) })
 }
 
-// opaque reports whether a type has no fields to look for: it is a scalar or an interface, or it decodes itself.
-func opaque(t reflect.Type) bool {
+// isOpaque reports whether a type has no fields to look for: it is a scalar or an interface, or it decodes itself.
+func isOpaque(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer:
 		return decodesItself(t)

@@ -5,47 +5,48 @@ import (
 	"reflect"
 )
 
-// A given records which parts of a Go value a payload sets. A nil *given is a value that the payload does not mention.
-type given struct {
+// A presence records which parts of a Go value a payload sets. A nil *presence means that the payload omits the value.
+type presence struct {
 	null    bool
-	parts   []*given // of a struct by fieldsOf, of a list by position
-	length  int      // of a list
+	parts   []*presence // a struct's fields in fieldsOf order, or a list's elements
+	length  int         // number of elements, for a list
 	entries map[any]entry
 }
 
 type entry struct {
 	key   string // as the payload spells it
-	value *given
+	value *presence
 }
 
-// present is the given of every opaque value. It is never changed.
-var present = new(given)
+// opaquePresence is shared by all values of opaque types (see isOpaque). It is never modified.
+var opaquePresence = new(presence)
 
-type skipped struct{}
+type skippedValue struct{}
 
-func (*skipped) UnmarshalJSON([]byte) error { return nil }
+func (*skippedValue) UnmarshalJSON([]byte) error { return nil }
 
-// read consumes the next value. If its key is repeated, g holds what the earlier values have set: decoding merges them.
-func read(d *json.Decoder, t reflect.Type, g *given) (*given, error) {
+// readPresence consumes the next JSON value. If the value's key is a duplicate, g holds the parts that the earlier
+// values set, because encoding/json merges duplicates.
+func readPresence(d *json.Decoder, t reflect.Type, g *presence) (*presence, error) {
 	nilable := t.Kind() != reflect.Struct && t.Kind() != reflect.Array
-	for t.Kind() == reflect.Pointer && !opaque(t) {
+	for t.Kind() == reflect.Pointer && !isOpaque(t) {
 		t = t.Elem()
 	}
-	if opaque(t) {
-		return present, d.Decode(new(skipped))
+	if isOpaque(t) {
+		return opaquePresence, d.Decode(new(skippedValue))
 	}
 	token, err := d.Token()
 	switch _, opens := token.(json.Delim); {
 	case err != nil:
 		return nil, err
 	case token == nil && (nilable || g == nil):
-		return &given{null: true}, nil
+		return &presence{null: true}, nil
 	case token == nil:
 		return g, nil // null leaves a struct or an array as it is
 	case !opens:
-		return new(given), nil // base64 for a slice of bytes
+		return new(presence), nil // a []byte, which is encoded as a base64 string
 	case g == nil || g.null:
-		g = new(given)
+		g = new(presence)
 	}
 	switch t.Kind() {
 	case reflect.Struct:
@@ -61,26 +62,26 @@ func read(d *json.Decoder, t reflect.Type, g *given) (*given, error) {
 	return g, err
 }
 
-func (g *given) readStruct(d *json.Decoder, fields []field) error {
+func (g *presence) readStruct(d *json.Decoder, fields []field) error {
 	if g.parts == nil {
-		g.parts = make([]*given, len(fields))
+		g.parts = make([]*presence, len(fields))
 	}
 	return eachKey(d, func(key string) (err error) {
 		i := fieldFor(fields, key)
 		if i < 0 {
-			return d.Decode(new(skipped))
+			return d.Decode(new(skippedValue))
 		}
-		g.parts[i], err = read(d, fields[i].typ, g.parts[i])
+		g.parts[i], err = readPresence(d, fields[i].typ, g.parts[i])
 		return err
 	})
 }
 
-func (g *given) readMap(d *json.Decoder, t reflect.Type) error {
+func (g *presence) readMap(d *json.Decoder, t reflect.Type) error {
 	if g.entries == nil {
 		g.entries = map[any]entry{}
 	}
 	return eachKey(d, func(key string) error {
-		value, err := read(d, t.Elem(), nil) // a repeated key replaces its entry
+		value, err := readPresence(d, t.Elem(), nil) // a repeated key replaces its entry
 		g.entries[mapKey(t.Key(), key)] = entry{key, value}
 		return err
 	})
@@ -99,19 +100,20 @@ func mapKey(t reflect.Type, key string) any {
 	return m.Elem().MapKeys()[0].Interface()
 }
 
-func (g *given) readList(d *json.Decoder, t reflect.Type) (err error) {
+func (g *presence) readList(d *json.Decoder, t reflect.Type) (err error) {
 	for g.length = 0; err == nil && d.More(); {
 		if t.Kind() == reflect.Array && g.length == t.Len() {
-			err = d.Decode(new(skipped))
+			err = d.Decode(new(skippedValue))
 			continue
 		}
 		if g.length == len(g.parts) {
 			g.parts = append(g.parts, nil)
 		}
-		g.parts[g.length], err = read(d, t.Elem(), g.parts[g.length])
+		g.parts[g.length], err = readPresence(d, t.Elem(), g.parts[g.length])
 		g.length++
 	}
-	// Decoding zeroes the rest of an array. A slice that it shortens keeps its elements for the next repeat, unless it is empty.
+	// encoding/json zeroes the rest of an array. A shortened slice keeps its old elements, which reappear if the key is
+	// repeated again; an empty slice does not.
 	if t.Kind() == reflect.Array || g.length == 0 {
 		g.parts = g.parts[:g.length]
 	}
@@ -132,8 +134,8 @@ func eachKey(d *json.Decoder, readValue func(key string) error) error {
 	return nil
 }
 
-// part is a struct's field or a list's element.
-func (g *given) part(i int) *given {
+// part returns the presence of a struct's i-th field or a list's i-th element.
+func (g *presence) part(i int) *presence {
 	if g == nil || i >= len(g.parts) {
 		return nil
 	}

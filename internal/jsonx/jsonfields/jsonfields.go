@@ -1,4 +1,3 @@
-// Package jsonfields finds the fields of a Go type that decoding a payload with encoding/json leaves unset.
 package jsonfields
 
 import (
@@ -17,19 +16,19 @@ func Missing(t reflect.Type, payload []byte) (string, error) {
 	if decodesItself(reflect.PointerTo(t)) {
 		return "", nil
 	}
-	for t.Kind() == reflect.Pointer && !opaque(t) {
+	for t.Kind() == reflect.Pointer && !isOpaque(t) {
 		t = t.Elem()
 	}
-	g, err := read(json.NewDecoder(bytes.NewReader(payload)), t, nil)
+	g, err := readPresence(json.NewDecoder(bytes.NewReader(payload)), t, nil)
 	if err != nil {
 		return "", err
 	}
-	return strings.TrimPrefix(missing(t, g), "."), nil
+	return strings.TrimPrefix(missingPath(t, g), "."), nil
 }
 
-// missing returns a path such as ".lines[0].product".
-func missing(t reflect.Type, g *given) string {
-	if g == present || opaque(t) {
+// missingPath returns the path of the first missing field, such as ".lines[0].product", or "".
+func missingPath(t reflect.Type, g *presence) string {
+	if g == opaquePresence || isOpaque(t) {
 		return ""
 	}
 	switch {
@@ -44,10 +43,10 @@ func missing(t reflect.Type, g *given) string {
 	case t.Kind() == reflect.Map:
 		return missingEntry(t.Elem(), g)
 	}
-	return missing(t.Elem(), g)
+	return missingPath(t.Elem(), g)
 }
 
-func missingField(fields []field, g *given) string {
+func missingField(fields []field, g *presence) string {
 	for i, f := range fields {
 		part := g.part(i)
 		if f.optional && (part == nil || part.null) {
@@ -56,16 +55,16 @@ func missingField(fields []field, g *given) string {
 		if part == nil {
 			return "." + f.name
 		}
-		if path := missing(f.typ, part); path != "" {
+		if path := missingPath(f.typ, part); path != "" {
 			return "." + f.name + path
 		}
 	}
 	return ""
 }
 
-func missingElement(t reflect.Type, g *given, length int) string {
+func missingElement(t reflect.Type, g *presence, length int) string {
 	for i := range length {
-		if path := missing(t, g.part(i)); path != "" {
+		if path := missingPath(t, g.part(i)); path != "" {
 			return fmt.Sprintf("[%d]%s", i, path)
 		}
 	}
@@ -73,9 +72,9 @@ func missingElement(t reflect.Type, g *given, length int) string {
 }
 
 // missingEntry returns the smallest path, so that a payload always gets the same error.
-func missingEntry(t reflect.Type, g *given) (first string) {
+func missingEntry(t reflect.Type, g *presence) (first string) {
 	for _, e := range g.entries {
-		if path := missing(t, e.value); path != "" {
+		if path := missingPath(t, e.value); path != "" {
 			if path = "." + e.key + path; first == "" || path < first {
 				first = path
 			}

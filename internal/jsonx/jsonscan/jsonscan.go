@@ -1,5 +1,3 @@
-// Package jsonscan reads JSON whose exact spelling the caller expects: no white space, no escapes, no signs or fractions.
-// For anything else the scan fails, and the caller falls back to package json.
 package jsonscan
 
 import "strings"
@@ -10,15 +8,15 @@ type Scanner struct {
 	failed bool
 }
 
-// Of copies data. The strings that are read share that copy.
+// Of returns a Scanner for a copy of data. The strings that the Scanner returns share that copy.
 func Of(data []byte) *Scanner { return &Scanner{rest: string(data)} }
 
-// Done reports whether everything matched, and nothing is left.
+// Done reports whether the whole input was read without a mismatch.
 func (s *Scanner) Done() bool { return !s.failed && s.rest == "" }
 
 func (s *Scanner) fail() { s.rest, s.failed = "", true }
 
-// After skips a text that must come next.
+// After skips text. The scan fails if the input does not continue with text.
 func (s *Scanner) After(text string) *Scanner {
 	var found bool
 	if s.rest, found = strings.CutPrefix(s.rest, text); !found {
@@ -40,7 +38,7 @@ func (s *Scanner) Text() string {
 	return ""
 }
 
-// Uint reads a number of up to 18 digits that fits into so many bits.
+// Uint reads an unsigned number of up to 18 digits. The scan fails if the number overflows the given bit size.
 func (s *Scanner) Uint(bits int) (n uint64) {
 	digits := 0
 	for ; digits < len(s.rest) && s.rest[digits]-'0' <= 9; digits++ {
@@ -54,7 +52,7 @@ func (s *Scanner) Uint(bits int) (n uint64) {
 	return n
 }
 
-// List reads an array that is not empty, and is expected to have about n elements.
+// List reads a non-empty array, calling element for each value. n is a capacity hint.
 func List[T any](s *Scanner, n int, element func() T) []T {
 	list := make([]T, 0, n)
 	for s.After("["); !s.failed; s.rest = s.rest[1:] {

@@ -1,5 +1,3 @@
-// Package hookstream names the two optional streams of webhook endpoints, and the rights to use them.
-// A mesh that has the NATS permissions of the first release works without both.
 package hookstream
 
 import (
@@ -14,34 +12,35 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// QueuePrefix begins the name of every queue; the id of a webhook endpoint follows.
+// QueuePrefix, followed by the id of a webhook endpoint, is the name of the endpoint's queue.
 const QueuePrefix = "hook_"
 
-// Names are those of one mesh. They are stored: another spelling orphans the waiting events.
+// Names builds the stream names and subjects of one mesh. NATS stores them, so changing one orphans the queued events.
 type Names struct{ prefix string }
 
-// Of takes a mesh.Names.
+// Of returns the Names that belong to a mesh.Names.
 func Of(mesh interface{ Prefix() string }) Names { return Names{mesh.Prefix()} }
 
-// Queues is the stream with the events of every queue.
+// Queues returns the name of the stream that holds the events of all queues.
 func (n Names) Queues() string { return strings.ToUpper(n.prefix) + "_HOOKS" }
 
-// QueueSubject is where the events of a queue wait.
+// QueueSubject returns the subject that holds the events of the named queue.
 func (n Names) QueueSubject(name string) string {
 	return n.prefix + ".hooks." + strings.TrimPrefix(name, QueuePrefix)
 }
 
-// Failures is the stream of failed requests, where successes do not push them out.
+// Failures returns the name of the stream that logs failed requests. It is separate so that successful requests cannot
+// evict them.
 func (n Names) Failures() string { return strings.ToUpper(n.prefix) + "_WEBHOOK_FAILURES" }
 
-// FailureSubject is where a failed request to an endpoint is logged.
+// FailureSubject returns the subject that logs the failed requests to an endpoint.
 func (n Names) FailureSubject(endpoint string) string {
 	return n.prefix + ".webhook-failures." + endpoint
 }
 
 const api = jetstream.DefaultAPIPrefix
 
-// SenderRights are the subjects that the role webhook publishes to.
+// SenderRights returns the subjects that the webhook role must be allowed to publish to.
 func (n Names) SenderRights() []string {
 	q := n.Queues()
 	return []string{
@@ -51,7 +50,7 @@ func (n Names) SenderRights() []string {
 	}
 }
 
-// AdminRights are the subjects that the role admin publishes to.
+// AdminRights returns the subjects that the admin role must be allowed to publish to.
 func (n Names) AdminRights() []string {
 	rights := []string{n.QueueSubject("*"), n.FailureSubject("*")}
 	for _, s := range []string{n.Queues(), n.Failures()} {
@@ -61,12 +60,12 @@ func (n Names) AdminRights() []string {
 	return rights
 }
 
-// IsRight reports whether a subject is among the rights to the two streams.
+// IsRight reports whether subject is in SenderRights or AdminRights.
 func (n Names) IsRight(subject string) bool {
 	return slices.Contains(n.SenderRights(), subject) || slices.Contains(n.AdminRights(), subject)
 }
 
-// Usable reports whether one of the streams exists and this user may use it. js is that of a mesh.
+// Usable reports whether the stream exists and the NATS user may access it. js must come from mesh.Mesh.JetStream.
 func Usable(ctx context.Context, js jetstream.JetStream, stream string) (bool, error) {
 	_, err := natsconn.Of(js).StreamIfAllowed(ctx, stream)
 	if Unusable(err) {

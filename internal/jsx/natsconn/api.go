@@ -13,20 +13,20 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// apiAnswer is embedded in each answer of the JetStream API.
-type apiAnswer struct {
+// apiResponse holds the error field that every JetStream API response has.
+type apiResponse struct {
 	Error *jetstream.APIError `json:"error"`
 }
 
-func (a *apiAnswer) refusal() error {
+func (a *apiResponse) apiError() error {
 	if a.Error == nil {
 		return nil
 	}
 	return a.Error
 }
 
-// call sends JSON to the JetStream API and decodes the answer.
-func (g *JS) call(ctx context.Context, limit time.Duration, endpoint string, request any, answer interface{ refusal() error }) error {
+// call sends a JSON request to the JetStream API and decodes the response into answer.
+func (g *JS) call(ctx context.Context, limit time.Duration, endpoint string, request any, answer interface{ apiError() error }) error {
 	data, err := json.Marshal(request)
 	if err != nil {
 		return err
@@ -38,18 +38,18 @@ func (g *JS) call(ctx context.Context, limit time.Duration, endpoint string, req
 	if err := json.Unmarshal(msg.Data, answer); err != nil {
 		return err
 	}
-	return answer.refusal()
+	return answer.apiError()
 }
 
-// listTimeout is longer than the 4 s for which JetStream's leader waits for the leaders of durables.
+// listTimeout must exceed the 4 s that JetStream's meta leader waits for consumer leaders when it lists consumers.
 const listTimeout = 8 * time.Second
 
-// Durables lists the consumers of a stream, and the names of those whose leader did not answer.
-// (The client's own listing drops those silently, or asks for them for ever if they come last.)
+// Durables lists the consumers of a stream, and the names of the consumers whose leader did not respond. The client's
+// own listing silently drops such consumers, or loops forever if they come last.
 func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.ConsumerInfo, unanswered []string, err error) {
 	for offset := 0; ; {
 		var page struct {
-			apiAnswer
+			apiResponse
 			Total     int                       `json:"total"`
 			Limit     int                       `json:"limit"`
 			Consumers []*jetstream.ConsumerInfo `json:"consumers"`
@@ -60,7 +60,7 @@ func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.Co
 		}
 		infos = append(infos, page.Consumers...)
 		for _, name := range page.Missing {
-			// One whose servers are all down is missing and listed nevertheless.
+			// A consumer whose servers are all down appears in both Missing and Consumers.
 			if !slices.ContainsFunc(page.Consumers, func(c *jetstream.ConsumerInfo) bool { return c.Config.Name == name || c.Config.Durable == name }) {
 				unanswered = append(unanswered, name)
 			}
@@ -72,10 +72,10 @@ func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.Co
 	}
 }
 
-// purgeSlice is how many sequences of a stream one purge goes through: the stream accepts no writes meanwhile.
-const purgeSlice = 20_000
+// maxPurgeRange is the number of sequences that one purge request covers. A stream accepts no writes during a purge.
+const maxPurgeRange = 20_000
 
-// PurgeSubject deletes the messages of a stream whose subjects match, and counts them.
+// PurgeSubject deletes a stream's messages that match filter, and returns how many it deleted.
 func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, err error) {
 	s, err := g.Stream(ctx, stream)
 	if err != nil {
@@ -89,22 +89,23 @@ func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, er
 		if err != nil {
 			return n, fmt.Errorf("mesh: look for messages of %s: %w", filter, err)
 		}
-		next = msg.Sequence + purgeSlice
+		next = msg.Sequence + maxPurgeRange
 		var purged struct {
-			apiAnswer
+			apiResponse
 			Purged int `json:"purged"`
 		}
-		if err := g.call(ctx, purgeLimit(ctx), "STREAM.PURGE."+stream, map[string]any{"filter": filter, "seq": next}, &purged); err != nil {
+		if err := g.call(ctx, purgeTimeoutFor(ctx), "STREAM.PURGE."+stream, map[string]any{"filter": filter, "seq": next}, &purged); err != nil {
 			return n, fmt.Errorf("mesh: delete messages of %s: %w", filter, err)
 		}
 		n += purged.Purged
 	}
 }
 
-// SetStreamFields sets fields of a stream's configuration. The others stay as the server has them, also those that this client does not know.
+// SetStreamFields updates the given fields of a stream's configuration. All other fields keep their values, including
+// fields that this client does not know.
 func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[string]int64) error {
 	var info struct {
-		apiAnswer
+		apiResponse
 		Config map[string]json.RawMessage `json:"config"`
 	}
 	if err := g.call(ctx, RequestTimeout, "STREAM.INFO."+stream, struct{}{}, &info); err != nil {
@@ -113,10 +114,10 @@ func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[stri
 	for name, value := range fields {
 		info.Config[name] = json.RawMessage(fmt.Sprint(value))
 	}
-	return g.call(ctx, RequestTimeout, "STREAM.UPDATE."+stream, info.Config, new(apiAnswer))
+	return g.call(ctx, RequestTimeout, "STREAM.UPDATE."+stream, info.Config, new(apiResponse))
 }
 
-// CountSubjects returns a stream's state with the number of messages of each subject that matches.
+// CountSubjects returns a stream's info, including the message count of each subject that matches filter.
 func (g *JS) CountSubjects(ctx context.Context, stream, filter string) (info *jetstream.StreamInfo, err error) {
 	s, err := g.Stream(ctx, stream)
 	if err == nil {
@@ -130,10 +131,11 @@ func (g *JS) CountSubjects(ctx context.Context, stream, filter string) (info *je
 	return info, nil
 }
 
-// Activity is what [JS.Observe] saw of a durable.
+// Activity reports whether a durable exists, and whether [JS.Observe] saw a process pull from it or ack.
 type Activity struct{ Exists, Pulled, Acked bool }
 
-// Observe finds out whether a process uses a durable. It looks several times, since no request waits between two pulls.
+// Observe checks whether any process uses a durable. It samples several times, because even a busy durable has no
+// waiting request between two pulls.
 func (g *JS) Observe(ctx context.Context, stream, durable string) (a Activity, err error) {
 	var floor uint64
 	for look := 0; look < 6 && err == nil; look++ {

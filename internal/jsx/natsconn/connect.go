@@ -17,16 +17,16 @@ func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 		nats.MaxReconnects(-1),
 		nats.RetryOnFailedConnect(true),
 		nats.ReconnectBufSize(-1),
-		nats.FlusherTimeout(10 * time.Second), // a server that hangs does not hold the connection for a minute
+		nats.FlusherTimeout(10 * time.Second), // by default a hung server blocks the connection for a minute
 		nats.ReconnectWait(250 * time.Millisecond),
 		nats.ReconnectJitter(250*time.Millisecond, time.Second),
 		nats.PingInterval(10 * time.Second),
 		nats.MaxPingsOutstanding(2),
-		nats.IgnoreAuthErrorAbort(), // credentials that expired and are renewed later do not close it
+		nats.IgnoreAuthErrorAbort(), // keep reconnecting: expired credentials may be renewed
 	}
-	first := &firstConnect{log: new(connLog)}
+	first := &connectWatcher{log: new(connLog)}
 	last := func(o *nats.Options) error {
-		o.Servers = withUser(o.Servers)
+		o.Servers = inheritUser(o.Servers)
 		o.CustomDialer = newDialer(o)
 		if o.ReconnectErrCB == nil {
 			first.watch(o)
@@ -38,24 +38,24 @@ func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 		first.stop()
 		return nil, fmt.Errorf("mesh: connect to NATS: %w", err)
 	}
-	sharedBy(nc, first.log)
+	stateOf(nc, first.log)
 	return nc, nil
 }
 
-// shared is the state of one connection, however many meshes use it.
-type shared struct {
+// connState is the per-connection state, shared by all meshes that use the connection.
+type connState struct {
 	log     *connLog
 	denials denials
 }
 
 var connections sync.Map // weak.Pointer[nats.Conn] to *shared
 
-// sharedBy returns a connection's state. The first call supplies its log.
-func sharedBy(nc *nats.Conn, log *connLog) *shared {
+// stateOf returns a connection's state. The first call creates it with log; later calls ignore log.
+func stateOf(nc *nats.Conn, log *connLog) *connState {
 	key := weak.Make(nc)
-	actual, known := connections.LoadOrStore(key, &shared{log: log})
+	actual, known := connections.LoadOrStore(key, &connState{log: log})
 	if !known {
 		runtime.AddCleanup(nc, func(key weak.Pointer[nats.Conn]) { connections.Delete(key) }, key)
 	}
-	return actual.(*shared)
+	return actual.(*connState)
 }

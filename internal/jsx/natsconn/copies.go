@@ -9,11 +9,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// copiedFromKey is stored in the metadata of a copied stream. Its value lists the creation times of the streams that it descends
-// from, the oldest first. A restore gives a stream a new creation time, so without it a copy looks like a lost store.
+// copiedFromKey is a metadata key of a copied stream. Its value lists the creation times of the stream's ancestors,
+// oldest first. A restore gives a stream a new creation time, so without this key a copy would look like a stream that
+// was lost and recreated.
 const copiedFromKey = "jetmesh.copied-from"
 
-// CopyMetadata is the metadata for a copy of a stream.
+// CopyMetadata returns the metadata for a copy of original, which records the original's creation time.
 func CopyMetadata(original *jetstream.StreamInfo) map[string]string {
 	metadata := map[string]string{}
 	maps.Copy(metadata, original.Config.Metadata)
@@ -21,8 +22,8 @@ func CopyMetadata(original *jetstream.StreamInfo) map[string]string {
 	return metadata
 }
 
-// creations lists when a stream's originals and the stream itself were created, the oldest first.
-func creations(stream *jetstream.StreamInfo) (times []time.Time) {
+// creationTimes returns the creation times of a stream's ancestors and of the stream itself, oldest first.
+func creationTimes(stream *jetstream.StreamInfo) (times []time.Time) {
 	for text := range strings.FieldsSeq(stream.Config.Metadata[copiedFromKey]) {
 		if t, err := time.Parse(time.RFC3339Nano, text); err == nil {
 			times = append(times, t)
@@ -31,11 +32,11 @@ func creations(stream *jetstream.StreamInfo) (times []time.Time) {
 	return append(times, stream.Created)
 }
 
-// Continues reports whether a stream is the one that was created at a time, or a copy of it: then their sequence numbers agree.
-// It compares microseconds, the precision of Postgres.
+// Continues reports whether stream, or a stream it was copied from, was created at the given time. If so, sequence
+// numbers saved for that stream are still valid. Times are compared in microseconds, the precision of Postgres.
 func Continues(stream *jetstream.StreamInfo, created time.Time) bool {
-	return slices.ContainsFunc(creations(stream), func(t time.Time) bool { return t.UnixMicro() == created.UnixMicro() })
+	return slices.ContainsFunc(creationTimes(stream), func(t time.Time) bool { return t.UnixMicro() == created.UnixMicro() })
 }
 
-// Began is when a stream, or the original of a copy, was created.
-func Began(stream *jetstream.StreamInfo) time.Time { return creations(stream)[0] }
+// Began returns the creation time of a stream or, for a copy, of its oldest ancestor.
+func Began(stream *jetstream.StreamInfo) time.Time { return creationTimes(stream)[0] }

@@ -17,7 +17,7 @@ import (
 	"jetmesh/internal/jsx/natsrights"
 )
 
-// A Denial is a subject that the server has refused to a connection. It has the fields of mesh.PermissionError.
+// A Denial describes a permission violation that the server reported. It has the same fields as mesh.PermissionError.
 type Denial struct {
 	Subject   string
 	Subscribe bool
@@ -25,49 +25,49 @@ type Denial struct {
 	Inbox     bool
 }
 
-// About reports whether the denial is about a subject, or all below one that ends in ".>".
+// About reports whether the denial makes a request to subject fail. A subject that ends in ".>" stands for all subjects
+// below it. A denied inbox makes every request fail.
 func (e *Denial) About(subject string) bool {
 	below, many := strings.CutSuffix(subject, ">")
 	return !e.Subscribe && (e.Subject == subject || many && strings.HasPrefix(e.Subject, below)) || e.Inbox
 }
 
 // The server never replies to a denied request. It sends a separate error that names the subject.
-var deniedText = regexp.MustCompile(`(?i)permissions violation for (publish|subscription) to "(\S+)"`)
+var denialPattern = regexp.MustCompile(`(?i)permissions violation for (publish|subscription) to "(\S+)"`)
 
-// denials receives the permission errors of one connection. A caller waiting for a reply fails at once instead of timing out.
+// denials tracks the permission errors of one connection, so that a denied request fails at once instead of timing out.
 type denials struct {
-	hooked sync.Once
+	hookOnce sync.Once
 
-	mu       sync.Mutex
-	watching map[*denialWatch]struct{}
-	inbox    *Denial // the answers to all requests are denied,
-	inboxAt  uint64  // since this reconnect
+	mu              sync.Mutex
+	watchers        map[*denialWatcher]struct{}
+	inboxDenial     *Denial // set if the user may not subscribe to its reply inbox
+	inboxReconnects uint64  // the connection's reconnect count when inboxDenial was set
 
-	noUserInfo atomic.Bool                       // the user may not ask for its rights; asking again would fill the server's log
-	rights     atomic.Pointer[natsrights.Rights] // for MayPublish; nil until it has asked
+	noUserInfo atomic.Bool                       // the user may not query its permissions; retries would fill the server's log
+	rights     atomic.Pointer[natsrights.Rights] // cached by MayPublish; nil before its first call
 }
 
-// A denialWatch is told of denials until it ends.
-type denialWatch struct {
-	heed func(*Denial) bool // reports whether it deals with it
-	last bool               // it is asked about what nobody else deals with
+// A denialWatcher is a callback for the denials on a connection.
+type denialWatcher struct {
+	handle   func(*Denial) bool // reports whether it handled the denial
+	fallback bool               // called only for denials that no regular watcher handled
 }
 
-// denialsOf receives the permission errors of a connection from the first call on. The connection's own
-// error handler goes on being called; one that is set later takes this one's place, and then a
-// denial is noticed only by the timeout it ends in.
+// denialsOf returns the connection's denials. The first call installs an error handler, which also calls the existing
+// handler. If the application later replaces the handler, a denied request is only noticed when it times out.
 func denialsOf(nc *nats.Conn) *denials {
-	d := &sharedBy(nc, new(connLog)).denials
-	d.hooked.Do(func() { d.hook(nc) })
+	d := &stateOf(nc, new(connLog)).denials
+	d.hookOnce.Do(func() { d.hook(nc) })
 	return d
 }
 
 func (d *denials) hook(nc *nats.Conn) {
-	d.watching = map[*denialWatch]struct{}{}
+	d.watchers = map[*denialWatcher]struct{}{}
 	next := nc.ErrorHandler()
 	nc.SetErrorHandler(func(nc *nats.Conn, sub *nats.Subscription, err error) {
-		if denied := deniedBy(nc, err); denied != nil {
-			d.tell(nc, denied)
+		if denied := parseDenial(nc, err); denied != nil {
+			d.notify(nc, denied)
 		}
 		if next != nil {
 			next(nc, sub, err)
@@ -75,12 +75,12 @@ func (d *denials) hook(nc *nats.Conn) {
 	})
 }
 
-// deniedBy is nil for an error of another kind.
-func deniedBy(nc *nats.Conn, err error) *Denial {
+// parseDenial returns the Denial that err describes, or nil if err is not a permission violation.
+func parseDenial(nc *nats.Conn, err error) *Denial {
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return nil
 	}
-	found := deniedText.FindStringSubmatch(err.Error())
+	found := denialPattern.FindStringSubmatch(err.Error())
 	if found == nil {
 		return nil
 	}
@@ -93,68 +93,73 @@ func deniedBy(nc *nats.Conn, err error) *Denial {
 	return e
 }
 
-func (d *denials) tell(nc *nats.Conn, e *Denial) {
+func (d *denials) notify(nc *nats.Conn, e *Denial) {
 	d.mu.Lock()
 	if e.Inbox {
-		d.inbox, d.inboxAt = e, nc.Stats().Reconnects
+		d.inboxDenial, d.inboxReconnects = e, nc.Stats().Reconnects
 	}
-	var first, last []*denialWatch
-	for w := range d.watching {
-		if w.last {
+	var first, last []*denialWatcher
+	for w := range d.watchers {
+		if w.fallback {
 			last = append(last, w)
 		} else {
 			first = append(first, w)
 		}
 	}
 	d.mu.Unlock()
-	heeded := false
+	handled := false
 	for _, w := range first {
-		heeded = w.heed(e) || heeded
+		handled = w.handle(e) || handled
 	}
 	for _, w := range last {
-		if heeded {
+		if handled {
 			break
 		}
-		w.heed(e)
+		w.handle(e)
 	}
 }
 
-// watch calls heed with each permission error until stop is called.
-func (d *denials) watch(w *denialWatch) (stop func()) {
+// watch registers w until stop is called.
+func (d *denials) watch(w *denialWatcher) (stop func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.watching[w] = struct{}{}
+	d.watchers[w] = struct{}{}
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		delete(d.watching, w)
+		delete(d.watchers, w)
 	}
 }
 
-// answersDenied is the error of every request while the connection's inbox is denied to it.
-func (d *denials) answersDenied(nc *nats.Conn) *Denial {
+// currentInboxDenial returns the denial of the connection's reply inbox, or nil if there was none since the last
+// reconnect. While the inbox is denied, no request can get a reply.
+func (d *denials) currentInboxDenial(nc *nats.Conn) *Denial {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.inbox == nil || d.inboxAt != nc.Stats().Reconnects {
+	if d.inboxDenial == nil || d.inboxReconnects != nc.Stats().Reconnects {
 		return nil
 	}
-	return d.inbox
+	return d.inboxDenial
 }
 
 // OnDenied calls fn with every denial on the connection, until stop is called. fn reports whether it handles the denial.
-func (g *JS) OnDenied(fn func(*Denial) bool) (stop func()) { return g.d.watch(&denialWatch{heed: fn}) }
-
-// OnUnhandled is OnDenied for the denials that no other function handles.
-func (g *JS) OnUnhandled(fn func(*Denial) bool) (stop func()) {
-	return g.d.watch(&denialWatch{heed: fn, last: true})
+func (g *JS) OnDenied(fn func(*Denial) bool) (stop func()) {
+	return g.denials.watch(&denialWatcher{handle: fn})
 }
 
-// rightsTimeout is short: a server without a system account never answers.
+// OnUnhandled is like OnDenied, but calls fn only for denials that no OnDenied callback handled.
+func (g *JS) OnUnhandled(fn func(*Denial) bool) (stop func()) {
+	return g.denials.watch(&denialWatcher{handle: fn, fallback: true})
+}
+
+// rightsTimeout bounds the query for the user's permissions. It is short because a server without a system account
+// never responds.
 const rightsTimeout = 2 * time.Second
 
-// Rights are the subjects that the connection's user may publish to. If the server does not tell, everything counts as allowed.
+// Rights returns the publish permissions of the connection's user. If the server does not report them, the result
+// allows everything.
 func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
-	if g.d.noUserInfo.Load() {
+	if g.denials.noUserInfo.Load() {
 		return natsrights.Rights{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, rightsTimeout)
@@ -165,7 +170,7 @@ func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
 		err = json.Unmarshal(msg.Data, &info)
 	}
 	if err != nil {
-		g.d.noUserInfo.Store(errors.Is(err, nats.ErrPermissionViolation))
+		g.denials.noUserInfo.Store(errors.Is(err, nats.ErrPermissionViolation))
 		log.Debug().Err(err).Msg("the NATS user's rights are unknown")
 	}
 	p := info.Data.Permissions
@@ -178,19 +183,20 @@ func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
 	return p.Publish
 }
 
-// MayPublish is for requests that the caller can do without, and that would leave a violation in the logs. It asks the server once
-// for each connection, so it misses rights that are granted later.
+// MayPublish reports whether the user may publish to subject. Call it before an optional request, to keep permission
+// violations out of the logs. The permissions are cached per connection, so later grants are not seen.
 func (g *JS) MayPublish(ctx context.Context, subject string) bool {
-	rights := g.d.rights.Load()
+	rights := g.denials.rights.Load()
 	if rights == nil {
 		if rights = new(g.Rights(ctx, zerolog.Nop())); ctx.Err() == nil && g.Conn().IsConnected() {
-			g.d.rights.Store(rights)
+			g.denials.rights.Store(rights)
 		}
 	}
 	return rights.All(subject)
 }
 
-// StreamIfAllowed asks for the user's rights first, so that a lookup leaves no violation in the server's log.
+// StreamIfAllowed is like Stream, but checks the user's permissions first, so that a denied lookup leaves no violation
+// in the server's log.
 func (g *JS) StreamIfAllowed(ctx context.Context, name string) (jetstream.Stream, error) {
 	if subject := jetstream.DefaultAPIPrefix + "STREAM.INFO." + name; !g.Rights(ctx, zerolog.Nop()).All(subject) {
 		return nil, g.asError(&Denial{Subject: subject})

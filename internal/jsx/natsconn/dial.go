@@ -10,15 +10,16 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// withUser gives the first server's user to servers that are named without one. The client gives it only to those that it discovers.
-func withUser(servers []string) []string {
+// inheritUser copies the first URL's credentials to the URLs that have none. The client does this only for servers that
+// it discovers.
+func inheritUser(servers []string) []string {
 	var user *url.Userinfo
 	all := make([]string, len(servers))
 	for i, server := range servers {
 		all[i] = server
 		u, err := parseServer(server)
 		if err != nil {
-			continue // the client says what is wrong with it
+			continue // the client reports the invalid URL
 		}
 		if i == 0 {
 			user = u.User
@@ -30,7 +31,7 @@ func withUser(servers []string) []string {
 	return all
 }
 
-// parseServer reads a server's URL, which may lack its scheme, as the client does.
+// parseServer parses a server URL. Like the client, it accepts a URL without a scheme.
 func parseServer(server string) (*url.URL, error) {
 	if server = strings.TrimSpace(server); !strings.Contains(server, "://") {
 		server = "//" + server
@@ -38,8 +39,8 @@ func parseServer(server string) (*url.URL, error) {
 	return url.Parse(server)
 }
 
-// A dialer closes the connection before when the client wants another one. The client leaves that open which a server has
-// refused: at several attempts a second there are soon no file descriptors left.
+// A dialer closes the previous socket before it dials a new one. The client leaks the socket when a server refuses it,
+// and at several attempts a second the process soon runs out of file descriptors.
 type dialer struct {
 	nats.CustomDialer
 	mu     sync.Mutex
@@ -68,13 +69,14 @@ func (d *dialer) Dial(network, address string) (net.Conn, error) {
 	return conn, err
 }
 
-// SkipTLSHandshake is asked by the client.
+// SkipTLSHandshake forwards this optional method, which the client looks for, to the wrapped dialer.
 func (d *dialer) SkipTLSHandshake() bool {
 	skips, ok := d.CustomDialer.(interface{ SkipTLSHandshake() bool })
 	return ok && skips.SkipTLSHandshake()
 }
 
-// UserOf is the user that a URL, or the first of several, names; "" if it names none, or holds a token.
+// UserOf returns the user name in the first of the comma-separated URLs, or "" if that URL has no user or holds a
+// token.
 func UserOf(urls string) string {
 	first, _, _ := strings.Cut(urls, ",")
 	u, err := parseServer(first)

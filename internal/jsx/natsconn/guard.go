@@ -12,24 +12,26 @@ import (
 
 const jsAPI = jetstream.DefaultAPIPrefix
 
-// A JS is the client's JetStream interface whose requests end at once when they are denied, and after [RequestTimeout] when they
-// get no answer. Methods not overridden here are unused, or have limits of their own.
+// A JS wraps the client's JetStream interface. Its requests fail at once when the server denies them, and after
+// [RequestTimeout] when they get no response. The methods that it does not override are unused or have their own
+// timeouts.
 type JS struct {
 	jetstream.JetStream
-	d       *denials
+	denials *denials
 	asError func(*Denial) error
 }
 
-// New makes the interface of a connection. The errors that asError makes must wrap [nats.ErrPermissionViolation].
+// New returns a JS for nc. asError converts a denial to an error, which must wrap [nats.ErrPermissionViolation].
 func New(nc *nats.Conn, asError func(*Denial) error) (*JS, error) {
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(RequestTimeout), jetstream.WithPublishAsyncTimeout(batchTimeout))
 	return &JS{js, denialsOf(nc), asError}, err
 }
 
-// Of unwraps the result of mesh.Mesh.JetStream.
+// Of returns the *JS behind the interface that mesh.Mesh.JetStream returns.
 func Of(js jetstream.JetStream) *JS { return js.(*JS) }
 
-// UntilDenied returns a context that ends, with the error as its cause, when the server denies one of the subjects.
+// UntilDenied returns a context that is canceled when the server denies one of the subjects. The permission error is
+// the context's cause.
 func (g *JS) UntilDenied(ctx context.Context, subjects ...string) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	unwatch := g.OnDenied(func(d *Denial) bool {
@@ -60,24 +62,24 @@ func (g *JS) Stream(ctx context.Context, name string) (jetstream.Stream, error) 
 	s, err := guarded(ctx, g, jsAPI+"STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.Stream(ctx, name)
 	})
-	return g.stream(s, name, err)
+	return g.guardStream(s, name, err)
 }
 
 func (g *JS) CreateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
 	s, err := guarded(ctx, g, jsAPI+"STREAM.CREATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.CreateStream(ctx, cfg)
 	})
-	return g.stream(s, cfg.Name, err)
+	return g.guardStream(s, cfg.Name, err)
 }
 
 func (g *JS) UpdateStream(ctx context.Context, cfg jetstream.StreamConfig) (jetstream.Stream, error) {
 	s, err := guarded(ctx, g, jsAPI+"STREAM.UPDATE."+cfg.Name, func(ctx context.Context) (jetstream.Stream, error) {
 		return g.JetStream.UpdateStream(ctx, cfg)
 	})
-	return g.stream(s, cfg.Name, err)
+	return g.guardStream(s, cfg.Name, err)
 }
 
-func (g *JS) stream(s jetstream.Stream, name string, err error) (jetstream.Stream, error) {
+func (g *JS) guardStream(s jetstream.Stream, name string, err error) (jetstream.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -85,13 +87,13 @@ func (g *JS) stream(s jetstream.Stream, name string, err error) (jetstream.Strea
 }
 
 func (g *JS) Consumer(ctx context.Context, stream, name string) (jetstream.Consumer, error) {
-	return g.consumer(ctx, stream, jsAPI+"CONSUMER.INFO."+stream+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
+	return g.guardConsumer(ctx, stream, jsAPI+"CONSUMER.INFO."+stream+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
 		return g.JetStream.Consumer(ctx, stream, name)
 	})
 }
 
 func (g *JS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
-	return g.consumer(ctx, stream, (&guardedStream{name: stream}).creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
+	return g.guardConsumer(ctx, stream, (&guardedStream{name: stream}).createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
 		return WithinAckLimit(ctx, cfg, func(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
 			return g.JetStream.CreateOrUpdateConsumer(ctx, stream, cfg)
 		})
@@ -99,7 +101,7 @@ func (g *JS) CreateOrUpdateConsumer(ctx context.Context, stream string, cfg jets
 }
 
 func (g *JS) UpdateConsumer(ctx context.Context, stream string, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
-	return g.consumer(ctx, stream, (&guardedStream{name: stream}).creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
+	return g.guardConsumer(ctx, stream, (&guardedStream{name: stream}).createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
 		return g.JetStream.UpdateConsumer(ctx, stream, cfg)
 	})
 }
@@ -117,7 +119,7 @@ func (g *JS) ResumeConsumer(ctx context.Context, stream, name string) (*jetstrea
 }
 
 func (g *JS) OrderedConsumer(ctx context.Context, stream string, cfg jetstream.OrderedConsumerConfig) (jetstream.Consumer, error) {
-	return g.consumer(ctx, stream, jsAPI+"CONSUMER.CREATE."+stream+".>", func(ctx context.Context) (jetstream.Consumer, error) {
+	return g.guardConsumer(ctx, stream, jsAPI+"CONSUMER.CREATE."+stream+".>", func(ctx context.Context) (jetstream.Consumer, error) {
 		return g.JetStream.OrderedConsumer(ctx, stream, cfg)
 	})
 }
@@ -129,7 +131,7 @@ func (g *JS) DeleteConsumer(ctx context.Context, stream, name string) error {
 	return err
 }
 
-func (g *JS) consumer(ctx context.Context, stream, subject string, get func(context.Context) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
+func (g *JS) guardConsumer(ctx context.Context, stream, subject string, get func(context.Context) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
 	c, err := guarded(ctx, g, subject, get)
 	if err != nil {
 		return nil, err
@@ -175,7 +177,7 @@ func (s *guardedStream) SecureDeleteMsg(ctx context.Context, seq uint64) error {
 }
 
 func (s *guardedStream) Purge(ctx context.Context, opts ...jetstream.StreamPurgeOpt) error {
-	_, err := guardedFor(ctx, s.g, jsAPI+"STREAM.PURGE."+s.name, purgeLimit(ctx), func(ctx context.Context) (struct{}, error) {
+	_, err := guardedWithTimeout(ctx, s.g, jsAPI+"STREAM.PURGE."+s.name, purgeTimeoutFor(ctx), func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, s.Stream.Purge(ctx, opts...)
 	})
 	return err
@@ -186,19 +188,19 @@ func (s *guardedStream) DeleteConsumer(ctx context.Context, name string) error {
 }
 
 func (s *guardedStream) Consumer(ctx context.Context, name string) (jetstream.Consumer, error) {
-	return s.g.consumer(ctx, s.name, jsAPI+"CONSUMER.INFO."+s.name+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
+	return s.g.guardConsumer(ctx, s.name, jsAPI+"CONSUMER.INFO."+s.name+"."+name, func(ctx context.Context) (jetstream.Consumer, error) {
 		return s.Stream.Consumer(ctx, name)
 	})
 }
 
 func (s *guardedStream) CreateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
-	return s.g.consumer(ctx, s.name, s.creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
+	return s.g.guardConsumer(ctx, s.name, s.createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
 		return WithinAckLimit(ctx, cfg, s.Stream.CreateConsumer)
 	})
 }
 
 func (s *guardedStream) CreateOrUpdateConsumer(ctx context.Context, cfg jetstream.ConsumerConfig) (jetstream.Consumer, error) {
-	return s.g.consumer(ctx, s.name, s.creates(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
+	return s.g.guardConsumer(ctx, s.name, s.createSubject(cfg), func(ctx context.Context) (jetstream.Consumer, error) {
 		return WithinAckLimit(ctx, cfg, s.Stream.CreateOrUpdateConsumer)
 	})
 }
@@ -207,8 +209,9 @@ func (s *guardedStream) UpdateConsumer(ctx context.Context, cfg jetstream.Consum
 	return s.g.UpdateConsumer(ctx, s.name, cfg)
 }
 
-// creates is where a consumer is asked for: with its name, if it has one, and its filter, if that is single.
-func (s *guardedStream) creates(cfg jetstream.ConsumerConfig) string {
+// createSubject returns the API subject that creates the consumer. The subject includes the consumer's name, if any,
+// and its filter, if it has exactly one.
+func (s *guardedStream) createSubject(cfg jetstream.ConsumerConfig) string {
 	subject := jsAPI + "CONSUMER.CREATE." + s.name + "."
 	switch {
 	case cfg.Name == "" && cfg.Durable == "":
@@ -225,7 +228,7 @@ func (s *guardedStream) creates(cfg jetstream.ConsumerConfig) string {
 }
 
 func (s *guardedStream) OrderedConsumer(ctx context.Context, cfg jetstream.OrderedConsumerConfig) (jetstream.Consumer, error) {
-	return s.g.consumer(ctx, s.name, jsAPI+"CONSUMER.CREATE."+s.name+".>", func(ctx context.Context) (jetstream.Consumer, error) {
+	return s.g.guardConsumer(ctx, s.name, jsAPI+"CONSUMER.CREATE."+s.name+".>", func(ctx context.Context) (jetstream.Consumer, error) {
 		return s.Stream.OrderedConsumer(ctx, cfg)
 	})
 }
@@ -240,7 +243,7 @@ func (c *guardedConsumer) Info(ctx context.Context) (*jetstream.ConsumerInfo, er
 	return guarded(ctx, c.g, jsAPI+"CONSUMER.INFO."+c.stream+".>", c.Consumer.Info)
 }
 
-// Messages ends with the denial when the server denies its requests.
+// Messages returns an iterator that stops with a permission error when the server denies its pull requests.
 func (c *guardedConsumer) Messages(opts ...jetstream.PullMessagesOpt) (jetstream.MessagesContext, error) {
 	it, err := c.Consumer.Messages(opts...)
 	if err != nil {

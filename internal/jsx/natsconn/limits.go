@@ -16,13 +16,15 @@ import (
 // The server's default of 1,000 would let a thousand failing events stop the rest.
 const MaxAckPending = 100_000
 
-// codeManyAckPending is the refusal of a consumer whose max_ack_pending exceeds a limit.
-const codeManyAckPending = 10121
+// codeMaxAckPendingExceeded is JetStream's error code for a consumer whose max_ack_pending exceeds a limit.
+const codeMaxAckPendingExceeded = 10121
 
-// metaWantedAckPending marks a durable whose max_ack_pending a limit has lowered, and holds the value that was asked for.
+// metaWantedAckPending is a metadata key of a durable whose max_ack_pending was lowered to fit a limit. It holds the
+// requested value.
 const metaWantedAckPending = "mesh.wanted_max_ack_pending"
 
-// RefusedWith reports whether err has a code, and returns the last word of its text.
+// RefusedWith reports whether err is a JetStream API error with the given code. It also returns the last word of the
+// description, where the server states the exceeded limit.
 func RefusedWith(err error, code jetstream.ErrorCode) (limit string, is bool) {
 	api, ok := errors.AsType[*jetstream.APIError](err)
 	if !ok || api.ErrorCode != code {
@@ -31,11 +33,12 @@ func RefusedWith(err error, code jetstream.ErrorCode) (limit string, is bool) {
 	return api.Description[strings.LastIndex(api.Description, " ")+1:], true
 }
 
-// WithinAckLimit creates or updates a consumer with as much of its max_ack_pending as server, account and stream allow.
+// WithinAckLimit calls put to create or update a consumer. If the server, account or stream limits max_ack_pending, it
+// retries with that limit.
 func WithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(context.Context, jetstream.ConsumerConfig) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
 	for {
 		c, err := put(ctx, cfg)
-		text, _ := RefusedWith(err, codeManyAckPending)
+		text, _ := RefusedWith(err, codeMaxAckPendingExceeded)
 		limit, _ := strconv.Atoi(text)
 		if limit <= 0 || limit >= cfg.MaxAckPending {
 			return c, err
@@ -46,7 +49,7 @@ func WithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(
 	}
 }
 
-// WantedAckPending is the max_ack_pending that a durable would have without limits.
+// WantedAckPending returns the max_ack_pending that was requested for a durable, before any limit lowered it.
 func WantedAckPending(cfg jetstream.ConsumerConfig) int {
 	if wanted, err := strconv.Atoi(cfg.Metadata[metaWantedAckPending]); err == nil {
 		return wanted
@@ -54,17 +57,18 @@ func WantedAckPending(cfg jetstream.ConsumerConfig) int {
 	return cfg.MaxAckPending
 }
 
-// Limits are the resource limits that NATS sets for the mesh. Zero means that none is known.
+// Limits are the resource limits that NATS imposes on the mesh. A zero field means that no limit is known.
 type Limits struct {
-	MaxBytesRequired bool          // every stream needs a size
-	MaxStreamBytes   int64         // of one stream
-	MaxConsumers     int           // each subscription takes one
-	MaxAckPending    int           // events of one subscription that run or wait for a retry; only if below the mesh's 100,000
-	MaxRequestBatch  int           // messages of one pull request
-	DuplicateWindow  time.Duration // only if below the mesh's hour
+	MaxBytesRequired bool          // every stream must set max_bytes
+	MaxStreamBytes   int64         // maximum size of one stream
+	MaxConsumers     int           // each subscription needs one consumer
+	MaxAckPending    int           // unacked events per subscription; set only if below the mesh's 100,000
+	MaxRequestBatch  int           // messages per pull request
+	DuplicateWindow  time.Duration // set only if below the mesh's one hour
 }
 
-// Limits reads the limits of the account. Those of the server show only in the streams and durables that were made under them.
+// Limits returns the account's and the server's limits. The server does not report its limits, so they are inferred
+// from existing streams and durables.
 func (g *JS) Limits(ctx context.Context, eventsStream, deadStream string) (Limits, error) {
 	l, err := g.AccountLimits(ctx)
 	if err != nil {
@@ -90,7 +94,7 @@ func (g *JS) Limits(ctx context.Context, eventsStream, deadStream string) (Limit
 	return l, err
 }
 
-// AccountLimits are the strictest of all tiers.
+// AccountLimits returns the account's limits, taking the strictest value across all tiers.
 func (g *JS) AccountLimits(ctx context.Context) (l Limits, err error) {
 	account, err := g.AccountInfo(ctx)
 	if err != nil {
@@ -111,7 +115,7 @@ func (g *JS) AccountLimits(ctx context.Context) (l Limits, err error) {
 	return l, nil
 }
 
-// Lower makes a limit stricter, and reports whether it did. Zero and less mean no limit.
+// Lower sets *limit to the new value if that is stricter, and reports whether it did. Zero or less means unlimited.
 func Lower[T ~int | ~int64](limit *T, to T) bool {
 	if to <= 0 || *limit > 0 && *limit <= to {
 		return false

@@ -15,9 +15,9 @@ import (
 // connectGrace is how long the first connect may take without a warning. By then mesh.New has usually supplied the logger.
 const connectGrace = time.Second
 
-// A connLog logs the outages of one connection, once, however many meshes share it.
+// A connLog logs each outage of a connection once, however many meshes share the connection.
 type connLog struct {
-	hooked sync.Once
+	hookOnce sync.Once
 
 	mu     sync.Mutex
 	log    zerolog.Logger // unset until a mesh supplies one
@@ -30,19 +30,19 @@ func (c *connLog) logger() *zerolog.Logger {
 	return new(logging.Or(c.log, logging.Default()))
 }
 
-// Logger returns the logger that gets a connection's outages.
-func Logger(nc *nats.Conn) *zerolog.Logger { return sharedBy(nc, new(connLog)).log.logger() }
+// Logger returns the logger to which the connection's outages are written.
+func Logger(nc *nats.Conn) *zerolog.Logger { return stateOf(nc, new(connLog)).log.logger() }
 
-// LogOutages logs when the connection is lost and when it is back, to the first logger that a mesh on it was given.
-// The connection's own handlers are still called.
+// LogOutages logs when the connection is lost and when it is restored. If several meshes share the connection, the
+// first enabled logger is used. The connection's existing handlers are still called.
 func LogOutages(nc *nats.Conn, log zerolog.Logger) {
-	c := sharedBy(nc, new(connLog)).log
+	c := stateOf(nc, new(connLog)).log
 	c.mu.Lock()
 	if logging.IsZero(c.log) || c.log.GetLevel() == zerolog.Disabled {
 		c.log = logging.Or(log, c.log)
 	}
 	c.mu.Unlock()
-	c.hooked.Do(func() { c.hook(nc) })
+	c.hookOnce.Do(func() { c.hook(nc) })
 }
 
 func (c *connLog) hook(nc *nats.Conn) {
@@ -61,7 +61,7 @@ func (c *connLog) hook(nc *nats.Conn) {
 	})
 	nc.SetReconnectHandler(runBefore(nc.ReconnectHandler(), func() {
 		if lostAt := c.swapLostAt(time.Time{}); !lostAt.IsZero() {
-			// A warning, so that every log that shows the outage shows its end.
+			// Log at warning level, so that any log that shows the outage also shows its end.
 			c.logger().Warn().Fields(server).Dur("after", time.Since(lostAt).Round(time.Millisecond)).Msg("NATS is back")
 		}
 	}))
@@ -82,7 +82,7 @@ func runBefore(next nats.ConnHandler, first func()) nats.ConnHandler {
 	}
 }
 
-// serverFields name the addresses and the user of a connection, without passwords or tokens.
+// serverFields returns log fields with a connection's addresses and user, without passwords or tokens.
 func serverFields(o *nats.Options) map[string]any {
 	var hosts []string
 	for _, server := range append([]string{o.Url}, o.Servers...) {
@@ -97,28 +97,28 @@ func serverFields(o *nats.Options) map[string]any {
 	return fields
 }
 
-// A firstConnect warns when a new connection does not come up. It runs on a timer, because the client reports nothing
-// while it waits for an address that does not answer.
-type firstConnect struct {
+// A connectWatcher warns when a new connection does not come up. It runs on a timer, because the client reports nothing
+// while it waits for an address that does not respond.
+type connectWatcher struct {
 	log    *connLog
 	server map[string]any
 
-	mu      sync.Mutex
-	timer   *time.Timer // nil when nothing is watched
-	nc      *nats.Conn  // nil during the first attempt
-	cause   error
-	warned  bool
-	refused bool // a warning has named the credentials
+	mu         sync.Mutex
+	timer      *time.Timer // nil before watch and after stop
+	nc         *nats.Conn  // nil during the first attempt
+	cause      error
+	warned     bool
+	warnedAuth bool // the warning about rejected credentials was logged
 }
 
-func (f *firstConnect) watch(o *nats.Options) {
+func (f *connectWatcher) watch(o *nats.Options) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.server, f.cause = serverFields(o), errors.New("no answer from a NATS server")
 	f.timer = time.AfterFunc(connectGrace, f.check)
 	o.ReconnectErrCB = func(nc *nats.Conn, err error) {
-		f.failed(nc, err)
-		nc.Status() // by its lock: the client writes the variable that it gave us as err again for its next attempt
+		f.recordFailure(nc, err)
+		nc.Status() // synchronize on nc's lock: the client's next attempt overwrites the variable behind err
 	}
 	o.ClosedCB = runBefore(o.ClosedCB, func() { f.stop() })
 	o.ConnectedCB = runBefore(o.ConnectedCB, func() {
@@ -128,7 +128,7 @@ func (f *firstConnect) watch(o *nats.Options) {
 	})
 }
 
-func (f *firstConnect) failed(nc *nats.Conn, err error) {
+func (f *connectWatcher) recordFailure(nc *nats.Conn, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.nc = nc; err != nil {
@@ -136,7 +136,7 @@ func (f *firstConnect) failed(nc *nats.Conn, err error) {
 	}
 }
 
-func (f *firstConnect) stop() (warned bool) {
+func (f *connectWatcher) stop() (warned bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.timer != nil {
@@ -146,26 +146,26 @@ func (f *firstConnect) stop() (warned bool) {
 	return f.warned
 }
 
-func (f *firstConnect) check() {
-	// The warning comes first: questions to the connection block while it dials.
+func (f *connectWatcher) check() {
+	// Warn first, because nc's methods block while the client dials.
 	switch nc := f.warn(); {
 	case nc == nil:
 	case nc.IsClosed():
 		f.stop()
 	default:
-		f.failed(nc, nc.LastError()) // no callback reports a server that came up later and refuses the user
+		f.recordFailure(nc, nc.LastError()) // no callback fires if the server comes up later and rejects the user
 	}
 }
 
-func (f *firstConnect) warn() *nats.Conn {
+func (f *connectWatcher) warn() *nats.Conn {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.timer == nil {
 		return nil
 	}
 	switch {
-	case !f.refused && errors.Is(f.cause, nats.ErrAuthorization):
-		f.refused = true
+	case !f.warnedAuth && errors.Is(f.cause, nats.ErrAuthorization):
+		f.warnedAuth = true
 		f.log.logger().Warn().Fields(f.server).Err(f.cause).Msg("NATS does not accept the user or its password, trying again")
 	case !f.warned:
 		f.log.logger().Warn().Fields(f.server).Err(f.cause).Msg("cannot connect to NATS, trying again: check the address and port")

@@ -10,13 +10,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// PublishTimeout is short, since a server that dies takes its answer with it, and harmless, since these messages may be stored twice.
+// PublishTimeout bounds one publish attempt. It is short because a server that dies never responds. Retrying early is
+// safe, since these messages may be stored twice.
 const PublishTimeout = 2 * time.Second
 
-// publishTries bounds how often a message is sent without a reply.
-const publishTries = 3
+// maxPublishAttempts is how many times Store sends a message that gets no ack.
+const maxPublishAttempts = 3
 
-// Store publishes a message that may be stored twice.
+// Store publishes msg and retries on a timeout, so the stream may store msg more than once.
 func (g *JS) Store(ctx context.Context, msg *nats.Msg) error {
 	for try := 1; ; try++ {
 		trying, cancel := context.WithTimeout(ctx, PublishTimeout)
@@ -25,10 +26,10 @@ func (g *JS) Store(ctx context.Context, msg *nats.Msg) error {
 		if err == nil {
 			return nil
 		}
-		if try == publishTries && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && g.Conn().IsConnected() {
+		if try == maxPublishAttempts && errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil && g.Conn().IsConnected() {
 			err = fmt.Errorf("%w (if NATS' /healthz names a write error: free the disk, then restart NATS)", err)
 		}
-		if try == publishTries || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+		if try == maxPublishAttempts || !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return fmt.Errorf("mesh: publish to %s: %w", msg.Subject, err)
 		}
 	}
@@ -37,8 +38,8 @@ func (g *JS) Store(ctx context.Context, msg *nats.Msg) error {
 // batchTimeout is the time that the server may take to store the messages of [JS.PublishAll].
 const batchTimeout = 30 * time.Second
 
-// PublishAll publishes messages without a wait for each. It returns an ack or an error for every message. It gives up on the
-// unanswered ones when it has waited [RequestTimeout] for the next answer.
+// PublishAll publishes messages asynchronously, and returns an ack or an error for each. If no response arrives for
+// [RequestTimeout], all outstanding messages fail.
 func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.PubAck, []error) {
 	acks, errs := make([]*jetstream.PubAck, len(msgs)), make([]error, len(msgs))
 	if len(msgs) == 1 {
@@ -55,7 +56,7 @@ func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.Pu
 	defer stop()
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	silence := time.AfterFunc(RequestTimeout, func() { giveUp(noAnswer(RequestTimeout)) })
+	silence := time.AfterFunc(RequestTimeout, func() { giveUp(timeoutError(RequestTimeout)) })
 	defer silence.Stop()
 	futures := make([]jetstream.PubAckFuture, len(msgs))
 	for i, msg := range msgs {
@@ -86,7 +87,7 @@ func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.Pu
 	return acks, errs
 }
 
-// StreamFull recognises that a stream refuses a message because it is full.
+// StreamFull reports whether err says that a stream rejected a message because it is full.
 func StreamFull(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && api.ErrorCode == 10077

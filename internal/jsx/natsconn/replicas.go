@@ -6,17 +6,17 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// silentAfter is five missed heartbeats. The server's own flags do not tell: Offline may come minutes after a crash, and Current is
-// false whenever a write is on its way.
-const silentAfter = 5 * time.Second
+// maxSilence is how long a follower may be silent before it counts as lost: five heartbeats. The server's own flags are
+// unreliable: Offline may be set minutes after a crash, and Current is false whenever a write is in flight.
+const maxSilence = 5 * time.Second
 
 // Silent reports whether a stream's leader has lost contact with one of its followers.
 func Silent(stream *jetstream.StreamInfo, follower *jetstream.PeerInfo) bool {
 	silence := follower.Active
-	if since := stream.Cluster.LeaderSince; silence == 0 && !follower.Current && since != nil { // this leader has never heard from it
+	if since := stream.Cluster.LeaderSince; silence == 0 && !follower.Current && since != nil { // this leader has never heard from the follower
 		silence = stream.TimeStamp.Sub(*since)
 	}
-	return follower.Offline || silence > silentAfter
+	return follower.Offline || silence > maxSilence
 }
 
 // HasQuorum reports whether a stream has a leader that reaches a majority of the replicas, and so can store messages.

@@ -1,4 +1,3 @@
-// Package natsrights reads the connected user's permissions from a NATS server.
 package natsrights
 
 import (
@@ -7,10 +6,10 @@ import (
 	"time"
 )
 
-// Subject is where the server answers with an [Info].
+// Subject is the request subject on which the server responds with an [Info].
 const Subject = "$SYS.REQ.USER.INFO"
 
-// Info is the server's answer.
+// Info is the server's response to a request on [Subject].
 type Info struct {
 	Server struct {
 		Time time.Time `json:"time"`
@@ -20,32 +19,32 @@ type Info struct {
 		Account     string `json:"account"`
 		Permissions *struct {
 			Publish   Rights    `json:"publish"`
-			Responses *struct{} `json:"responses"` // set: the user may also answer, and so ack, the messages it receives
+			Responses *struct{} `json:"responses"` // if set, the user may also reply to, and so ack, received messages
 		} `json:"permissions"` // nil: everything is allowed
 	} `json:"data"`
 }
 
-// Rights are patterns of subjects. The zero value allows everything.
+// Rights lists allowed and denied subject patterns. The zero value allows everything.
 type Rights struct {
-	Allow []string `json:"allow"` // empty: everything
+	Allow []string `json:"allow"` // empty allows all subjects
 	Deny  []string `json:"deny"`
 }
 
 // All reports whether every subject that matches a pattern is allowed.
 func (r Rights) All(pattern string) bool {
-	return !anyOf(r.Deny, overlap, pattern) && (len(r.Allow) == 0 || anyOf(r.Allow, covers, pattern))
+	return !anyRuleMatches(r.Deny, overlaps, pattern) && (len(r.Allow) == 0 || anyRuleMatches(r.Allow, covers, pattern))
 }
 
-// Some reports whether a subject that matches a pattern can be allowed.
+// Some reports whether at least one subject that matches pattern may be allowed.
 func (r Rights) Some(pattern string) bool {
-	return !anyOf(r.Deny, covers, pattern) && (len(r.Allow) == 0 || anyOf(r.Allow, overlap, pattern))
+	return !anyRuleMatches(r.Deny, covers, pattern) && (len(r.Allow) == 0 || anyRuleMatches(r.Allow, overlaps, pattern))
 }
 
-func anyOf(rules []string, matches func(rule, pattern string) bool, pattern string) bool {
+func anyRuleMatches(rules []string, matches func(rule, pattern string) bool, pattern string) bool {
 	return slices.ContainsFunc(rules, func(rule string) bool { return matches(rule, pattern) })
 }
 
-// covers reports whether a pattern matches everything that another one matches.
+// covers reports whether pattern matches every subject that the second pattern matches.
 func covers(pattern, subject string) bool {
 	p, s := strings.Split(pattern, "."), strings.Split(subject, ".")
 	for i, token := range p {
@@ -59,8 +58,8 @@ func covers(pattern, subject string) bool {
 	return len(p) == len(s)
 }
 
-// overlap reports whether some subject matches both.
-func overlap(a, b string) bool {
+// overlaps reports whether at least one subject matches both patterns.
+func overlaps(a, b string) bool {
 	p, s := strings.Split(a, "."), strings.Split(b, ".")
 	for i := range min(len(p), len(s)) {
 		switch {

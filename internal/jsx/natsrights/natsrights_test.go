@@ -10,8 +10,8 @@ func TestPatternsCoverSubjects(t *testing.T) {
 		{">", "a.b", true, true}, {"a.>", "a.b.>", true, true}, {"a.>", "a", false, false}, {"a.*", "a.b", true, true}, {"a.*", "a.>", false, true},
 		{"a.b", "a.*", false, true}, {"a.*.c", "a.*.c", true, true}, {"a.b", "a.c", false, false}, {"a.b", "a.b.c", false, false}, {"*.*", "a.b", true, true},
 	} {
-		if covers(c.pattern, c.subject) != c.covers || overlap(c.pattern, c.subject) != c.overlaps {
-			t.Errorf("%s, %s: covers %v, overlaps %v", c.pattern, c.subject, covers(c.pattern, c.subject), overlap(c.pattern, c.subject))
+		if covers(c.pattern, c.subject) != c.covers || overlaps(c.pattern, c.subject) != c.overlaps {
+			t.Errorf("%s, %s: covers %v, overlaps %v", c.pattern, c.subject, covers(c.pattern, c.subject), overlaps(c.pattern, c.subject))
 		}
 	}
 	r := Rights{Allow: []string{"a.>"}, Deny: []string{"a.secret.*"}}

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// Deploying is how long processes of one subscription may differ: old and new ones run side by side.
+// Deploying is the grace period for a deploy: old and new processes may run a subscription differently for this long.
 const Deploying = 30 * time.Minute
 
-// A Clash is a subscription that processes run in different ways, and have for longer than a deploy takes.
+// A Clash is a subscription whose processes have disagreed about it for longer than a deploy takes.
 type Clash struct {
 	Subscription string   `json:"subscription"`
-	Programs     []string `json:"programs,omitempty"`   // the modules of different services: they take each other's events
-	MaxRetries   []int    `json:"maxRetries,omitempty"` // of its processes: that of the first one to record an event's failure counts
+	Programs     []string `json:"programs,omitempty"`   // main modules, if they differ: the services take each other's events
+	MaxRetries   []int    `json:"maxRetries,omitempty"` // values, if they differ: the first process to record a failure decides
 }
 
-// Clashes finds those among processes, by name.
+// Clashes returns the subscriptions on which the processes disagree, sorted by name.
 func Clashes(processes []Process, now time.Time) []Clash {
 	type seen struct {
 		programs map[string]bool
@@ -32,7 +32,7 @@ func Clashes(processes []Process, now time.Time) []Clash {
 			if by[s.Name].programs == nil {
 				by[s.Name] = seen{map[string]bool{}, map[int]bool{}}
 			}
-			if p.Program != "" { // older processes do not tell
+			if p.Program != "" { // older releases do not report their program
 				by[s.Name].programs[p.Program] = true
 			}
 			by[s.Name].retries[s.MaxRetries] = true

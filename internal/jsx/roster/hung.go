@@ -3,9 +3,10 @@ package roster
 import "time"
 
 const (
-	// HungEvery is the time between the writes of a process that has hung handlers.
+	// HungEvery is how often a process with hung handlers rewrites its record.
 	HungEvery = 10 * time.Second
-	// HungFor is how long such a write counts: a process that was killed because of it is soon no longer named.
+	// HungFor is how long a report of hung handlers stays valid. It is short, so that the report disappears soon after
+	// the process is killed.
 	HungFor = 3 * HungEvery
 )
 
@@ -13,7 +14,7 @@ const (
 type Hung struct {
 	Subscription string    `json:"subscription"`
 	Handlers     int       `json:"handlers"`
-	Limit        int       `json:"limit,omitempty"` // the subscription's Limit.Concurrency, of which each holds a slot
-	EventID      string    `json:"eventId"`         // of the oldest one
-	Since        time.Time `json:"since"`           // when that started, by the process's clock
+	Limit        int       `json:"limit,omitempty"` // the subscription's Limit.Concurrency; each hung handler holds a slot
+	EventID      string    `json:"eventId"`         // the event of the oldest hung handler
+	Since        time.Time `json:"since"`           // when that handler started, by the process's clock
 }

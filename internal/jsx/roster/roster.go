@@ -1,4 +1,3 @@
-// Package roster lists the processes that run subscriptions. Each describes itself in the bucket mesh-floors.
 package roster
 
 import (
@@ -11,38 +10,38 @@ import (
 )
 
 const (
-	KeyPrefix = "process."  // and the instance, in the KV bucket mesh-floors
-	Every     = time.Minute // between a process's writes
-	// Lost is when a process that says nothing more counts as ended without a word.
+	KeyPrefix = "process."  // followed by the instance id; a key in the KV bucket mesh-floors
+	Every     = time.Minute // how often a process rewrites its record
+	// Lost is the age at which a record is stale, and its process is presumed dead.
 	Lost = 3 * Every
 )
 
 // A Process is the self-description of a process that runs subscriptions.
 type Process struct {
 	Instance      string       `json:"instance"`
-	Version       string       `json:"version"`           // of jetmesh
-	Program       string       `json:"program,omitempty"` // the path of its main module, which tells one service from another
+	Version       string       `json:"version"`           // jetmesh version
+	Program       string       `json:"program,omitempty"` // main module path, which identifies the service
 	StartedAt     time.Time    `json:"startedAt"`
 	SeenAt        time.Time    `json:"seenAt"`
-	Stopping      bool         `json:"stopping,omitempty"` // it takes no more events, and waits for its handlers
+	Stopping      bool         `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []Subscribed `json:"subscriptions"`
-	SkipsUnowned  bool         `json:"skipsUnowned,omitempty"` // its owners skip messages that were published for taps alone; older releases do not
+	SkipsUnowned  bool         `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
 	Hung          []Hung       `json:"hung,omitempty"`
 	Starved       []Starved    `json:"starved,omitempty"`
 }
 
-// Subscribed is a subscription of a [Process].
+// Subscribed describes one subscription that a [Process] runs.
 type Subscribed struct {
 	Name        string              `json:"name"`
 	Title       string              `json:"title,omitempty"`
-	Types       []string            `json:"types"` // that it has a handler for; "*" is all
+	Types       []string            `json:"types"` // event types with a handler; "*" means all
 	MaxRetries  int                 `json:"maxRetries"`
 	Concurrency int                 `json:"concurrency"`
-	Ordered     bool                `json:"ordered,omitempty"` // in its code
-	Routes      map[string][]string `json:"routes,omitempty"`  // Types by consumer
+	Ordered     bool                `json:"ordered,omitempty"` // the program declares the subscription as ordered
+	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 }
 
-// Subscription is nil if the process does not run the subscription.
+// Subscription returns the named subscription, or nil if the process does not run it.
 func (p *Process) Subscription(name string) *Subscribed {
 	if i := slices.IndexFunc(p.Subscriptions, func(s Subscribed) bool { return s.Name == name }); i >= 0 {
 		return &p.Subscriptions[i]

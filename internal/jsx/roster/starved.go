@@ -2,7 +2,8 @@ package roster
 
 import "time"
 
-// Starved describes a subscription whose Once handlers get no database connection in a [Process]. It is written and expires as [Hung] does.
+// Starved describes a subscription whose Once handlers cannot get a database connection in a [Process]. It is reported
+// and expires in the same way as [Hung].
 type Starved struct {
 	Subscription string    `json:"subscription"`
 	Since        time.Time `json:"since"` // by the process's clock

@@ -10,47 +10,48 @@ import (
 	"github.com/nats-io/nuid"
 )
 
-// heartbeat of a consumer's server. After two that are missing another consumer is made: the client's default would leave a follower deaf
-// for 30 s when that server dies.
-const heartbeat = 5 * time.Second
+// heartbeatInterval is the idle heartbeat of pull requests. After two missed heartbeats the consumer is replaced. With
+// the client's default, a follower would get no messages for 30 s after the consumer's server dies.
+const heartbeatInterval = 5 * time.Second
 
-// A consumer brings messages until it fails, or ends.
+// A consumer is an ephemeral JetStream consumer that delivers messages on a channel until it fails or is stopped.
 type consumer struct {
 	s        Source
 	name     string
-	pending  uint64 // messages that it had to bring when it was made
-	messages chan delivered
-	failed   chan error // gets one error at most, and then no message follows
+	pending  uint64 // messages pending when the consumer was created
+	messages chan delivery
+	failed   chan error // receives at most one error; no message follows it
 	it       jetstream.MessagesContext
-	over     chan struct{}
-	done     sync.WaitGroup
+	stopped  chan struct{}
+	pumping  sync.WaitGroup
 }
 
-type delivered struct {
+type delivery struct {
 	Message
-	left uint64 // messages that the consumer has after this one
+	pending uint64 // messages still pending after this one
 }
 
-// consume makes a consumer that begins at a sequence.
-func (s Source) consume(ctx context.Context, stream jetstream.Stream, from uint64) (*consumer, error) {
-	c := &consumer{s: s, name: "read_" + nuid.Next(), messages: make(chan delivered, 64), failed: make(chan error, 1), over: make(chan struct{})}
+// newConsumer creates a consumer that starts at the stream sequence from.
+func (s Source) newConsumer(ctx context.Context, stream jetstream.Stream, from uint64) (*consumer, error) {
+	c := &consumer{s: s, name: "read_" + nuid.Next(), messages: make(chan delivery, 64), failed: make(chan error, 1), stopped: make(chan struct{})}
 	made, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
 		Name: c.name, FilterSubject: s.Subject, DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: from,
-		AckPolicy: jetstream.AckNonePolicy, MaxDeliver: 1, HeadersOnly: s.HeadersOnly, MemoryStorage: true, Replicas: 1, InactiveThreshold: inactive,
+		AckPolicy: jetstream.AckNonePolicy, MaxDeliver: 1, HeadersOnly: s.HeadersOnly, MemoryStorage: true, Replicas: 1, InactiveThreshold: inactiveThreshold,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read stream %s: make a consumer: %w", s.Stream, err)
 	}
 	c.pending = made.CachedInfo().NumPending
-	if c.it, err = made.Messages(jetstream.PullMaxMessages(Batch(made, jetstream.DefaultMaxMessages)), jetstream.PullHeartbeat(heartbeat)); err != nil {
-		c.forget(ctx)
+	if c.it, err = made.Messages(jetstream.PullMaxMessages(Batch(made, jetstream.DefaultMaxMessages)), jetstream.PullHeartbeat(heartbeatInterval)); err != nil {
+		c.deleteFromServer(ctx)
 		return nil, fmt.Errorf("read stream %s: %w", s.Stream, err)
 	}
-	c.done.Go(c.pump)
+	c.pumping.Go(c.pump)
 	return c, nil
 }
 
-// pump hands over the messages. Each carries the consumer's own count: a gap in it is a message that was lost on its way.
+// pump forwards messages to c.messages. A gap in the consumer sequence means that a message was lost in transit, and
+// fails the consumer.
 func (c *consumer) pump() {
 	fail := func(err error) { c.failed <- fmt.Errorf("read stream %s: %w", c.s.Stream, err) }
 	for count := uint64(1); ; count++ {
@@ -68,28 +69,28 @@ func (c *consumer) pump() {
 			fail(fmt.Errorf("message %d of the consumer is missing", count))
 			return
 		}
-		m := delivered{Message{Subject: msg.Subject(), Header: msg.Headers(), Data: msg.Data(), Seq: meta.Sequence.Stream, Time: meta.Timestamp}, meta.NumPending}
+		m := delivery{Message{Subject: msg.Subject(), Header: msg.Headers(), Data: msg.Data(), Seq: meta.Sequence.Stream, Time: meta.Timestamp}, meta.NumPending}
 		select {
 		case c.messages <- m:
-		case <-c.over:
+		case <-c.stopped:
 			return
 		}
 	}
 }
 
-// end deletes the consumer.
-func (c *consumer) end(ctx context.Context) {
-	close(c.over)
+// stop stops the pump and deletes the consumer.
+func (c *consumer) stop(ctx context.Context) {
+	close(c.stopped)
 	c.it.Stop()
-	c.done.Wait()
-	c.forget(ctx)
+	c.pumping.Wait()
+	c.deleteFromServer(ctx)
 }
 
-func (c *consumer) forget(ctx context.Context) {
+func (c *consumer) deleteFromServer(ctx context.Context) {
 	if !c.s.JS.Conn().IsConnected() {
-		return // the server deletes it after a while
+		return // the server deletes the consumer after inactiveThreshold
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_ = c.s.JS.DeleteConsumer(ctx, c.s.Stream, c.name) // as above
+	_ = c.s.JS.DeleteConsumer(ctx, c.s.Stream, c.name) // on failure, inactiveThreshold applies too
 }

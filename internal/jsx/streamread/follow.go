@@ -13,107 +13,109 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A Follower receives a source's stored messages, and then new ones. Its functions are called one at a time and must return soon.
-// Nil functions are skipped.
+// A Follower receives a source's stored messages, and then new ones. Its callbacks run one at a time and must return
+// quickly. Nil callbacks are skipped.
 type Follower struct {
 	// Begin is called before the first message, and again before the stream is reread because it was recreated or lost messages.
 	Begin func()
-	// Take is called with each message, in the order of the stream.
+	// Take is called with each message, in stream order.
 	Take func(*Message)
-	// Current is called when everything was taken that the stream held at a moment, about once each Every.
+	// Current is called when Take has received every message that the stream held at the given moment, about once per
+	// Every.
 	Current func(Moment)
-	// Held returns how many messages the follower expects the stream to hold. A lasting difference means that messages were removed
-	// silently, and the stream is reread. Only for a source that is a whole stream.
+	// Held returns how many messages the follower expects the stream to hold. A lasting difference means that messages
+	// were removed silently, and the stream is reread. Set it only if the source is a whole stream.
 	Held func() int
-	// Failed is called with a fault, after which the follower tries again by itself.
+	// Failed is called with each error. The follower then retries by itself.
 	Failed func(error)
-	Every  time.Duration   // between looks at the leader; default 30s
-	Look   <-chan struct{} // asks for a look at once; may be nil
+	Every  time.Duration   // how often to poll the stream's leader; default 30s
+	Look   <-chan struct{} // a receive triggers an immediate poll; may be nil
 }
 
-// A Moment of a stream.
+// A Moment is the time at which the stream's leader was polled, by two clocks.
 type Moment struct {
-	At     time.Time // by this process's clock, when the leader was asked
-	Server time.Time // by the leader's
+	At     time.Time // by this process's clock
+	Server time.Time // by the leader's clock
 }
 
 const (
-	quiet     = 20 * time.Millisecond  // without a message, after which the leader is asked whether there are more
-	deafLooks = 3                      // in a row at which the leader had messages that the consumer did not bring
-	shortest  = 100 * time.Millisecond // between tries,
-	longest   = 10 * time.Second       // and at most
-	// A difference may last as long as this: the server and a follower forget what has expired at different times.
-	lackingFor = 30 * time.Second
+	idleDelay      = 20 * time.Millisecond  // poll the leader after this long without a message
+	maxMissedPolls = 3                      // replace the consumer after this many polls in a row find messages it missed
+	minBackoff     = 100 * time.Millisecond // first delay between retries
+	maxBackoff     = 10 * time.Second       // longest delay between retries
+	// countMismatchGrace is how long the stream's and the follower's message counts may differ. They drop expired
+	// messages at different times.
+	countMismatchGrace = 30 * time.Second
 )
 
-// follow is the state of one follower.
-type follow struct {
+// followState is the state of one call of Follow.
+type followState struct {
 	Source
 	Follower
-	created time.Time // of the stream
-	next    uint64    // every message below it was taken
-	lacking time.Time // since when the stream has another number of messages than the follower; zero: it has the same
-	reading time.Time // when everything began to come
-	took    time.Duration
+	created       time.Time // the stream's creation time
+	next          uint64    // every sequence below this was passed to Take
+	mismatchSince time.Time // since when Held differs from the stream's message count; zero if equal
+	readStarted   time.Time // when the current read from the stream's start began
+	readDuration  time.Duration
 }
 
 // Follow reads the source's stored and new messages until ctx ends or the connection is closed permanently. It survives a lost
 // connection, a server restart and a recreated stream.
 func (s Source) Follow(ctx context.Context, f Follower) {
 	f.Every = cmp.Or(f.Every, 30*time.Second)
-	w := follow{Source: s, Follower: f}
-	for b := retry.Start(shortest, longest); ctx.Err() == nil; b.Wait(ctx) {
-		err := w.round(ctx)
+	w := followState{Source: s, Follower: f}
+	for b := retry.Start(minBackoff, maxBackoff); ctx.Err() == nil; b.Wait(ctx) {
+		err := w.runConsumer(ctx)
 		if ctx.Err() != nil || s.JS.Conn().IsClosed() {
 			return
 		}
-		if errors.Is(err, errAgain) {
+		if errors.Is(err, errNewConsumer) {
 			b.Pause = 0
 			continue
 		}
 		if f.Failed != nil {
 			f.Failed(err)
 		}
-		b.ResetAfter(longest)
+		b.ResetAfter(maxBackoff)
 	}
 }
 
-// errAgain ends a round that was no fault.
-var errAgain = errors.New("another consumer is needed")
+// errNewConsumer makes Follow replace the consumer at once, without reporting an error.
+var errNewConsumer = errors.New("another consumer is needed")
 
-// round follows the source by one consumer.
-func (w *follow) round(ctx context.Context) error {
+// runConsumer follows the source with one consumer, until that consumer fails or must be replaced.
+func (w *followState) runConsumer(ctx context.Context) error {
 	nc := w.JS.Conn()
-	reconnected := nc.StatusChanged(nats.CONNECTED) // the server may have been restarted, and have forgotten the consumer
+	reconnected := nc.StatusChanged(nats.CONNECTED) // a restarted server has lost the consumer
 	defer nc.RemoveStatusListener(reconnected)
 	stream, err := w.JS.Stream(ctx, w.Stream)
 	if err != nil {
 		return fmt.Errorf("open stream %s: %w", w.Stream, err)
 	}
-	if info := stream.CachedInfo(); w.next == 0 || w.another(info) {
+	if info := stream.CachedInfo(); w.next == 0 || w.recreated(info) {
 		w.begin(info)
 	}
-	c, err := w.consume(ctx, stream, w.next)
+	c, err := w.newConsumer(ctx, stream, w.next)
 	if err != nil {
 		return err
 	}
-	defer c.end(ctx)
+	defer c.stop(ctx)
 
-	look := time.NewTimer(quiet)
-	defer look.Stop()
-	looked, deaf := false, 0
-	var behind struct { // at the last look; nil: it was not
+	poll := time.NewTimer(idleDelay)
+	defer poll.Stop()
+	polled, missed := false, 0
+	var behind struct { // the last poll, if the follower was behind the leader; otherwise info is nil
 		Moment
 		info *jetstream.StreamInfo
 	}
 	current := func(at Moment, info *jetstream.StreamInfo) error {
 		behind.info = nil
-		w.current(at)
-		if w.lacks(info) {
+		w.reportCurrent(at)
+		if w.needsReread(info) {
 			w.next = 0
-			return errAgain
+			return errNewConsumer
 		}
-		look.Reset(w.Every)
+		poll.Reset(w.Every)
 		return nil
 	}
 	for {
@@ -121,53 +123,53 @@ func (w *follow) round(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-reconnected:
-			return errAgain
+			return errNewConsumer
 		case err := <-c.failed:
 			return err
 		case m := <-c.messages:
-			deaf = 0
+			missed = 0
 			w.take(&m.Message)
 			if behind.info != nil && m.Seq >= behind.info.State.LastSeq {
 				if err := current(behind.Moment, behind.info); err != nil {
 					return err
 				}
 			}
-			if !looked && m.left > 0 {
-				look.Reset(quiet)
-			} else if !looked {
-				look.Reset(0)
+			if !polled && m.pending > 0 {
+				poll.Reset(idleDelay)
+			} else if !polled {
+				poll.Reset(0)
 			}
 			continue
 		case <-w.Look:
-		case <-look.C:
+		case <-poll.C:
 		}
-		looked = true
+		polled = true
 		moment := Moment{At: time.Now()}
 		info, err := stream.Info(ctx)
 		if err != nil {
 			return fmt.Errorf("read stream %s: %w", w.Stream, err)
 		}
-		if w.another(info) {
-			return errAgain
+		if w.recreated(info) {
+			return errNewConsumer
 		}
 		moment.Server = info.TimeStamp
 		last := info.State.LastSeq
 		if w.next <= last && len(c.messages) == 0 {
-			// The consumer is late, or the stream's last messages are not for this source, or were removed.
+			// The consumer is lagging, or the stream's last messages do not match the source or were removed.
 			found, err := w.catchUp(ctx, stream, last)
 			if err != nil {
 				return err
 			}
 			if found {
-				deaf++
+				missed++
 			}
-			if deaf == deafLooks {
-				return errAgain
+			if missed == maxMissedPolls {
+				return errNewConsumer
 			}
 		}
 		if w.next <= last {
 			behind.Moment, behind.info = moment, info
-			look.Reset(5 * quiet)
+			poll.Reset(5 * idleDelay)
 			continue
 		}
 		if err := current(moment, info); err != nil {
@@ -176,35 +178,35 @@ func (w *follow) round(ctx context.Context) error {
 	}
 }
 
-// catchUp takes some messages up to the stream's last one from the leader. It reports whether there were any.
-func (w *follow) catchUp(ctx context.Context, stream jetstream.Stream, last uint64) (any bool, err error) {
+// catchUp reads a batch of messages, up to sequence last, directly from the leader. It reports whether it found any.
+func (w *followState) catchUp(ctx context.Context, stream jetstream.Stream, last uint64) (took bool, err error) {
 	more := true
-	found, err := w.fromLeader(ctx, stream, w.next, manyMessages, func(m *Message) bool {
+	found, err := w.readFromLeader(ctx, stream, w.next, maxLeaderReads, func(m *Message) bool {
 		if more = m.Seq < last; m.Seq <= last {
-			any = true
+			took = true
 			w.take(m)
 		}
 		return more
 	})
-	if err == nil && (found < manyMessages || !more) {
+	if err == nil && (found < maxLeaderReads || !more) {
 		w.next = max(w.next, last+1)
 	}
-	return any, err
+	return took, err
 }
 
-// another reports whether the stream was recreated since it was read.
-func (w *follow) another(info *jetstream.StreamInfo) bool {
+// recreated reports whether the stream was recreated since the follower began to read it.
+func (w *followState) recreated(info *jetstream.StreamInfo) bool {
 	return !info.Created.Equal(w.created) || info.State.LastSeq+1 < w.next
 }
 
-func (w *follow) begin(info *jetstream.StreamInfo) {
-	w.created, w.next, w.lacking, w.reading, w.took = info.Created, 1, time.Time{}, time.Now(), 0
+func (w *followState) begin(info *jetstream.StreamInfo) {
+	w.created, w.next, w.mismatchSince, w.readStarted, w.readDuration = info.Created, 1, time.Time{}, time.Now(), 0
 	if w.Begin != nil {
 		w.Begin()
 	}
 }
 
-func (w *follow) take(m *Message) {
+func (w *followState) take(m *Message) {
 	if m.Seq < w.next {
 		return
 	}
@@ -214,24 +216,25 @@ func (w *follow) take(m *Message) {
 	}
 }
 
-func (w *follow) current(at Moment) {
-	if w.took == 0 {
-		w.took = time.Since(w.reading)
+func (w *followState) reportCurrent(at Moment) {
+	if w.readDuration == 0 {
+		w.readDuration = time.Since(w.readStarted)
 	}
 	if w.Current != nil {
 		w.Current(at)
 	}
 }
 
-// lacks reports whether messages were removed from the stream. It is not asked again before reading everything costs less than 1 % of the time.
-func (w *follow) lacks(info *jetstream.StreamInfo) bool {
+// needsReread reports whether messages were silently removed from the stream. It delays a true result so that rereading
+// takes less than 1 % of the time.
+func (w *followState) needsReread(info *jetstream.StreamInfo) bool {
 	if w.Held == nil || uint64(w.Held()) == info.State.Msgs {
-		w.lacking = time.Time{}
+		w.mismatchSince = time.Time{}
 		return false
 	}
 	now := time.Now()
-	if w.lacking.IsZero() {
-		w.lacking = now
+	if w.mismatchSince.IsZero() {
+		w.mismatchSince = now
 	}
-	return now.Sub(w.lacking) > lackingFor && now.Sub(w.reading) > 100*w.took
+	return now.Sub(w.mismatchSince) > countMismatchGrace && now.Sub(w.readStarted) > 100*w.readDuration
 }

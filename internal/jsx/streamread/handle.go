@@ -9,28 +9,29 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A Handle is a stream, opened at its first use: a read is one request then.
+// A Handle opens a stream on first use and caches it, so that each later read takes one request.
 type Handle struct {
 	JS     jetstream.JetStream
 	Stream string
 
-	opened atomic.Pointer[jetstream.Stream]
+	cached atomic.Pointer[jetstream.Stream]
 }
 
-// Use calls fn with the stream. After a fault the stream is reopened: it may have been recreated with other settings.
+// Use calls fn with the stream. After an error the next call reopens the stream, which may have been recreated with
+// other settings.
 func (h *Handle) Use(ctx context.Context, fn func(jetstream.Stream) error) error {
-	known := h.opened.Load()
+	known := h.cached.Load()
 	if known == nil {
 		s, err := h.JS.Stream(ctx, h.Stream)
 		if err != nil {
 			return err
 		}
 		known = &s
-		h.opened.Store(known)
+		h.cached.Store(known)
 	}
 	err := fn(*known)
 	if err != nil && !errors.Is(err, jetstream.ErrMsgNotFound) {
-		h.opened.CompareAndSwap(known, nil)
+		h.cached.CompareAndSwap(known, nil)
 	}
 	return err
 }

@@ -1,8 +1,3 @@
-// Package streamread reads and follows JetStream streams.
-//
-// A consumer brings many messages fast, but it may live on a replica that is still catching up, and then it silently omits messages.
-// So a read is complete only when the stream's leader confirms it. Consumers are made for a reader, and deleted when it ends: a
-// server allows 1,000 on a stream.
 package streamread
 
 import (
@@ -15,19 +10,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// ErrIncomplete: a replica that is catching up lacks messages.
+// ErrIncomplete means that the read was served by a replica that is still catching up and lacks messages.
 var ErrIncomplete = errors.New("the replica that answered lacks messages")
 
-// A Source is the messages of a stream whose subjects match. In a KV bucket that is the newest one of each subject.
+// A Source selects the messages of a stream by subject. A KV bucket's stream holds only the newest message of each
+// subject.
 type Source struct {
 	JS          jetstream.JetStream
 	Stream      string
 	Subject     string           // may have wildcards
-	HeadersOnly bool             // data is not needed, and may be missing
-	Opened      jetstream.Stream // the stream, where it is at hand: a short answer then takes one request
+	HeadersOnly bool             // the caller needs no payloads, so Message.Data may be empty
+	Opened      jetstream.Stream // optional: the open stream, which saves the request to look it up
 }
 
-// A Message as the stream holds it.
+// A Message is a message stored in a stream.
 type Message struct {
 	Subject string
 	Header  nats.Header
@@ -36,25 +32,25 @@ type Message struct {
 	Time    time.Time
 }
 
-// Deleted reports whether a message of a bucket says that its subject holds nothing any more.
+// Deleted reports whether the message is a KV marker for a deleted, purged or expired key.
 func (m *Message) Deleted() bool {
 	return m.Header.Get("KV-Operation") != "" || m.Header.Get("Nats-Marker-Reason") != ""
 }
 
 const (
-	fewMessages  = 16               // are read from the leader one by one, which takes less than to make a consumer
-	manyMessages = 256              // are read so at most, while consumers lack them
-	inactive     = 30 * time.Second // after which the server deletes the consumer of a reader that was killed
-	silence      = time.Second      // after which a consumer that owes messages is given up
+	minLeaderReads    = 16               // up to this many single reads are cheaper than creating a consumer
+	maxLeaderReads    = 256              // the most single reads in one batch, when consumers do not deliver
+	inactiveThreshold = 30 * time.Second // the server deletes a killed reader's consumer after this long
+	messageTimeout    = time.Second      // abandon a consumer that has pending messages but is silent this long
 )
 
-// All calls fn with the messages in the order of the stream, until it returns false. It reads to the end that the leader knows, or returns
-// an error. A message that is replaced meanwhile may come in both versions.
+// All calls fn with each message in stream order, until fn returns false. It either reads up to the leader's last
+// message or returns an error. If a message is replaced during the read, fn may see both versions.
 func (s Source) All(ctx context.Context, fn func(*Message) bool) error {
 	return s.Between(ctx, 1, 0, fn)
 }
 
-// Between is All from one sequence up to, and without, another; 0 is the end.
+// Between is like All for the sequences in [from, before). A before of 0 means the end of the stream.
 func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Message) bool) error {
 	stream := s.Opened
 	if stream == nil {
@@ -69,13 +65,13 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 		done = before > 0 && m.Seq >= before || !fn(m)
 		return !done
 	}
-	for burst, agreed := fewMessages, false; ; {
-		found, err := s.fromLeader(ctx, stream, next, burst, take)
+	for burst, agreed := minLeaderReads, false; ; {
+		found, err := s.readFromLeader(ctx, stream, next, burst, take)
 		if err != nil || found < burst || done {
 			return err
 		}
 		if !s.mayConsume(ctx) {
-			burst = manyMessages
+			burst = maxLeaderReads
 			continue
 		}
 		info, err := stream.Info(ctx)
@@ -83,19 +79,19 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 			return fmt.Errorf("read stream %s: %w", s.Stream, err)
 		}
 		began := next
-		ended, _ := s.fromConsumer(ctx, stream, next, take) // without it the leader tells all
-		agrees := ended && next > info.State.LastSeq        // the consumer reached the leader's last message
+		ended, _ := s.readFromConsumer(ctx, stream, next, take) // on error, the leader supplies the rest
+		agrees := ended && next > info.State.LastSeq            // the consumer reached the leader's last message
 		switch {
 		case done:
 			return nil
-		case ctx.Err() != nil: // before the leader was asked whether that was all
+		case ctx.Err() != nil: // canceled before the leader confirmed the end
 			return fmt.Errorf("read stream %s: %w", s.Stream, ctx.Err())
 		case agreed && agrees:
-			return nil // else a list of a bucket that others write to might never end
+			return nil // stop now, or listing a bucket under constant writes might never end
 		}
 		agreed = agrees
-		if burst = fewMessages; next == began {
-			burst = min(2*burst, manyMessages)
+		if burst = minLeaderReads; next == began {
+			burst = min(2*burst, maxLeaderReads)
 		}
 	}
 }
@@ -108,8 +104,8 @@ func (s Source) mayConsume(ctx context.Context) bool {
 	return !knows || js.MayPublish(ctx, jetstream.DefaultAPIPrefix+"CONSUMER.CREATE."+s.Stream+".read."+s.Subject)
 }
 
-// Log is Between for a whole stream that loses messages at its beginning alone: its numbers say whether all came, and the user needs no
-// permission to read from the leader.
+// Log is like Between for a whole stream that only ever drops its oldest messages. The sequence numbers then show
+// whether the read is complete, so the user needs no permission to get messages from the leader.
 func (s Source) Log(ctx context.Context, from, before uint64, fn func(*Message)) error {
 	stream, err := s.JS.Stream(ctx, s.Stream)
 	if err != nil {
@@ -117,12 +113,12 @@ func (s Source) Log(ctx context.Context, from, before uint64, fn func(*Message))
 	}
 	state := stream.CachedInfo().State
 	next, before := max(from, state.FirstSeq, 1), min(before, state.LastSeq+1)
-	const tries = 5 // each may meet another replica
+	const tries = 5 // each try may reach a different replica
 	for range tries {
 		if next >= before {
 			return nil
 		}
-		_, err := s.fromConsumer(ctx, stream, next, func(m *Message) bool {
+		_, err := s.readFromConsumer(ctx, stream, next, func(m *Message) bool {
 			if m.Seq < before {
 				next = m.Seq + 1
 				fn(m)
@@ -136,9 +132,10 @@ func (s Source) Log(ctx context.Context, from, before uint64, fn func(*Message))
 	return fmt.Errorf("read stream %s: %w from %d on", s.Stream, ErrIncomplete, next)
 }
 
-// fromLeader reads up to most messages, from a sequence on, one after the other. It found fewer where there are no more.
-func (s Source) fromLeader(ctx context.Context, stream jetstream.Stream, next uint64, most int, take func(*Message) bool) (found int, err error) {
-	for ; found < most; found++ {
+// readFromLeader gets up to limit messages from the leader, one request each, starting at sequence next. It finds fewer
+// if the stream has no more or take returns false.
+func (s Source) readFromLeader(ctx context.Context, stream jetstream.Stream, next uint64, limit int, take func(*Message) bool) (found int, err error) {
+	for ; found < limit; found++ {
 		raw, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(s.Subject))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return found, nil
@@ -154,24 +151,24 @@ func (s Source) fromLeader(ctx context.Context, stream jetstream.Stream, next ui
 	return found, nil
 }
 
-// fromConsumer reads a consumer from a sequence on, and reports whether it reached the end. After an error the leader supplies the
-// missing messages.
-func (s Source) fromConsumer(ctx context.Context, stream jetstream.Stream, next uint64, take func(*Message) bool) (ended bool, err error) {
-	c, err := s.consume(ctx, stream, next)
+// readFromConsumer reads through a new consumer, starting at sequence next, and reports whether it reached the
+// consumer's end. After an error the caller can get the remaining messages from the leader.
+func (s Source) readFromConsumer(ctx context.Context, stream jetstream.Stream, next uint64, take func(*Message) bool) (ended bool, err error) {
+	c, err := s.newConsumer(ctx, stream, next)
 	if err != nil {
 		return false, err
 	}
-	defer c.end(ctx)
+	defer c.stop(ctx)
 	for left := c.pending; left > 0; {
 		select {
 		case <-ctx.Done():
 			return false, fmt.Errorf("read stream %s: %w", s.Stream, ctx.Err())
 		case err := <-c.failed:
 			return false, err
-		case <-time.After(silence):
+		case <-time.After(messageTimeout):
 			return false, nil
 		case m := <-c.messages:
-			left = m.left
+			left = m.pending
 			if !take(&m.Message) {
 				return false, nil
 			}

@@ -1,5 +1,3 @@
-// Package errorgroup groups failures by cause. The SQL functions error_pattern and error_fingerprint group the outbox's rows in the
-// same way.
 package errorgroup
 
 import (
@@ -9,43 +7,43 @@ import (
 	"strings"
 )
 
-// patternOf bounds the part of a message that counts, in characters.
-const patternOf = 500
+// maxPatternLength is how many leading characters of an error message Pattern uses.
+const maxPatternLength = 500
 
 var (
-	quoted     = longest("\"[^\"]*\"|`[^`]*`")
-	singly     = longest(`(^|[^A-Za-z0-9])'[^']*'`)
-	addresses  = longest(`[^ \t\n\r<>(),;:]+@[^ \t\n\r<>(),;:]+`)
-	withDigits = longest(`[A-Za-z0-9_-]*[0-9][A-Za-z0-9_-]*`)
-	repeated   = longest(`[*]([.:,+/]?[*])+`)
+	quoted          = compileLongest("\"[^\"]*\"|`[^`]*`")
+	singleQuoted    = compileLongest(`(^|[^A-Za-z0-9])'[^']*'`)
+	mailAddresses   = compileLongest(`[^ \t\n\r<>(),;:]+@[^ \t\n\r<>(),;:]+`)
+	wordsWithDigits = compileLongest(`[A-Za-z0-9_-]*[0-9][A-Za-z0-9_-]*`)
+	repeatedMasks   = compileLongest(`[*]([.:,+/]?[*])+`)
 )
 
-// longest matches as Postgres does.
-func longest(pattern string) *regexp.Regexp {
+// compileLongest compiles a regular expression that prefers the longest match, as Postgres does.
+func compileLongest(pattern string) *regexp.Regexp {
 	re := regexp.MustCompile(pattern)
 	re.Longest()
 	return re
 }
 
-// Pattern is an error's text without the parts that differ from event to event: quoted values, mail addresses, and words with a
-// digit in them, which are numbers and ids.
+// Pattern masks the parts of an error message that differ from event to event: quoted values, mail addresses, and words
+// that contain a digit, such as numbers and ids.
 func Pattern(message string) string {
 	n := 0
 	for i := range message {
-		if n == patternOf {
+		if n == maxPatternLength {
 			message = message[:i]
 			break
 		}
 		n++
 	}
 	message = quoted.ReplaceAllLiteralString(message, "*")
-	message = singly.ReplaceAllString(message, "${1}*")
-	message = addresses.ReplaceAllLiteralString(message, "*")
-	message = withDigits.ReplaceAllLiteralString(message, "*")
-	return repeated.ReplaceAllLiteralString(message, "*")
+	message = singleQuoted.ReplaceAllString(message, "${1}*")
+	message = mailAddresses.ReplaceAllLiteralString(message, "*")
+	message = wordsWithDigits.ReplaceAllLiteralString(message, "*")
+	return repeatedMasks.ReplaceAllLiteralString(message, "*")
 }
 
-// Fingerprint names a group. pattern is that of the error's message.
+// Fingerprint returns the id of a failure group. pattern is the [Pattern] of the error message.
 func Fingerprint(consumer, eventType, aggregateType, code, pattern string) string {
 	sum := sha256.Sum256([]byte(strings.Join([]string{consumer, eventType, aggregateType, code, pattern}, "\n")))
 	return hex.EncodeToString(sum[:8])

@@ -13,17 +13,17 @@ import (
 const NoCode = "none"
 
 const (
-	// MaxVariants is how many of a group's variants are listed.
+	// MaxVariants is the most variants that are listed for one group.
 	MaxVariants = 10
-	// SampleLength bounds the error that is listed with a variant, in characters.
+	// SampleLength is the maximum length of a variant's sample error, in characters.
 	SampleLength = 500
 
-	maxMatches = 3 // bounds a key's length
+	maxMatches = 3 // status codes matched per error, which bounds the length of a variant's key
 )
 
 // statusCodes finds status codes in a lower-case error. A number counts only where its context marks it as a code:
 // "order 404 is unknown" has none. The SQL function error_variant has the same expression.
-var statusCodes = longest(`(?:` +
+var statusCodes = compileLongest(`(?:` +
 	// HTTP and SMTP, with SMTP's enhanced code
 	`(?:(?:status|code|http(?:/[0-9.]+)?|smtp|answered)[^a-z0-9/]{1,5}([1-5][0-9][0-9])` +
 	`|(?:^|: |(?:error|got|returned|response|responded|replied|with) )([45][0-9][0-9]))` +
@@ -33,10 +33,11 @@ var statusCodes = longest(`(?:` +
 	`|code = ([a-z0-9]{1,20}) desc|grpc[ _-]?(?:status|code|status code|error)[^a-z0-9]{1,4}([0-9]{1,2})` +
 	`)(?:$|[][:space:],;:()"'}<-]|[.](?:$|[^0-9]))`)
 
-// Variant tells apart the errors of one group by the codes that [Pattern] masks: "503", "23505", "UNAVAILABLE", "451/4.7.1".
+// Variant returns a key that distinguishes the errors of one group by the status codes that [Pattern] masks: "503",
+// "23505", "UNAVAILABLE", "451/4.7.1".
 func Variant(message string) string {
 	var codes []string
-	for _, match := range statusCodes.FindAllStringSubmatch(aroundCodes(searchable(message)), maxMatches) {
+	for _, match := range statusCodes.FindAllStringSubmatch(trimToCodes(searchableText(message)), maxMatches) {
 		for _, code := range match[1:] {
 			if code != "" && !slices.Contains(codes, code) {
 				codes = append(codes, code)
@@ -49,8 +50,8 @@ func Variant(message string) string {
 	return strings.ToUpper(strings.Join(codes, "/"))
 }
 
-// aroundCodes cuts a text down to the part in which statusCodes can match, since the expression is slow.
-func aroundCodes(text string) string {
+// trimToCodes returns the part of text in which statusCodes can match, because that expression is slow.
+func trimToCodes(text string) string {
 	if strings.Contains(text, "sqlstate") || strings.Contains(text, "grpc") || strings.Contains(text, "code = ") {
 		return text
 	}
@@ -71,7 +72,7 @@ func aroundCodes(text string) string {
 
 var variantKey = regexp.MustCompile(`^(none|[0-9A-Z./]{1,100})$`)
 
-// CheckVariant refuses a key that no variant can have.
+// CheckVariant returns an error if key is not a well-formed variant key.
 func CheckVariant(key string) error {
 	if !variantKey.MatchString(key) {
 		return fmt.Errorf("must be the key of a failure group's variant, such as 503 or none, not %.40q", key)
@@ -79,8 +80,8 @@ func CheckVariant(key string) error {
 	return nil
 }
 
-// searchable is the text of an error that a search reads: in lower case, and without the stack of a panic.
-func searchable(message string) string { return strings.ToLower(withoutStack(message)) }
+// searchableText returns an error message in lower case and without a panic's stack trace.
+func searchableText(message string) string { return strings.ToLower(withoutStack(message)) }
 
 func withoutStack(message string) string {
 	if strings.HasPrefix(message, "panic: ") {
@@ -89,7 +90,8 @@ func withoutStack(message string) string {
 	return message
 }
 
-// Search returns a test of whether an error contains text, in any case. The test reuses a buffer, so it is not for concurrent use.
+// Search returns a function that reports whether an error message contains text, ignoring case. The function reuses a
+// buffer, so it is not safe for concurrent use.
 func Search(text string) func(message string) bool {
 	wanted, lower := []byte(strings.ToLower(text)), []byte(nil)
 	return func(message string) bool {

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	summaryEvery = 30 * time.Second
-	maxKinds     = 100 // bounds memory and log volume when every error text differs
+	summaryInterval = 30 * time.Second
+	maxKinds        = 100 // bounds memory and log volume when every error text differs
 )
 
 // A Failure is a handler's failed attempt.
@@ -20,18 +20,18 @@ type Failure struct {
 	Subscription string // empty for a command
 	Consumer     string
 	Type         string
-	ID           string // of the event or command
+	ID           string // event id or command id
 	Code, Text   string
 }
 
-// kind is the failure without the parts that differ from event to event.
+// kind returns the failure without the parts that differ from event to event.
 func (f Failure) kind() Failure {
 	f.ID, f.Text = "", errorgroup.Pattern(f.Text)
 	return f
 }
 
-// A Flood lets the first failure of each kind through and summarises the others every 30 seconds. It forgets a kind
-// that did not recur between two summaries. It is safe for concurrent use.
+// A Flood limits failure logs: the first failure of each kind is logged, and repeats are summarised every 30 seconds. A
+// kind that did not recur between two summaries is forgotten. A Flood is safe for concurrent use.
 type Flood struct {
 	Log zerolog.Logger // receives the summaries
 
@@ -53,7 +53,7 @@ func (fl *Flood) First(f Failure) bool {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	if fl.timer == nil {
-		fl.kinds, fl.timer = map[Failure]*repeats{}, time.AfterFunc(summaryEvery, fl.tick)
+		fl.kinds, fl.timer = map[Failure]*repeats{}, time.AfterFunc(summaryInterval, fl.tick)
 	}
 	seen := fl.kinds[kind]
 	if seen == nil {
@@ -72,7 +72,7 @@ func (fl *Flood) tick() {
 	defer fl.mu.Unlock()
 	fl.summarise()
 	if len(fl.kinds) > 0 {
-		fl.timer.Reset(summaryEvery)
+		fl.timer.Reset(summaryInterval)
 	} else {
 		fl.timer = nil
 	}

@@ -1,4 +1,3 @@
-// Package logging holds the rules for logs that all packages of jetmesh share.
 package logging
 
 import (

@@ -29,14 +29,14 @@ func TestFloodIsSummarisedAndForgotten(t *testing.T) {
 		if !flood.First(Failure{Subscription: "mail", Text: "disk full"}) {
 			t.Error("the flood hides another cause")
 		}
-		time.Sleep(summaryEvery + time.Second)
+		time.Sleep(summaryInterval + time.Second)
 		if !log.Has("keeps failing", `"failures":499`, `"event_id":"499"`, "order 499 is locked") || strings.Count(log.String(), "\n") != 1 {
 			t.Errorf("summary: %s", &log)
 		}
 		if fail(500) {
 			t.Error("a continuing flood is logged as new")
 		}
-		time.Sleep(2 * summaryEvery)
+		time.Sleep(2 * summaryInterval)
 		if !fail(501) {
 			t.Error("a failure after a quiet time is not logged at once")
 		}

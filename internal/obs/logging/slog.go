@@ -20,7 +20,8 @@ func FromSlog(to *slog.Logger) zerolog.Logger {
 
 type slogBridge struct{ handler slog.Handler }
 
-// Sample asks the handler before an entry is built: disabled levels cost little, and the level may change at run time.
+// Sample checks the handler's level before an entry is built. Disabled levels therefore cost little, and the level may
+// change at run time.
 func (b slogBridge) Sample(level zerolog.Level) bool {
 	return b.handler.Enabled(context.Background(), slogLevel(level))
 }
@@ -28,7 +29,7 @@ func (b slogBridge) Sample(level zerolog.Level) bool {
 func (b slogBridge) Write(entry []byte) (int, error) { return b.WriteLevel(zerolog.NoLevel, entry) }
 
 func (b slogBridge) WriteLevel(level zerolog.Level, entry []byte) (int, error) {
-	if !b.Sample(level) { // zerolog.DisableSampling skips the first check
+	if !b.Sample(level) { // check again: zerolog.DisableSampling makes zerolog skip Sample
 		return len(entry), nil
 	}
 	var fields map[string]any

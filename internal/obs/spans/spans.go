@@ -1,4 +1,3 @@
-// Package spans holds the rules for OpenTelemetry spans that all packages of jetmesh share.
 package spans
 
 import (
@@ -16,14 +15,14 @@ import (
 
 // An Origin is the trace context in which an event or command was written.
 type Origin struct {
-	Writer      trace.SpanContext // invalid if it was written without a span
+	Writer      trace.SpanContext // invalid if the writer had no span
 	TraceID, ID string
 }
 
-// Start begins a span below the writer's span, and linked to it.
+// Start starts a span that is a child of the writer's span and links to it.
 //
-// Without a writer's span all spans of the event become roots of one trace, whose id is the event's trace id if that has
-// the W3C form. No parent span is invented: its sampled flag would overrule the provider's sampler.
+// If the writer had no span, all spans of the event become roots of one trace, whose id is the event's trace id if that
+// has the W3C form. No parent span is invented: its sampled flag would overrule the provider's sampler.
 func (o Origin) Start(ctx context.Context, tracer trace.Tracer, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	parent := o.Writer
 	if parent.IsValid() {
@@ -39,8 +38,8 @@ func (o Origin) Start(ctx context.Context, tracer trace.Tracer, name string, opt
 	return tracer.Start(trace.ContextWithSpanContext(ctx, parent), name, options...)
 }
 
-// ErrorType names the Go type of an error, such as *net.OpError. It looks through errors that only add text, and through
-// the given wrapper types. It returns "" for an error that is only text.
+// ErrorType returns the name of an error's Go type, such as *net.OpError. It unwraps errors that only add text, and
+// errors of the given wrapper types. It returns "" for a plain text error.
 func ErrorType(err error, wrappers ...error) string {
 	for ; err != nil; err = errors.Unwrap(err) {
 		t := reflect.TypeOf(err)
@@ -55,10 +54,10 @@ func ErrorType(err error, wrappers ...error) string {
 	return ""
 }
 
-// An Exception is the reason why the work of a span failed. Type and Stack may be empty.
+// An Exception describes the error that failed a span. Type and Stack may be empty.
 type Exception struct{ Type, Message, Stack string }
 
-// Record marks a span as failed: status, error.type and an exception event.
+// Record marks a span as failed: it sets the status and error.type, and adds an exception event.
 func (x Exception) Record(span trace.Span, errorType string) {
 	attrs := []attribute.KeyValue{semconv.ExceptionType(cmp.Or(x.Type, errorType)), semconv.ExceptionMessage(x.Message)}
 	if x.Stack != "" {
@@ -69,7 +68,7 @@ func (x Exception) Record(span trace.Span, errorType string) {
 	span.SetStatus(codes.Error, x.Message)
 }
 
-// Fail marks a span as failed by err. fallback is the error.type of an error that is only text.
+// Fail marks a span as failed with err. If err is a plain text error, fallback is used as error.type.
 func Fail(span trace.Span, err error, fallback string) {
 	Exception{Message: err.Error()}.Record(span, cmp.Or(ErrorType(err), fallback))
 }

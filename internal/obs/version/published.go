@@ -1,5 +1,5 @@
 package version
 
-// publishedFrom is the commit that a published module was made of: `make publish` writes this file. The go command
-// notes no commit in a program that it builds from a version.
+// publishedFrom is the commit from which the module was published; `make publish` writes this file. The go command
+// records no commit when it builds a program from a module version.
 const publishedFrom = ""

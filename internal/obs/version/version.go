@@ -1,4 +1,3 @@
-// Package version reports the jetmesh version and build details of a program.
 package version
 
 import (
@@ -13,34 +12,34 @@ import (
 	"sync"
 )
 
-// Info describes the jetmesh in this program. Its JSON names are stable.
+// Info describes the jetmesh build in this program. Its JSON names are stable.
 type Info struct {
-	Version string `json:"version"` // of the module, such as v0.2.0; "(devel)" if it was built without one
-	Commit  string `json:"commit"`  // ends in "+dirty" if the files differed from it; "unknown" if the build does not say
+	Version string `json:"version"` // module version, such as v0.2.0; "(devel)" if there is none
+	Commit  string `json:"commit"`  // ends in "+dirty" for uncommitted changes; "unknown" if not recorded
 	Schema  int    `json:"schema"`  // the newest migration that the program knows; 0 without package outbox
 	Go      string `json:"go"`
 }
 
-// String is one line.
+// String formats the build information as one line.
 func (i Info) String() string {
 	return fmt.Sprintf("jetmesh %s, commit %s, schema %d, %s", i.Version, i.Commit, i.Schema, i.Go)
 }
 
-// Labels are those of the metric jetmesh_build_info, by LabelNames.
+// Labels returns the label values of the metric jetmesh_build_info, in the order of LabelNames.
 func (i Info) Labels() []string {
 	return []string{i.Version, i.Commit, strconv.Itoa(i.Schema), i.Go}
 }
 
-// LabelNames belong to [Info.Labels]. They are stable.
+// LabelNames are the label names of the metric jetmesh_build_info. They are stable.
 var LabelNames = []string{"version", "commit", "schema", "go_version"}
 
-// Schema is set by package outbox, before main begins.
+// Schema is the number of the newest migration. Package outbox sets it during initialization.
 var Schema int
 
 // Module is the path under which jetmesh was published, or "jetmesh".
 var Module = strings.TrimSuffix(reflect.TypeFor[Info]().PkgPath(), "/internal/obs/version")
 
-var built = sync.OnceValue(func() Info {
+var buildInfo = sync.OnceValue(func() Info {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		info = &debug.BuildInfo{}
@@ -48,7 +47,7 @@ var built = sync.OnceValue(func() Info {
 	return describe(info, Module, publishedFrom)
 })
 
-// Program is the path of the program's main module; "" if the build does not say.
+// Program returns the path of the program's main module, or "" if the build did not record it.
 func Program() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -59,13 +58,13 @@ func Program() string {
 
 // Read returns the program's build information.
 func Read() Info {
-	info := built()
+	info := buildInfo()
 	info.Schema = Schema
 	return info
 }
 
-// describe finds the module as the program's own or among its dependencies. A commit of the program's repository
-// is one of jetmesh only in the first case.
+// describe extracts jetmesh's version from info, where jetmesh is the main module or a dependency. The recorded VCS
+// revision is a jetmesh commit only in the first case.
 func describe(info *debug.BuildInfo, module, publishedFrom string) Info {
 	found := Info{Go: runtime.Version()}
 	if info.Main.Path == module {
@@ -88,19 +87,19 @@ func describe(info *debug.BuildInfo, module, publishedFrom string) Info {
 			continue
 		}
 		if found.Version = dep.Version; dep.Replace != nil {
-			found.Version = dep.Replace.Version // "" for a folder, whatever version go.mod requires
+			found.Version = dep.Replace.Version // "" if replaced by a directory, whichever version go.mod requires
 		}
 	}
 	if pseudo := pseudoVersion.FindStringSubmatch(found.Version); pseudo != nil && found.Commit == "" {
 		found.Commit = pseudo[1]
 	}
 	found.Version = cmp.Or(found.Version, "(devel)")
-	if found.Version != "(devel)" { // files in a folder may have changed since they were published
+	if found.Version != "(devel)" { // a local directory may have changed since it was published
 		found.Commit = cmp.Or(found.Commit, publishedFrom)
 	}
 	found.Commit = cmp.Or(found.Commit, "unknown")
 	return found
 }
 
-// pseudoVersion is the end of a version that stands for a commit without a tag: its time and the commit's first digits.
+// pseudoVersion matches the suffix of a Go pseudo-version, and captures the abbreviated commit hash.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})(?:\+dirty)?$`)

@@ -13,16 +13,17 @@ import (
 // The functions here send BEGIN and the first statement in one request. If BEGIN fails, Postgres skips the rest of the request, so
 // the statement never runs outside the transaction.
 
-// beginPrefix precedes the first statement in the simple protocol. It is the text that pgx makes of a batch.
+// beginPrefix precedes the first statement in the simple protocol. pgx joins the statements of a batch in the same way.
 const beginPrefix = "begin\n;"
 
-const syntaxError = "42601"
+const codeSyntaxError = "42601"
 
 var errBatchBegins = errors.New("a batch made with BeginTx cannot be sent within a transaction")
 
-// beginWithText is for Exec without arguments, which pgx sends as a simple query. Unless done, the statement has not run.
+// beginWithText sends BEGIN with an Exec that has no arguments, which pgx would send as a simple query. If done is
+// false, the statement has not run.
 func (s *session) beginWithText(ctx context.Context, sql string) (tag pgconn.CommandTag, done bool, err error) {
-	if s.begun || s.ended || mayBeName(sql) {
+	if s.begun || s.ended || mayBeStatementName(sql) {
 		return tag, false, nil
 	}
 	traced := s.traceStart(ctx, sql)
@@ -30,18 +31,19 @@ func (s *session) beginWithText(ctx context.Context, sql string) (tag pgconn.Com
 	correctPosition(err)
 	s.traceEnd(traced, tag, err)
 	if s.begun = begin.String() != ""; !s.begun {
-		err = s.notBegun(ctx, err)
+		err = s.handleBeginFailure(ctx, err)
 	}
 	return tag, s.begun || err != nil, err
 }
 
-// beginWith returns nil if the statement has not run, and must be sent by itself.
+// beginWith sends BEGIN and one statement as a batch. It returns nil if the statement has not run and must be sent
+// separately.
 func (s *session) beginWith(ctx context.Context, sql string, args []any) *firstResult {
-	if s.begun || s.ended || s.config.missesBatches || sql == "" || slices.ContainsFunc(args, isOption) {
+	if s.begun || s.ended || s.config.tracerSkipsBatches || sql == "" || slices.ContainsFunc(args, isOption) {
 		return nil
 	}
-	// A batch in the simple protocol knows no prepared statements, and expects one result of each entry.
-	if s.config.simple && (mayBeName(sql) || strings.Contains(strings.TrimRight(sql, "; \t\r\n"), ";")) {
+	// In the simple protocol a batch cannot name a prepared statement, and expects exactly one result per entry.
+	if s.config.simpleProtocol && (mayBeStatementName(sql) || strings.Contains(strings.TrimRight(sql, "; \t\r\n"), ";")) {
 		return nil
 	}
 	results, err := s.beginWithBatch(ctx, &pgx.QueuedQuery{SQL: sql, Arguments: args})
@@ -50,47 +52,48 @@ func (s *session) beginWith(ctx context.Context, sql string, args []any) *firstR
 	}
 	switch {
 	case err != nil:
-		return &firstResult{results: failed(err), refused: true}
+		return &firstResult{results: failedResults(err), notExecuted: true}
 	case results == nil:
 		return nil
 	}
-	return &firstResult{results: results, simple: s.config.simple}
+	return &firstResult{results: results, simpleProtocol: s.config.simpleProtocol}
 }
 
-// beginWithBatch returns the results of the queries. With neither results nor an error they have not run, and must be sent by themselves.
+// beginWithBatch sends BEGIN and the queries as one batch. It returns nil, nil if the queries have not run and must be
+// sent separately.
 func (s *session) beginWithBatch(ctx context.Context, queries ...*pgx.QueuedQuery) (pgx.BatchResults, error) {
-	if s.conn.IsClosed() { // an earlier statement was lost, so notBegun must not replace the connection
+	if s.conn.IsClosed() { // an earlier statement was lost, so handleBeginFailure must not replace the connection
 		return nil, nil
 	}
 	b := new(pgx.Batch)
 	b.Queue("begin")
 	for _, q := range queries {
-		b.Queue(q.SQL, q.Arguments...).Fn = q.Fn // a copy: sending changes it
+		b.Queue(q.SQL, q.Arguments...).Fn = q.Fn // queue a copy, because sending modifies the query
 	}
 	results := s.conn.SendBatch(ctx, b)
 	if _, err := results.Exec(); err != nil {
 		_ = results.Close()
-		return nil, s.notBegun(ctx, err)
+		return nil, s.handleBeginFailure(ctx, err)
 	}
 	s.begun = true
 	return results, nil
 }
 
-// notBegun handles a request that failed before BEGIN had succeeded. It returns nil if the statement is to be sent again by itself,
-// which gives the caller the error and the state of an ordinary transaction.
-func (s *session) notBegun(ctx context.Context, err error) error {
+// handleBeginFailure handles a request that failed before BEGIN succeeded. It returns nil if the statement should be
+// resent separately, so that the caller gets the same error and transaction state as with plain pgx.
+func (s *session) handleBeginFailure(ctx context.Context, err error) error {
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	switch {
-	case answered && pg.Code == syntaxError: // may be valid by itself, such as the name of a prepared statement
+	case answered && pg.Code == codeSyntaxError: // the statement may be valid alone, such as a prepared statement's name
 		return nil
-	case answered: // not repeated: it may be a timeout
+	case answered: // do not resend: the error may be a timeout
 		s.abort(ctx)
 		return err
 	case !s.conn.IsClosed(): // nothing was sent
 		return nil
 	case early && ctx.Err() == nil: // pgx closes the connection if it cannot encode an argument of a batch
-		// The pool must not clean up a connection that the session still looks at.
+		// Take the closed connection out of the pool, whose cleanup would race with this session's use of it.
 		s.pooled.Hijack()
 		if s.pooled = nil; s.acquire(ctx) == nil {
 			return nil
@@ -99,7 +102,8 @@ func (s *session) notBegun(ctx context.Context, err error) error {
 	return err
 }
 
-// abort begins a failed transaction, so that a caller who ignores the first statement's error commits nothing.
+// abort starts a transaction and makes it fail, so that a caller who ignores the first statement's error commits
+// nothing.
 func (s *session) abort(ctx context.Context) {
 	s.begun = true
 	_, _, _ = s.sendText(ctx, `begin; select 'jetmesh aborts this transaction because its first statement failed'::int`)
@@ -108,10 +112,10 @@ func (s *session) abort(ctx context.Context) {
 	}
 }
 
-// mayBeName reports whether sql looks like the name of a prepared statement.
-func mayBeName(sql string) bool { return !strings.ContainsAny(sql, " \t\n") }
+// mayBeStatementName reports whether sql looks like the name of a prepared statement.
+func mayBeStatementName(sql string) bool { return !strings.ContainsAny(sql, " \t\n") }
 
-// isOption reports whether arg is an option of pgx that a batch does not take.
+// isOption reports whether arg is a pgx query option that batches do not support.
 func isOption(arg any) bool {
 	switch arg.(type) {
 	case pgx.QueryExecMode, pgx.QueryResultFormats, pgx.QueryResultFormatsByOID:
@@ -120,7 +124,8 @@ func isOption(arg any) bool {
 	return false
 }
 
-// correctPosition makes an error point into the caller's statement.
+// correctPosition subtracts the length of beginPrefix from an error's position, so that it points into the caller's
+// statement.
 func correctPosition(err error) {
 	const shift = int32(len(beginPrefix))
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Position > shift {
@@ -128,4 +133,4 @@ func correctPosition(err error) {
 	}
 }
 
-func failed(err error) pgx.BatchResults { return pgx.FailedBatchResults(new(pgx.Batch), err) }
+func failedResults(err error) pgx.BatchResults { return pgx.FailedBatchResults(new(pgx.Batch), err) }

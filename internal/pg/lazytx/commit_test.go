@@ -22,8 +22,8 @@ func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.
 
 // Postgres falls silent before COMMIT.
 func TestCommitIsGivenUpInTheEnd(t *testing.T) {
-	defer func(was time.Duration) { timeout = was }(timeout)
-	timeout = 300 * time.Millisecond
+	defer func(was time.Duration) { endTimeout = was }(endTimeout)
+	endTimeout = 300 * time.Millisecond
 	cfg, err := pgx.ParseConfig(pgtest.URL(t, nil))
 	if err != nil {
 		t.Fatal(err)

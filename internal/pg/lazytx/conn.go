@@ -8,11 +8,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// connConfig is kept with each connection, because Conn.Config makes a deep copy.
+// connConfig caches settings of a connection, because Conn.Config makes a deep copy on each call.
 type connConfig struct {
-	tracer        pgx.QueryTracer
-	missesBatches bool // a tracer would not see a statement that is sent in a batch
-	simple        bool // the simple protocol
+	tracer             pgx.QueryTracer
+	tracerSkipsBatches bool // some tracer would not see a statement that is sent in a batch
+	simpleProtocol     bool
 }
 
 func configOf(conn *pgx.Conn) *connConfig {
@@ -22,20 +22,20 @@ func configOf(conn *pgx.Conn) *connConfig {
 		return known
 	}
 	cfg := conn.Config()
-	c := &connConfig{tracer: cfg.Tracer, simple: cfg.DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol}
+	c := &connConfig{tracer: cfg.Tracer, simpleProtocol: cfg.DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol}
 	switch t := cfg.Tracer.(type) {
 	case *multitracer.Tracer:
-		c.missesBatches = len(t.BatchTracers) < len(t.QueryTracers)
+		c.tracerSkipsBatches = len(t.BatchTracers) < len(t.QueryTracers)
 	case nil, pgx.BatchTracer:
 	default:
-		c.missesBatches = true
+		c.tracerSkipsBatches = true
 	}
 	data[key] = c
 	return c
 }
 
-// sendText runs statements as one simple query, which needs no preparation and passes any pooler. It returns the tags of the first
-// and the last statement. A tag is empty unless its statement succeeded.
+// sendText runs statements as one simple query, which needs no preparation and works with any pooler. It returns the
+// command tags of the first and the last statement. A tag is empty unless its statement succeeded.
 func (s *session) sendText(ctx context.Context, sql string) (first, last pgconn.CommandTag, err error) {
 	results := s.conn.PgConn().Exec(ctx, sql)
 	if results.NextResult() {
@@ -47,7 +47,7 @@ func (s *session) sendText(ctx context.Context, sql string) (first, last pgconn.
 	return first, last, results.Close()
 }
 
-// traceStart and traceEnd report a statement of sendText, which pgx does not trace.
+// traceStart and traceEnd report a statement to the connection's tracer, because pgx does not trace sendText.
 func (s *session) traceStart(ctx context.Context, sql string) context.Context {
 	if s.config.tracer == nil {
 		return ctx

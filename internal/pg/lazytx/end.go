@@ -6,9 +6,9 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// AfterCommit sets statements that follow COMMIT in the same round trip, as a transaction of their own. Their errors are dropped.
-// The answer to COMMIT waits for them, so they must limit their own time.
-func (tx *Tx) AfterCommit(sql string) { tx.after = sql }
+// AfterCommit sets statements to run after COMMIT in the same round trip, in their own transaction. Their errors are
+// ignored. Commit waits for them, so they must set their own timeout.
+func (tx *Tx) AfterCommit(sql string) { tx.afterCommit = sql }
 
 // Commit implements [pgx.Tx].
 func (tx *Tx) Commit(ctx context.Context) error {
@@ -46,17 +46,17 @@ func (tx *Tx) end(ctx context.Context, endSavepoint string, endTransaction func(
 func (s *session) commit(ctx context.Context) error {
 	if s.native != nil {
 		err := s.native.Commit(ctx)
-		if err == nil && s.after != "" {
-			_, _ = s.conn.Exec(ctx, s.after)
+		if err == nil && s.afterCommit != "" {
+			_, _ = s.conn.Exec(ctx, s.afterCommit)
 		}
 		return err
 	}
 	sql := "commit"
-	if s.after != "" && s.conn.PgConn().TxStatus() != 'E' {
-		sql += "; " + s.after
+	if s.afterCommit != "" && s.conn.PgConn().TxStatus() != 'E' {
+		sql += "; " + s.afterCommit
 	}
 	ctx = s.traceStart(ctx, "commit")
-	// Only COMMIT's own tag tells the outcome. Exec of pgx would return the tag or the error of a later statement.
+	// Only COMMIT's own tag shows the outcome. pgx's Exec would return the tag or the error of a later statement.
 	tag, _, err := s.sendText(ctx, sql)
 	if tag.String() != "" {
 		err = nil

@@ -9,10 +9,10 @@ import (
 // A firstResult is the result of the statement that shared a batch with BEGIN. It closes the batch whenever pgx would free the
 // connection after a single statement.
 type firstResult struct {
-	results pgx.BatchResults // nil once closed
-	simple  bool             // the simple protocol
-	refused bool             // the statement was never executed
-	err     error
+	results        pgx.BatchResults // nil once closed
+	simpleProtocol bool
+	notExecuted    bool
+	err            error
 }
 
 func (f *firstResult) finish(err error) error {
@@ -22,7 +22,7 @@ func (f *firstResult) finish(err error) error {
 	if closing := f.results.Close(); closing != nil && (err == nil || errors.Is(err, pgx.ErrNoRows)) {
 		err = closing
 	}
-	if f.simple {
+	if f.simpleProtocol {
 		correctPosition(err)
 	}
 	f.results, f.err = nil, err
@@ -33,7 +33,7 @@ func (f *firstResult) query() (pgx.Rows, error) {
 	rows, err := f.results.Query()
 	if err != nil {
 		// In the extended protocol pgx reports a failed execution only through Rows.Err.
-		if err = f.finish(err); !f.simple && !f.refused {
+		if err = f.finish(err); !f.simpleProtocol && !f.notExecuted {
 			err = nil
 		}
 		return rows, err

@@ -9,7 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// A Tx is a [pgx.Tx] that saves round trips: BEGIN can travel with the first statement, and further statements with COMMIT.
+// A Tx is a [pgx.Tx] that saves round trips: it sends BEGIN with the first statement, and can send further statements
+// with COMMIT.
 type Tx struct {
 	*session
 	savepoint string // empty for the transaction itself
@@ -20,14 +21,14 @@ type Tx struct {
 type session struct {
 	ctx    context.Context // for Conn and LargeObjects, which take none
 	conn   *pgx.Conn
-	pool   *pgxpool.Pool // nil on the caller's connection
+	pool   *pgxpool.Pool // nil if the caller supplied the connection
 	pooled *pgxpool.Conn
 	config *connConfig
 
 	begun, ended bool
 	savepoints   int
-	after        string // see AfterCommit
-	native       pgx.Tx // see LargeObjects
+	afterCommit  string // SQL set by AfterCommit
+	native       pgx.Tx // pgx's own transaction; nil unless LargeObjects was called
 }
 
 // OnPool takes a connection from the pool. The transaction begins with its first statement.
@@ -57,8 +58,8 @@ func (s *session) acquire(ctx context.Context) error {
 
 func (tx *Tx) closed() bool { return tx.ended || tx.released }
 
-// ready returns nil if statements on the connection now run in the transaction.
-func (tx *Tx) ready(ctx context.Context) error {
+// ensureBegun sends BEGIN if necessary. After a nil result, statements on the connection run inside the transaction.
+func (tx *Tx) ensureBegun(ctx context.Context) error {
 	switch {
 	case tx.closed():
 		return pgx.ErrTxClosed
@@ -82,7 +83,7 @@ func (tx *Tx) Exec(ctx context.Context, sql string, args ...any) (pgconn.Command
 		tag, err := first.results.Exec()
 		return tag, first.finish(err)
 	}
-	if err := tx.ready(ctx); err != nil {
+	if err := tx.ensureBegun(ctx); err != nil {
 		return pgconn.CommandTag{}, err
 	}
 	return tx.conn.Exec(ctx, sql, args...)
@@ -93,8 +94,8 @@ func (tx *Tx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, err
 	if first := tx.beginWith(ctx, sql, args); first != nil {
 		return first.query()
 	}
-	if err := tx.ready(ctx); err != nil {
-		return failed(err).Query()
+	if err := tx.ensureBegun(ctx); err != nil {
+		return failedResults(err).Query()
 	}
 	return tx.conn.Query(ctx, sql, args...)
 }
@@ -104,8 +105,8 @@ func (tx *Tx) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
 	if first := tx.beginWith(ctx, sql, args); first != nil {
 		return first.queryRow()
 	}
-	if err := tx.ready(ctx); err != nil {
-		return failed(err).QueryRow()
+	if err := tx.ensureBegun(ctx); err != nil {
+		return failedResults(err).QueryRow()
 	}
 	return tx.conn.QueryRow(ctx, sql, args...)
 }
@@ -118,21 +119,21 @@ func (tx *Tx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	if !tx.begun && !tx.ended {
 		results, err := tx.beginWithBatch(ctx, b.QueuedQueries...)
 		if err != nil {
-			return failed(err)
+			return failedResults(err)
 		}
 		if results != nil {
 			return results
 		}
 	}
-	if err := tx.ready(ctx); err != nil {
-		return failed(err)
+	if err := tx.ensureBegun(ctx); err != nil {
+		return failedResults(err)
 	}
 	return tx.conn.SendBatch(ctx, b)
 }
 
 // CopyFrom implements [pgx.Tx].
 func (tx *Tx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []string, rows pgx.CopyFromSource) (int64, error) {
-	if err := tx.ready(ctx); err != nil {
+	if err := tx.ensureBegun(ctx); err != nil {
 		return 0, err
 	}
 	return tx.conn.CopyFrom(ctx, table, columns, rows)
@@ -140,22 +141,23 @@ func (tx *Tx) CopyFrom(ctx context.Context, table pgx.Identifier, columns []stri
 
 // Prepare implements [pgx.Tx].
 func (tx *Tx) Prepare(ctx context.Context, name, sql string) (*pgconn.StatementDescription, error) {
-	if err := tx.ready(ctx); err != nil {
+	if err := tx.ensureBegun(ctx); err != nil {
 		return nil, err
 	}
 	return tx.conn.Prepare(ctx, name, sql)
 }
 
-// Conn returns the connection, inside the transaction. If BEGIN fails the connection is closed, or each statement on it would commit.
+// Conn begins the transaction if necessary, and returns its connection. If BEGIN fails, Conn closes the connection,
+// because each statement on it would otherwise commit by itself.
 func (tx *Tx) Conn() *pgx.Conn {
-	if !tx.closed() && tx.ready(tx.ctx) != nil {
+	if !tx.closed() && tx.ensureBegun(tx.ctx) != nil {
 		_ = tx.conn.Close(tx.ctx)
 	}
 	return tx.conn
 }
 
-// LargeObjects implements [pgx.Tx]. Only a transaction of pgx can make them. That transaction then also sends COMMIT or ROLLBACK, so
-// that the objects end with it.
+// LargeObjects implements [pgx.Tx]. Only pgx's own transaction type can construct the result, so LargeObjects creates
+// one. That transaction then also sends COMMIT or ROLLBACK, so that the objects are closed with it.
 func (tx *Tx) LargeObjects() pgx.LargeObjects {
 	if tx.native == nil && !tx.closed() {
 		var options pgx.TxOptions

@@ -1,4 +1,3 @@
-// Package pgrights names the grants that a Postgres user lacks for a role of jetmesh serve.
 package pgrights
 
 import (
@@ -10,36 +9,38 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// needed are the privileges without which a role cannot do its main work. Tables that came after the first release are left out,
-// so that an upgrade makes no process unready.
-var needed = map[string][]string{
+// requiredGrants lists the privileges that each role needs for its main work. Tables added after the first release are
+// left out, so that an upgrade does not fail readiness checks.
+var requiredGrants = map[string][]string{
 	"relay": {"select meta", "update meta", "select outbox", "update outbox", "delete outbox", "select outbox_seq_seq",
 		"select outbox_attempt", "insert outbox_attempt", "delete outbox_attempt", "select inbox", "delete inbox"},
 	"saga":  {"select meta", "select outbox", "insert outbox", "select saga", "update saga", "delete saga", "select saga_step", "update saga_step"},
 	"admin": {"select meta", "select outbox", "update outbox", "select outbox_attempt", "select saga", "select saga_step"},
 }
 
-const lacking = `
+const missingGrantsSQL = `
 select coalesce(string_agg(distinct privilege || ' on ' || $1 || '.' || relation, ', '), '')
 from unnest($2::text[]) need, split_part(need, ' ', 1) privilege, split_part(need, ' ', 2) relation, to_regclass(format('%I.%I', $1::text, relation)) id
 where not case privilege when 'delete' then has_table_privilege(id, privilege) else has_any_column_privilege(id, privilege) end`
 
-// Lacking lists the missing grants as "update on mesh.meta, …"; "" if there are none.
+// Lacking returns the grants that the user lacks for the roles, as "update on mesh.meta, …", or "" if it has them
+// all.
 func Lacking(ctx context.Context, conn *pgx.Conn, schema string, roles []string) (grants string, err error) {
 	var all []string
 	for _, role := range roles {
-		all = append(all, needed[role]...)
+		all = append(all, requiredGrants[role]...)
 	}
 	if len(all) == 0 {
 		return "", nil
 	}
-	if err := conn.QueryRow(ctx, lacking, schema, all).Scan(&grants); err != nil {
+	if err := conn.QueryRow(ctx, missingGrantsSQL, schema, all).Scan(&grants); err != nil {
 		return "", fmt.Errorf("look up the user's grants: %w", err)
 	}
 	return grants, nil
 }
 
-// Denied says what Postgres denied; "" for an error of another kind. It names no user and no host, since probes are answered to anybody.
+// Denied describes a Postgres permission or login error, and returns "" for any other error. The text names no user or
+// host, because health probes are unauthenticated.
 func Denied(err error) string {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
 	switch {

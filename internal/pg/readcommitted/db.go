@@ -1,7 +1,3 @@
-// Package readcommitted runs the mesh's own statements in transactions that state their isolation and settings.
-//
-// The mesh works on databases whose default isolation was chosen for business transactions. Under a default of serializable, a
-// relay's reads would make business transactions fail with error 40001.
 package readcommitted
 
 import (
@@ -15,7 +11,7 @@ import (
 // DB runs each call as one read committed transaction, in one round trip.
 type DB struct{ Pool *pgxpool.Pool }
 
-// NewBatch begins a transaction: queue its statements, then [DB.Send] it.
+// NewBatch returns a batch that begins a transaction. Queue the statements, then pass the batch to [DB.Send].
 func NewBatch() *pgx.Batch {
 	b := new(pgx.Batch)
 	b.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
@@ -23,7 +19,7 @@ func NewBatch() *pgx.Batch {
 	return b
 }
 
-// Send runs a batch of [NewBatch] and commits it, if no statement fails.
+// Send runs a batch made by [NewBatch], and commits if no statement fails.
 func (db DB) Send(ctx context.Context, b *pgx.Batch) error {
 	return db.end(ctx, db.send(ctx, b))
 }
@@ -36,12 +32,12 @@ func (db DB) send(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 // end drains the results, and releases the connection.
 func (db DB) end(ctx context.Context, results pgx.BatchResults) error {
 	err := results.Close()
-	_ = results.Tx().Rollback(ctx) // nothing is left to roll back, unless a statement failed
+	_ = results.Tx().Rollback(ctx) // a no-op unless a statement failed
 	LeaveReadOnly(db.Pool, err)
 	return err
 }
 
-// Exec is that of a pool.
+// Exec is like [pgxpool.Pool.Exec], in its own transaction.
 func (db DB) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.CommandTag, err error) {
 	b := NewBatch()
 	b.Queue(sql, args...).Exec(func(t pgconn.CommandTag) error {
@@ -51,7 +47,7 @@ func (db DB) Exec(ctx context.Context, sql string, args ...any) (tag pgconn.Comm
 	return tag, db.Send(ctx, b)
 }
 
-// Query is that of a pool.
+// Query is like [pgxpool.Pool.Query], in its own transaction.
 func (db DB) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error) {
 	b := NewBatch()
 	b.Queue(sql, args...)
@@ -70,17 +66,17 @@ func (db DB) Query(ctx context.Context, sql string, args ...any) (pgx.Rows, erro
 	return nil, err
 }
 
-// QueryRow is that of a pool.
+// QueryRow is like [pgxpool.Pool.QueryRow], in its own transaction. The query runs when Scan is called.
 func (db DB) QueryRow(ctx context.Context, sql string, args ...any) pgx.Row {
 	return &row{db, ctx, sql, args}
 }
 
-// rows end their transaction when they are read or closed.
+// rows ends its transaction after the last row is read, or on Close.
 type rows struct {
 	pgx.Rows
 	db      DB
 	ctx     context.Context
-	results pgx.BatchResults // nil: ended
+	results pgx.BatchResults // nil once the transaction has ended
 	err     error
 }
 
@@ -106,7 +102,7 @@ func (r *rows) Err() error {
 	return r.err
 }
 
-// row is asked for when it is scanned.
+// row defers its query until Scan is called.
 type row struct {
 	db   DB
 	ctx  context.Context

@@ -8,17 +8,17 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Durable is an expression that makes the transaction wait until its own server has flushed it. With synchronous_commit = off others
-// see a transaction earlier: an event could be handled, and a crash of Postgres would take its transaction back. To accept this
-// risk, set jetmesh.synchronous_commit = off.
+// Durable is an SQL expression that makes COMMIT wait for the local WAL flush. With synchronous_commit = off, a
+// transaction is visible before it is flushed: an event could be handled, and a Postgres crash could then undo its
+// transaction. To accept this risk, set jetmesh.synchronous_commit = off.
 const Durable = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
 	then set_config('synchronous_commit', 'local', true) end`
 
-// settings overrides the database's defaults until the transaction ends, so that neither a pool shared with the application nor a
-// proxy's session keeps anything. On a server with Postgres' own defaults it sets nothing, which is cheaper.
+// settings overrides the database's defaults until the transaction ends, so that nothing leaks into a pool shared with
+// the application or into a proxy's session. On a server with Postgres' own defaults it sets nothing, which is cheaper.
 //
-// Short timeouts are raised, not removed: they still end a statement that hangs. Only transaction_timeout (Postgres 17) is
-// switched off, since its timer is already running.
+// Short timeouts are raised, not removed: they still end a statement that hangs. Only transaction_timeout (Postgres 17)
+// is switched off, since its timer is already running.
 const settings = `select concat(
 	case when current_setting('datestyle') not like 'ISO%' then set_config('datestyle', 'ISO', true) end,
 	case when current_setting('bytea_output') <> 'hex' then set_config('bytea_output', 'hex', true) end,
@@ -35,7 +35,7 @@ const Settings = settings + `,
 	case when current_setting('idle_in_transaction_session_timeout')::interval between '1ms' and '1min'
 		then set_config('idle_in_transaction_session_timeout', '1min', true) end`
 
-// Options of transactions that take more than one round trip. They begin with [Settings].
+// These options are for transactions that take more than one round trip. Each runs [Settings] with BEGIN.
 var (
 	Options  = options(pgx.ReadCommitted, "")
 	ReadOnly = options(pgx.ReadCommitted, pgx.ReadOnly)
@@ -46,9 +46,9 @@ func options(level pgx.TxIsoLevel, access pgx.TxAccessMode) pgx.TxOptions {
 	return pgx.TxOptions{IsoLevel: level, AccessMode: access, BeginQuery: "begin isolation level " + string(level) + " " + string(access) + "; " + Settings}
 }
 
-// LeaveReadOnly replaces the pool's connections if err says that the database is read-only. A session keeps the
-// default_transaction_read_only that it began with, and the server that its host name meant then: only a new session finds the
-// database writable again. Connections that are in use finish their work first.
+// LeaveReadOnly replaces the pool's connections if err says that the database is read-only. A session keeps its initial
+// default_transaction_read_only and stays on the server that it connected to, so only a new session finds the database
+// writable again. Connections that are in use finish their work first.
 func LeaveReadOnly(pool *pgxpool.Pool, err error) {
 	if err == nil {
 		return
