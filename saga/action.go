@@ -9,37 +9,39 @@ import (
 	"time"
 )
 
-// Defaults of an action and its compensation.
+// Defaults for [Action] and [Retry].
 const (
 	DefaultCallTimeout = 30 * time.Second
 	DefaultTries       = 3
 	DefaultPause       = 200 * time.Millisecond
 )
 
-// An Action fulfils requirements of type R of aggregates of type A in an external system, which answers with a T. It is a value
-// without state, registered once. R and T are kept as JSON in the log: Compensate sees only the fields that survive JSON.
+// An Action is a call to an external system, together with the call that undoes it. It fulfils requirements of type R
+// for aggregates of type A, and the external system answers with a T. An Action holds no state and is registered once.
+// The saga log stores R and T as JSON, so Compensate sees only the fields that JSON preserves.
 type Action[A, R, T any] struct {
-	// Code is stable: it is stored in the log, and names the action to the process that compensates it. 1 to 128 bytes.
-	// Config.Service becomes its prefix.
+	// Code identifies the action in the saga log, so that another process can compensate it. Keep it stable. It is 1 to
+	// 128 bytes long, and is stored with Config.Service as its prefix.
 	Code string
-	// Forward makes the call, under the key. See [NotApplied] for its errors.
+	// Forward calls the external system, passing k as the idempotency key. See [NotApplied] for how its errors are
+	// treated.
 	Forward func(ctx context.Context, k Key, a A, r R) (T, error)
-	// Apply tells the aggregate the answer, by domain methods only. Optional.
+	// Apply passes the answer to the aggregate. It should call only domain methods. Optional.
 	Apply func(a A, answer T) error
-	// Compensate undoes the call of that key. answer is nil when the call's outcome is unknown: then
-	// it may have happened, may happen yet, or never happens, and a call that never happened counts as
-	// undone. It must bear being repeated, and being run twice at once.
+	// Compensate undoes the call that was made with key k. answer is nil if the call's outcome is unknown: the call may
+	// have been applied, may still arrive, or may never arrive. A call that never arrived counts as undone. Compensate
+	// must be idempotent, and safe to run twice concurrently.
 	Compensate func(ctx context.Context, k Key, r R, answer *T) error
-	// Lookup is for systems without a barrier: it is asked before a call of unknown outcome is compensated. It returns the
-	// answer; [NotApplied] if the call was not applied and can no longer be; any other error if it cannot tell, which counts
-	// as a failed compensation. Optional.
+	// Lookup asks the external system whether a call was applied. It is meant for systems without a [Barrier], and runs
+	// before a call of unknown outcome is compensated. It returns the call's answer, or a [NotApplied] error if the
+	// call was not applied and never can be. Any other error counts as a failed compensation. Optional.
 	Lookup func(ctx context.Context, k Key, r R) (T, error)
-	// Timeout of Forward. Default 30 s. A function that has not returned a second after its timeout is given up ([ErrGivenUp]) and
-	// left running, so Forward must not use the aggregate after its timeout.
+	// Timeout bounds Forward. Default 30 s. If a function has not returned one second after its timeout, the saga stops
+	// waiting ([ErrGivenUp]) and leaves it running, so Forward must not use the aggregate after its timeout.
 	Timeout time.Duration
-	// LookupTimeout and CompensateTimeout bound each call of these functions. Default: Timeout.
+	// LookupTimeout and CompensateTimeout bound each call of Lookup and Compensate. Default: Timeout.
 	LookupTimeout, CompensateTimeout time.Duration
-	// Retry is for compensating in the caller's goroutine; the relay tries once in each pass.
+	// Retry applies to the immediate rollback in the caller's goroutine. The relay tries each step once per pass.
 	Retry Retry
 }
 
@@ -54,28 +56,29 @@ type Actions []interface {
 	erase(strict bool) (*action, error)
 }
 
-// action is an Action whose types are forgotten. An answer is a T for forward and apply, and a *T for the others.
+// action is a type-erased [Action]. The answer is a T in forward and apply, and a *T in the other functions.
 type action struct {
-	code        string
-	requirement reflect.Type
-	owner       reflect.Type // of aggregates
-	retry       Retry
-	forward     func(ctx context.Context, k Key, a, r any) (answer any, err error)
-	apply       func(a, answer any) error                                       // nil: none
-	lookup      func(ctx context.Context, k Key, r any) (answer any, err error) // nil: none
-	compensate  func(ctx context.Context, k Key, r, answer any) error
-	decode      func(request, result []byte) (r, answer any, err error)
+	code            string
+	requirementType reflect.Type
+	aggregateType   reflect.Type
+	retry           Retry
+	forward         func(ctx context.Context, k Key, a, r any) (answer any, err error)
+	apply           func(a, answer any) error                                       // nil if Action.Apply is not set
+	lookup          func(ctx context.Context, k Key, r any) (answer any, err error) // nil if Action.Lookup is not set
+	compensate      func(ctx context.Context, k Key, r, answer any) error
+	decode          func(request, result []byte) (r, answer any, err error)
 
 	forwardCall, lookupCall, compensateCall callback
 }
 
+// erase validates the action and converts it to its type-erased form.
 func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 	if err := act.check(strict); err != nil {
 		return nil, fmt.Errorf("register action %.128q: %w", act.Code, err)
 	}
 	timeout := cmp.Or(act.Timeout, DefaultCallTimeout)
 	e := &action{
-		code: act.Code, requirement: reflect.TypeFor[R](), owner: reflect.TypeFor[A](),
+		code: act.Code, requirementType: reflect.TypeFor[R](), aggregateType: reflect.TypeFor[A](),
 		retry: Retry{cmp.Or(act.Retry.Tries, DefaultTries), cmp.Or(act.Retry.Pause, DefaultPause)},
 		forward: func(ctx context.Context, k Key, a, r any) (any, error) {
 			return act.Forward(ctx, k, a.(A), r.(R))
@@ -90,7 +93,7 @@ func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 	}
 	if act.Apply != nil {
 		e.apply = func(a, answer any) error {
-			typed, _ := answer.(T) // fails for the nil of an interface type
+			typed, _ := answer.(T) // the assertion fails if T is an interface and the answer is nil
 			return act.Apply(a.(A), typed)
 		}
 	}
@@ -118,8 +121,8 @@ func decodeStep[R, T any](request, result []byte) (any, any, error) {
 	return r, answer, nil
 }
 
-// check reports everything that is wrong. Without strict it accepts requirement types that lose their content in JSON: programs that
-// use Register may compensate by the key alone.
+// check reports all mistakes in the action at once. Unless strict is set, it accepts requirement types whose content is
+// lost in JSON, because programs that use Register may compensate by the key alone.
 func (act Action[A, R, T]) check(strict bool) error {
 	errs := []error{checkText("Code", act.Code, maxCode)}
 	bad := func(is bool, reason string) {

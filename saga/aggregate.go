@@ -11,13 +11,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Aggregate collects events and external requirements while its methods run. Embedding [AggregateRoot] makes one.
+// An Aggregate collects events and external requirements while its methods run. Embed [AggregateRoot] to implement it.
 type Aggregate interface {
 	// TakeChanges returns the collected changes and clears them.
 	TakeChanges() (events []mesh.Event, requirements []any)
 }
 
-// AggregateRoot is to be embedded in an aggregate, which is then used by pointer. The zero value is ready. Not for concurrent use.
+// AggregateRoot implements [Aggregate] for a pointer to the struct that embeds it. The zero value is ready to use. It
+// is not safe for concurrent use.
 type AggregateRoot struct {
 	events       []mesh.Event
 	requirements []any
@@ -26,7 +27,8 @@ type AggregateRoot struct {
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
 func (c *AggregateRoot) Raise(events ...mesh.Event) { c.events = append(c.events, events...) }
 
-// Require collects external requirements: values of types that an [Action] is registered for. They are fulfilled in this order.
+// Require queues calls to external systems. Each requirement must have a type that an [Action] is registered for. The
+// actions run in the order given.
 func (c *AggregateRoot) Require(requirements ...any) {
 	c.requirements = append(c.requirements, requirements...)
 }
@@ -40,7 +42,7 @@ func (c *AggregateRoot) TakeChanges() (events []mesh.Event, requirements []any) 
 
 // Work is a change of one aggregate. Aggregate and Save are required:
 //
-//	Name      string                                 // of the use case, for operators
+//	Name      string                                 // names the use case, for operators
 //	ID        string                                 // a repeated ID gets the first outcome, and does not run again
 //	Result    any                                    // a pointer to the value that a repeated ID gets back
 //	Aggregate A
@@ -55,28 +57,28 @@ type Work[A Aggregate] = Command[A]
 //
 // Deprecated: use [Work].
 type Command[A Aggregate] struct {
-	// Name of the use case, such as place-order. At most 256 bytes. Default: Config.Name.
+	// Name identifies the use case, such as place-order. At most 256 bytes. Default: Config.Name.
 	Name string
-	// ID makes the work run at most once, such as for the Idempotency-Key of an HTTP request. If the service has executed a work
-	// of this Name and ID, no callback runs, and the error is nil (it committed), [ErrInProgress] or a [*RepeatedError]. A work that
-	// failed without calling an action runs again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; needs
-	// Config.Durable.
+	// ID is an idempotency key, such as the Idempotency-Key header of an HTTP request: the work runs at most once. If
+	// the service has already executed a work with this Name and ID, no callback runs, and the error is nil (the first
+	// execution committed), [ErrInProgress] or a [*RepeatedError]. A work that failed before it called any action runs
+	// again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; needs Config.Durable.
 	ID string
-	// Result points to the value that the caller needs afterwards. With an ID it is stored as JSON after Save, and a repeated
-	// request reads it back. Optional.
+	// Result points to a value that the caller needs afterwards. If ID is set, the value is stored as JSON after Save,
+	// and a repeated request reads it back. Optional.
 	Result any
 	// Aggregate is the aggregate that is changed.
 	Aggregate A
-	// Logic calls domain methods. It does no input or output. Optional.
+	// Logic calls the aggregate's domain methods. It must not do I/O. Optional.
 	Logic func(ctx context.Context, a A) error
-	// Rules returns a [*RuleError], or several joined, if the aggregate must not be saved as it is; any other error is one of
-	// the check itself. It runs after the actions. Optional: no rules, no rule to break.
+	// Rules validates the aggregate after the actions have run. To prevent the save, it returns a [*RuleError], or
+	// several joined with errors.Join. Any other error means that the validation itself failed. Optional.
 	Rules func(ctx context.Context, a A) error
-	// Save writes the aggregate. It must check the version it writes over, see [ConflictIfNoRows].
+	// Save writes the aggregate. It must check the version of the row that it overwrites; see [ConflictIfNoRows].
 	Save func(ctx context.Context, tx pgx.Tx, a A) error
 }
 
-// ConflictIfNoRows is for the end of a Save: it returns err, or [ErrConflict] if the statement changed no row.
+// ConflictIfNoRows returns err, or [ErrConflict] if the statement changed no row. Use it for the version check in Save:
 //
 //	return saga.ConflictIfNoRows(tx.Exec(ctx, `update orders set … where id = $1 and version = $2`, …))
 func ConflictIfNoRows(tag pgconn.CommandTag, err error) error {
@@ -86,8 +88,8 @@ func ConflictIfNoRows(tag pgconn.CommandTag, err error) error {
 	return err
 }
 
-// entry is a Work whose type is forgotten.
-type entry interface {
+// anyWork is a type-erased [Work], so that one [Unit] can hold aggregates of different types.
+type anyWork interface {
 	name() string
 	request() request
 	aggregate() any

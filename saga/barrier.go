@@ -10,26 +10,26 @@ import (
 	"jetmesh/outbox"
 )
 
-// An Op is the operation that a participant is asked to perform for a call.
+// An Op is the operation that a saga asks a participant to perform: apply a call, or undo it.
 type Op string
 
-// Operations of a participant. Their names stand in its table.
+// Operations of a participant. The barrier table stores these values, so they must not change.
 const (
 	Forward    Op = "forward"
 	Compensate Op = "compensate"
 )
 
-// Barrier is the first statement of a participant's transaction. [Participant] calls it for you; use it directly only if you must
-// own the transaction. To refuse a call then, do not roll back, or a repeated call could succeed later: change nothing, call Barrier
+// Barrier protects a participant against duplicate and late calls. It must be the first statement of the participant's
+// transaction. [Participant] calls it for you; use it directly only if you must own the transaction. In that case, do
+// not refuse a call by rolling back, or a retry of the call could succeed later. Instead change nothing, call Barrier
 // again with [Compensate], and commit.
 //
-// It reports whether the operation is to be carried out now. It is not when it was already (a duplicate), and a compensation is
-// not when the call never came (an empty compensation), which then is refused permanently: a call that comes after its
-// compensation gets [ErrCompensated], to be answered as an error. Operations on one key wait for each other. key is a
-// [Key] as text.
+// Barrier reports whether the caller should carry out the operation now. It returns false for a duplicate, and for the
+// compensation of a call that never arrived (an empty compensation). A call that arrives after its compensation gets
+// [ErrCompensated], which the participant must answer as an error. Operations on the same key block each other. key is
+// a [Key] as text.
 //
-// Any error means that the transaction must roll back. A change that is not made by this transaction must not stand behind a
-// barrier.
+// Roll the transaction back on any error. The barrier protects only changes made in this transaction.
 func Barrier(ctx context.Context, tx pgx.Tx, key string, op Op) (bool, error) {
 	return BarrierIn(ctx, tx, outbox.DefaultSchema, key, op)
 }
@@ -97,8 +97,8 @@ create table if not exists {{schema}}.barrier (
 create index if not exists barrier_created_at on {{schema}}.barrier (created_at);
 `
 
-// CreateBarrier creates the table of [Barrier] in the database of a participant that has no outbox, whose migrations have it. It may be
-// called at each start. [Participant.Purge] deletes its old rows.
+// CreateBarrier creates the table that [Barrier] uses. Only a participant without an outbox needs it, because the
+// outbox's migrations create the same table. It is safe to call at every start. [Participant.Purge] deletes old rows.
 func CreateBarrier(ctx context.Context, db interface {
 	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
 }, schema outbox.Schema) error {

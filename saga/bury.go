@@ -12,29 +12,30 @@ import (
 	"jetmesh/mesh"
 )
 
-// DeadEventType is the type of the event that tells of a dead saga. Its aggregate has the type "saga" and the saga's id; its payload
-// is a [DeadEvent]. Handlers know the name: renaming it breaks them.
+// DeadEventType is the type of the event that is published when a saga becomes dead. The event's aggregate type is
+// "saga", its aggregate id is the saga's id, and its payload is a [DeadEvent]. Handlers subscribe to this name, so it
+// must not change.
 const DeadEventType = "mesh.saga.dead"
 
 // DeadEvent is the payload of [DeadEventType].
 type DeadEvent struct {
 	ID        string          `json:"id"`
 	Name      string          `json:"name"`
-	Cause     string          `json:"cause"` // what failed at first
+	Cause     string          `json:"cause"` // the error that started the rollback
 	Attempts  int             `json:"attempts"`
 	CreatedAt time.Time       `json:"createdAt"`
-	Steps     []DeadEventStep `json:"steps"` // those that could not be undone
+	Steps     []DeadEventStep `json:"steps"` // the steps that could not be undone
 }
 
 // A DeadEventStep is a step that could not be undone.
 type DeadEventStep struct {
 	Seq   int    `json:"seq"`
 	Code  string `json:"code"`
-	Error string `json:"error"` // at most 500 characters; the step itself has it all
+	Error string `json:"error"` // the first 500 characters; [Operator.Get] returns the full text
 }
 
-// bury gives a saga up and tells of it, in one transaction.
-func (r *Relay) bury(ctx context.Context, c *claim) error {
+// markDead marks a saga and its unfinished steps as dead and writes the DeadEventType event, in one transaction.
+func (r *Relay) markDead(ctx context.Context, c *claim) error {
 	return r.cfg.Schema.InTx(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)

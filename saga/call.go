@@ -14,7 +14,8 @@ import (
 const (
 	// callGrace is how long a callback may take to return after its context has ended.
 	callGrace = time.Second
-	// maxHanging bounds the goroutines that one callback can leak.
+	// maxHanging is how many abandoned calls of one callback may be running. Further calls fail, which bounds the
+	// goroutine leak.
 	maxHanging = 1000
 )
 
@@ -22,11 +23,11 @@ const (
 type callback struct {
 	name    string
 	timeout time.Duration
-	hanging atomic.Int64 // calls that were given up and have not returned
+	hanging atomic.Int64 // abandoned calls that are still running
 }
 
-// A reply is how a call ended.
-type reply struct {
+// A callResult holds a callback's return values, or its panic.
+type callResult struct {
 	answer   any
 	err      error
 	panicked any
@@ -34,30 +35,31 @@ type reply struct {
 
 var errTooManyHanging = errors.New("too many earlier calls still hang; make the action honour its context, and restart the process")
 
-// A caller makes the calls of one step. Go cannot stop a function that ignores its context, so each call runs in a goroutine that
-// can be left behind.
+// A caller invokes the callbacks of one step. Go cannot stop a function that ignores its context, so each call runs in
+// its own goroutine, which the caller can abandon.
 type caller struct {
 	act     *action
 	step    Key
-	code    string // as it is stored
+	code    string // the action's code as stored, with the service prefix
 	metrics metrics
 	logger  *zerolog.Logger
 }
 
-// call runs fn, and gives it up shortly after its timeout or after interrupt is closed. If fn returns after that, late gets its reply.
-func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{}, fn func(context.Context) (any, error), late func(reply)) reply {
+// call runs fn and waits for it. It abandons fn callGrace after the timeout expires or interrupt is closed. If an
+// abandoned fn returns later, its result is passed to late.
+func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{}, fn func(context.Context) (any, error), late func(callResult)) callResult {
 	if cb.hanging.Load() >= maxHanging {
-		return reply{err: fmt.Errorf("%s of action %q was not called: %w", cb.name, c.code, errTooManyHanging)}
+		return callResult{err: fmt.Errorf("%s of action %q was not called: %w", cb.name, c.code, errTooManyHanging)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, cb.timeout)
 	defer cancel()
-	replied, left := make(chan reply), make(chan struct{})
+	replied, left := make(chan callResult), make(chan struct{})
 	go func() {
-		r := reply{err: errGoexit}
+		r := callResult{err: errGoexit}
 		defer func() {
 			if r.panicked = recover(); r.panicked != nil {
 				r.err = fmt.Errorf("%s panicked: %v", cb.name, r.panicked)
-				c.describe(c.logger.Error()).Err(r.err).Bytes("stack", debug.Stack()).Msg("a saga action panicked")
+				c.withStepFields(c.logger.Error()).Err(r.err).Bytes("stack", debug.Stack()).Msg("a saga action panicked")
 			}
 			select {
 			case replied <- r:
@@ -89,41 +91,42 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 	c.metrics.hanging.Inc()
 	c.metrics.givenUp.WithLabelValues(c.code).Inc()
 	close(left)
-	c.describe(c.logger.Warn()).Str("call", cb.name).Msg("a saga action ignores its context; the call was given up")
-	return reply{err: fmt.Errorf("%s of action %q (timeout %v) %w: %w", cb.name, c.code, cb.timeout, ErrGivenUp, context.Cause(ctx))}
+	c.withStepFields(c.logger.Warn()).Str("call", cb.name).Msg("a saga action ignores its context; the call was given up")
+	return callResult{err: fmt.Errorf("%s of action %q (timeout %v) %w: %w", cb.name, c.code, cb.timeout, ErrGivenUp, context.Cause(ctx))}
 }
 
-func (c caller) describe(e *zerolog.Event) *zerolog.Event {
+func (c caller) withStepFields(e *zerolog.Event) *zerolog.Event {
 	return e.Int("step", c.step.Seq).Str("code", c.code)
 }
 
-// forward makes the step's call. It waits for the whole timeout even if ctx ends, because a known outcome is safer to undo.
-func (c caller) forward(ctx context.Context, aggregate, requirement any, request []byte) reply {
+// forward runs the action's Forward. It waits for the full timeout even if ctx ends, because a call with a known
+// outcome is safer to undo.
+func (c caller) forward(ctx context.Context, aggregate, requirement any, request []byte) callResult {
 	r := c.call(ctx, &c.act.forwardCall, nil, func(ctx context.Context) (any, error) {
 		return c.act.forward(ctx, c.step, aggregate, requirement)
-	}, func(r reply) { c.undoLate(context.WithoutCancel(ctx), request, r) })
+	}, func(r callResult) { c.undoLate(context.WithoutCancel(ctx), request, r) })
 	if errors.Is(r.err, errTooManyHanging) {
 		r.err = NotApplied(r.err)
 	}
 	return r
 }
 
-// undoLate compensates a Forward that returned after it was given up. A system without a barrier may have applied the call after
-// the saga's own compensation.
-func (c caller) undoLate(ctx context.Context, request []byte, r reply) {
+// undoLate compensates a Forward call that returned after it was abandoned. A system without a barrier may have applied
+// the call after the saga's own compensation.
+func (c caller) undoLate(ctx context.Context, request []byte, r callResult) {
 	if IsNotApplied(r.err) {
 		return
 	}
 	var result []byte
 	if r.err == nil {
-		result, _ = encode(r.answer) // without a result it is compensated as a call of unknown outcome
+		result, _ = encode(r.answer) // if encoding fails, the call is compensated as one of unknown outcome
 	}
 	if err := c.compensate(ctx, request, result); err != nil {
-		c.describe(c.logger.Error()).Err(err).Msg("a call returned after it was given up, and could not be compensated")
+		c.withStepFields(c.logger.Error()).Err(err).Msg("a call returned after it was given up, and could not be compensated")
 	}
 }
 
-// compensate undoes the step once, from its stored request and result.
+// compensate makes one attempt to undo the step, from its stored request and result.
 func (c caller) compensate(ctx context.Context, request, result []byte) error {
 	requirement, answer, err := c.act.decode(request, result)
 	if err != nil {

@@ -9,17 +9,18 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A claim is a saga that a relay took over.
+// A claim is a saga that a relay has leased for one compensation pass.
 type claim struct {
 	Ref
 	name, traceID string
-	attempts      int // this pass included
-	spent         bool
+	attempts      int // passes so far, including this one
+	exhausted     bool
 }
 
-// One saga is claimed at a time: a crash counts only against the sagas that the process was working on. A business transaction
-// under way holds the row, and is skipped. The update is the decision, if there is none yet. A saga whose fifth pass was not
-// survived is spent: only the steps which that pass did not reach are still tried.
+// claimSaga leases the saga that has been due longest. It claims one saga at a time, so that a crash costs a pass only
+// for the sagas that were being compensated. It skips sagas whose business transaction is running, because that
+// transaction locks the row. Claiming a running saga aborts it. The last column is true if the process died during the
+// saga's final pass: the relay then tries only the steps that the final pass did not reach.
 const claimSaga = `
 with c as (
 	select h.id, h.attempts >= $3 as spent from {{schema}}.saga h
@@ -41,8 +42,8 @@ func (r *Relay) claim(ctx context.Context) (*claim, error) {
 	}
 	fault("claim")
 	var c claim
-	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.actions.accepted()).
-		Scan(&c.ID, &c.Epoch, &c.name, &c.traceID, &c.attempts, &c.spent)
+	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.actions.acceptedCodes()).
+		Scan(&c.ID, &c.Epoch, &c.name, &c.traceID, &c.attempts, &c.exhausted)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The tables are looked at when a scrape wants it, at most so often and for at most so long.
+// A scrape queries the saga tables at most once per sampleInterval, and waits at most sampleTimeout.
 const (
-	sampleEvery = 5 * time.Second
-	sampleTime  = 5 * time.Second // half of what Prometheus waits for a scrape
+	sampleInterval = 5 * time.Second
+	sampleTimeout  = 5 * time.Second // half of Prometheus's default scrape timeout
 )
 
 type passMetrics struct{ passes *prometheus.CounterVec }
@@ -40,8 +40,8 @@ func (p passMetrics) count(s Stats) {
 	p.passes.WithLabelValues(result).Inc()
 }
 
-// Collector exports Prometheus metrics of the relay and the saga tables. Register it once. A scrape looks at the tables at most
-// every 5 s, for at most 5 s.
+// Collector exports Prometheus metrics of the relay and the saga tables. Register it once. Scrapes query the tables at
+// most every 5 s, with a timeout of 5 s.
 func (r *Relay) Collector() prometheus.Collector {
 	return append(collectors{r.passes.passes, actionMetrics{r.metrics, r.actions}}, &tableCollector{
 		relay:   r,
@@ -56,11 +56,11 @@ type tableCollector struct {
 	relay                      *Relay
 	up, open, overdue, orphans *prometheus.Desc
 
-	mu      sync.Mutex // a scrape that comes while another one looks waits for what it finds
-	at      time.Time
-	err     error
-	summary Summary
-	waiting struct {
+	mu        sync.Mutex // held during the query, so concurrent scrapes share one result
+	sampledAt time.Time
+	err       error
+	summary   Summary
+	waiting   struct {
 		overdue float64
 		orphans int64
 	}
@@ -78,9 +78,9 @@ func (c *tableCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.at) >= sampleEvery {
-		c.err = c.look()
-		c.at = time.Now()
+	if time.Since(c.sampledAt) >= sampleInterval {
+		c.err = c.sample()
+		c.sampledAt = time.Now()
 	}
 	if c.err != nil {
 		gauge(c.up, 0)
@@ -100,12 +100,12 @@ select coalesce(extract(epoch from now() - min(h.due_at)), 0)::float8,
 		and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED')))
 from (select id, due_at from {{schema}}.saga where outcome in ('running', 'aborting') and due_at <= now() order by due_at limit 100000) h`
 
-func (c *tableCollector) look() (err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
+func (c *tableCollector) sample() (err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), sampleTimeout)
 	defer cancel()
 	cfg := c.relay.cfg
 	if c.summary, err = (Operator{DB: cfg.Pool, Schema: cfg.Schema}).Summary(ctx); err != nil {
 		return err
 	}
-	return c.relay.log.db.QueryRow(ctx, cfg.Schema.SQL(dueSagas), c.relay.actions.accepted()).Scan(&c.waiting.overdue, &c.waiting.orphans)
+	return c.relay.log.db.QueryRow(ctx, cfg.Schema.SQL(dueSagas), c.relay.actions.acceptedCodes()).Scan(&c.waiting.overdue, &c.waiting.orphans)
 }

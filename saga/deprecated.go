@@ -32,7 +32,7 @@ type Dead = DeadEvent
 // Deprecated: use [DeadEventStep].
 type DeadStep = DeadEventStep
 
-// Deprecated: the log is internal. Set Config.Durable.
+// Deprecated: the saga log is internal. Set Config.Durable instead.
 type (
 	Log     = sagaLog
 	Ref     = sagaRef
@@ -42,7 +42,8 @@ type (
 	Settled = settlement
 )
 
-// NewLog returns a value for Config.Log. The pool must reach the database of the business transactions. schema "" means "mesh".
+// NewLog returns a value for Config.Log. The pool must reach the database of the business transactions. schema "" means
+// "mesh".
 //
 // Deprecated: set Config.Durable.
 func NewLog(pool *pgxpool.Pool, schema outbox.Schema) (Log, error) {
@@ -53,5 +54,5 @@ func NewLog(pool *pgxpool.Pool, schema outbox.Schema) (Log, error) {
 	if pool == nil {
 		return nil, errors.New("saga: make a log: the pool is missing")
 	}
-	return &postgres{readcommitted.DB{Pool: pool}, schema}, nil
+	return &postgresLog{readcommitted.DB{Pool: pool}, schema}, nil
 }

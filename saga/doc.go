@@ -1,5 +1,5 @@
-// Package saga calls other services and saves a change in Postgres, all or nothing: if a call, a rule or the transaction fails, or the
-// process dies, the calls are undone. It needs only Postgres, with the outbox's migrations.
+// Package saga calls other services and saves a change in Postgres, all or nothing: if a call, a rule or the
+// transaction fails, or the process dies, the calls are undone. It needs only Postgres, with the outbox's migrations.
 //
 // This saga charges a card and records the sale. db is a *pgxpool.Pool, and cards is the client of a payment service:
 //
@@ -30,59 +30,68 @@
 //		}})
 //	fmt.Println(o.Receipt, err)
 //
-// Executing the ID again returns the same receipt and charges nothing. The manual is docs/sagas.md.
+// Executing the same ID again returns the same receipt and charges nothing. The manual is docs/sagas.md.
 //
 // # Phases
 //
-// [Execute] runs one aggregate, a [Unit] several at once, [DryRun] tells whether it would be accepted. Three phases:
+// [Execute] changes one aggregate, a [Unit] changes several together, and [DryRun] reports whether a change would be
+// accepted. A saga has three phases:
 //
-//  1. Logic, in memory: domain methods run; the aggregate collects events ([AggregateRoot.Raise]) and external requirements
-//     ([AggregateRoot.Require]). They are checked before the first call.
-//  2. Actions: of each requirement, in order, the [Action] that is registered for its type is called.
-//  3. Commit: rules are checked, then one transaction saves the aggregates and writes their events to the outbox.
+//  1. Logic: domain methods run in memory. The aggregate collects events ([AggregateRoot.Raise]) and external
+//     requirements ([AggregateRoot.Require]), which are validated before the first call.
+//  2. Actions: for each requirement, in order, the saga calls the [Action] that is registered for its type.
+//  3. Commit: the rules are checked. Then one transaction, the business transaction, saves the aggregates and writes
+//     their events to the outbox.
 //
 // # Compensation
 //
-// A failure anywhere undoes what was done: actions that were executed, and those whose outcome is unknown, are compensated in
-// reverse order. An action's outcome is ok (no error), definitely not applied ([NotApplied]), or unknown: every other error,
-// timeouts and panics included. The caller gets the original error itself when everything was undone, else a
-// [*CompensationError]. One failing compensation does not stop the others. A call that ignores its context is given up a
-// second after its timeout ([ErrGivenUp]).
+// An action's call succeeds, is certainly not applied ([NotApplied]), or has an unknown outcome: any other error, a
+// timeout or a panic. If any phase fails, the calls that succeeded or have an unknown outcome are compensated in
+// reverse order. One failing compensation does not stop the others. The caller gets the original error if everything
+// was undone, and a [*CompensationError] otherwise. A call that ignores its context is abandoned one second after its
+// timeout ([ErrGivenUp]).
 //
-// # The log
+// # The saga log
 //
-// In memory (the default) nothing is written before the business transaction, and a crash leaves the calls in effect. If Postgres
-// refuses COMMIT, the saga is undone. If its answer is lost, the error is [ErrOutcomeUnknown] and nothing is compensated.
+// By default the saga's steps are kept in memory. Nothing is written before the business transaction, and a crash
+// leaves the calls in effect. If Postgres rejects COMMIT, the saga is undone. If the response to COMMIT is lost, the
+// error is [ErrOutcomeUnknown] and nothing is compensated.
 //
-// With Config.Durable a saga survives any crash. Its header row in the service's Postgres is the decision:
+// With Config.Durable a saga survives any crash. Its header row in the service's Postgres decides its outcome:
 //
-//		            first statement of the business transaction
-//		running ──────────────────────────────────────────────▶ committed
-//		   │                                                                    Replay
-//		   │ settle: an error, or the lease ran out             ┌───────────────────────┐
-//		   ▼                                                    ▼                       │
-//		aborting ──▶ every step is undone ──▶ compensated    aborting ── 5th pass ──▶ dead
+//	            first statement of the business transaction
+//	running ──────────────────────────────────────────────▶ committed
+//	   │                                                                    Replay
+//	   │ settle: an error, or the lease ran out             ┌───────────────────────┐
+//	   ▼                                                    ▼                       │
+//	aborting ──▶ every step is undone ──▶ compensated    aborting ── 5th pass ──▶ dead
 //
-//	  - Both decisions are conditional updates of that row, so the first writer wins. No row: [ErrFenced], and the transaction
-//	    rolls back.
-//	  - A step is PENDING, durably, before the call; what appends it locks the header for share and checks outcome and epoch in
-//	    the same statement.
-//	  - An error of COMMIT is settled before anything is undone: where it had committed, Execute returns nil. Where Postgres
-//	    cannot be asked it is [ErrOutcomeUnknown], and the relay finishes.
-//	  - The relay ([Executor.Run]) claims whole sagas whose lease ran out, raises the epoch, and walks their steps in reverse. It counts the pass
-//	    when it claims, so a compensation that kills the process counts, too. After the fifth failed pass the saga is dead,
-//	    an event mesh.saga.dead says so, and [Operator.Replay] starts it again.
-//	  - The live rollback and the relay run the same Compensate, from the persisted request and result. Only the database's clock
-//	    is compared.
+// The protocol:
 //
-// A saga of n actions costs n + 1 commits: n of one round trip each, and the business transaction's, in which the decision is one
-// more. None can go: each step must be durable before its call, and the decision must be the business transaction's own. How a call
-// ended is written along with what comes next, the last one in the business transaction; a crash before that leaves an unknown
-// outcome, which is compensated all the same. `jetmesh bench saga` counts and measures them.
+//   - Committing and aborting are both conditional updates of the header row, so the first writer wins. If the business
+//     transaction's update matches no row, it rolls back with [ErrFenced].
+//   - Each step is committed as PENDING before its call. The same statement locks the header for share and checks its
+//     outcome and epoch.
+//   - After an error from COMMIT, the executor settles the outcome before it undoes anything. If the transaction did
+//     commit, Execute returns nil. If Postgres is unreachable, it returns [ErrOutcomeUnknown] and the relay finishes
+//     the saga.
+//   - The relay ([Executor.Run]) claims a saga whose lease has expired, increments its epoch, and compensates its steps
+//     in reverse order. This is called a pass. The claim counts the pass, so a compensation that kills the process
+//     counts too. After the fifth failed pass the saga is dead and a mesh.saga.dead event is published.
+//     [Operator.Replay] restarts the compensation.
+//   - The executor's immediate rollback and the relay run the same Compensate, with the stored request and result.
+//     Leases and delays use only the database's clock.
+//
+// A saga with n actions costs n + 1 commits: one per step, of one round trip each, and the business transaction, where
+// updating the header adds one round trip. This is the minimum: each step must be durable before its call, and the
+// header must be updated in the business transaction. A call's outcome is written together with the next step, and the
+// last outcome in the business transaction. A crash before that write leaves the outcome unknown, and the call is
+// still compensated. `jetmesh bench saga` counts and measures the commits.
 //
 // # Participants
 //
-// Only the called system can stop a call that is on its way. A service that keeps its state in Postgres runs each call through a
-// [Participant], which handles repeated calls, refusals, compensations of calls that never arrived, and calls that arrive after their
-// compensation. For any other system give the action a Lookup, or a late call may stay in effect.
+// Only the called system can stop a call that is already in flight. A service that keeps its state in Postgres runs
+// each call through a [Participant], which handles duplicate calls, refusals, compensations of calls that never
+// arrived, and calls that arrive after their compensation. For any other system, give the action a Lookup; otherwise a
+// late call may stay in effect.
 package saga

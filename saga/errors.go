@@ -7,28 +7,31 @@ import (
 )
 
 var (
-	// ErrUnitDone: the unit was committed already, or that was tried.
+	// ErrUnitDone means that Commit or DryRun was already called on the [Unit].
 	ErrUnitDone = errors.New("saga: the unit is done; make another one")
-	// ErrConflict: another transaction has changed the aggregate since it was loaded. Load it and try again.
+	// ErrConflict means that another transaction changed the aggregate after it was loaded. Reload it and try again.
 	ErrConflict = errors.New("saga: the aggregate was changed meanwhile; load it and try again")
-	// ErrOutcomeUnknown: Postgres did not say whether the transaction committed. With a log the relay finishes the saga, either
-	// way; without one look whether the change is there before you repeat it.
+	// ErrOutcomeUnknown means that Postgres did not report whether the transaction committed. With Config.Durable, the
+	// relay undoes the saga if it did not commit. Without it, check whether the change was saved before you retry.
 	ErrOutcomeUnknown = errors.New("saga: it is not known whether the transaction committed")
-	// ErrFenced: another process has taken the saga over, because its lease had run out, and is undoing it.
+	// ErrFenced means that the saga's lease expired, and another process has taken the saga over and is undoing it.
 	ErrFenced = errors.New("saga: another process has taken the saga over")
-	// ErrCompensated: a participant has refused the call permanently, or has compensated it, see [Participant.Forward].
+	// ErrCompensated means that a participant has permanently refused the call, or has already compensated it. See
+	// [Participant.Forward].
 	ErrCompensated = errors.New("saga: the call was compensated already")
-	// ErrNotFound: no saga, or no step, of that name.
+	// ErrNotFound means that the saga or the step does not exist.
 	ErrNotFound = errors.New("saga: not found")
-	// ErrStaleDecision: the saga is not at the version any more that a [Decision] names.
+	// ErrStaleDecision means that the saga has changed since the version given in a [Decision].
 	ErrStaleDecision = errors.New("saga: the saga has changed since the given version")
-	// ErrInProgress: the first execution of this Work.ID has not ended. Repeat the request later.
+	// ErrInProgress means that the first execution of this Work.ID is still running. Retry the request later.
 	ErrInProgress = errors.New("saga: a request with this ID is still running; ask again later")
-	// ErrGivenUp: a function of an action did not return within a second after its timeout. Its outcome is unknown.
+	// ErrGivenUp means that an action's function did not return within one second after its timeout. The call's outcome
+	// is unknown.
 	ErrGivenUp = errors.New("ignores its context and was given up")
-	// ErrRetried: the [Transactor] tried to run the transaction a second time. Load the aggregate and execute again.
+	// ErrRetried means that the [Transactor] tried to run the transaction a second time. Reload the aggregate and
+	// execute again.
 	ErrRetried = errors.New("saga: the Transactor ran the transaction twice; retry around Execute instead, with a freshly loaded aggregate")
-	// ErrNoRelay: no process runs a relay that has the executor's actions, see [Executor.Check].
+	// ErrNoRelay means that no process runs a relay with the executor's actions. See [Executor.Check].
 	ErrNoRelay = errors.New("saga: no relay is running; call Executor.Run in at least one process of the service")
 )
 
@@ -36,14 +39,14 @@ var (
 	errNoSave = errors.New("saga: the Work has no Save")
 	errGoexit = errors.New("the action ended its goroutine without returning")
 	errPanic  = errors.New("saga: a callback panicked")
-	// errLogLost: a standby that lagged has become the primary, or a backup was restored.
+	// errLogLost means that the saga's row has vanished: a lagging standby was promoted, or a backup was restored.
 	errLogLost      = errors.New("the log has lost the saga")
 	errRulesTimeout = errors.New("saga: Rules or Apply took longer than Config.RulesTimeout")
 )
 
-// NotApplied marks an error of Action.Forward (or Lookup) after which it is certain that the call has no effect, now or later: a
-// refusal by business reasons, a connection that was never made. Such a call is not compensated. Every other error means that
-// the outcome is unknown. NotApplied(nil) is nil.
+// NotApplied wraps an error of Action.Forward or Action.Lookup to say that the call certainly had no effect and never
+// will. Examples are a business refusal, or a connection that was never established. The saga does not compensate such
+// a call. Any other error means that the outcome is unknown. NotApplied(nil) is nil.
 func NotApplied(err error) error {
 	if err == nil {
 		return nil
@@ -61,10 +64,10 @@ func IsNotApplied(err error) bool {
 	return errors.As(err, new(*notApplied)) || errors.Is(err, ErrCompensated)
 }
 
-// A FailedCompensation is a compensation that failed.
+// A FailedCompensation is the error of one step that could not be undone.
 type FailedCompensation struct {
 	Key  Key
-	Code string // of the action
+	Code string // the action's Code
 	Err  error
 }
 
@@ -73,13 +76,13 @@ func (e *FailedCompensation) Error() string {
 }
 func (e *FailedCompensation) Unwrap() error { return e.Err }
 
-// A CompensationError says that something failed, and that not all that was done before could be undone. With a log the relay goes
-// on with it; without one it stays as it is. It unwraps to Cause and to each of Failed.
+// A CompensationError reports that a saga failed and some of its calls could not be undone. With Config.Durable the
+// relay keeps trying; without it the calls stay in effect. The error unwraps to Cause and to each element of Failed.
 type CompensationError struct {
 	Saga   string
-	Cause  error   // what failed at first
-	Failed []error // *FailedCompensation, or why nothing could be undone: Postgres is away, or ErrFenced
-	Relay  bool    // the relay goes on
+	Cause  error   // the error that started the rollback
+	Failed []error // a *FailedCompensation per step, or the error that stopped the rollback (Postgres, ErrFenced)
+	Relay  bool    // true if the relay will continue the rollback
 
 	noRelay bool
 }

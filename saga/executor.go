@@ -26,7 +26,7 @@ const (
 	DefaultRulesTimeout    = 10 * time.Minute
 )
 
-// Bounds of a saga. The event that tells of its death must fit into a message.
+// Size limits of a saga. They keep the DeadEventType event small enough for one NATS message.
 const (
 	maxSteps = 100
 	maxName  = 256
@@ -34,48 +34,53 @@ const (
 	maxText  = 2048
 )
 
-// A Transactor runs fn in a Postgres transaction: it commits if fn returns nil, and otherwise rolls back and returns fn's error.
-// If it retries, fn returns [ErrRetried] and the saga is undone, unless the first try committed. Once fn has succeeded, ctx no longer
-// ends with the caller's context. The executor also uses the Transactor for a few reads.
+// A Transactor runs fn in a Postgres transaction. It commits if fn returns nil; otherwise it rolls back and returns
+// fn's error. If the Transactor retries, fn returns [ErrRetried] and the saga is undone, unless the first try
+// committed. Once fn has succeeded, cancelling the caller's context no longer cancels ctx. The executor also uses the
+// Transactor for a few reads.
 type Transactor interface {
 	InTx(ctx context.Context, fn func(tx pgx.Tx) error) error
 }
 
-// Config is how an [Executor] works.
+// Config configures an [Executor].
 type Config struct {
-	// Pool of the service's Postgres. After a commit the outbox's relay is woken at once.
+	// Pool connects to the service's Postgres. Commits through it wake the outbox relay immediately.
 	Pool *pgxpool.Pool
-	// Transactor instead of the pool, where something else owns transactions.
+	// Transactor runs the business transactions in place of Pool. Set it if another library manages transactions.
 	Transactor Transactor
-	// Schema of the outbox; default "mesh".
+	// Schema is the outbox's schema. Default "mesh".
 	Schema outbox.Schema
-	// Service names this service among the services that share the schema: at most 64 of A-Z a-z 0-9 _ . -. Steps are stored with
-	// the code "Service/Code", and each service has its own Work.IDs. Renaming it leaves open sagas without their actions. Optional.
+	// Service distinguishes the services that share a schema: at most 64 characters of A-Z a-z 0-9 _ . -. Steps are
+	// stored with the code "Service/Code", and each service has its own Work.IDs. After a rename, the relay no longer
+	// finds the actions of unfinished sagas. Optional.
 	Service string
 	// Actions fulfil the requirements of aggregates.
 	Actions Actions
-	// Registry instead of Actions, for actions that are registered one by one.
+	// Registry is an alternative to Actions, for programs that register their actions one by one.
 	Registry *Registry
 	// Durable makes sagas survive crashes: steps are logged through Pool, and [Executor.Run] undoes unfinished sagas.
-	// Default: in memory.
+	// By default, steps are kept only in memory.
 	Durable bool
-	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service and Logger are replaced by the executor's.
+	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service and Logger are replaced by the
+	// executor's.
 	Relay RelayConfig
 	// Deprecated: set Durable.
 	Log Log
 	// Name is the default of Work.Name, at most 256 bytes; default "saga".
 	Name string
-	// Instance names this process to operators; default host and process id.
+	// Instance names this process for operators. Default: host name and process id.
 	Instance string
-	// Lease is how long a saga whose process is silent belongs to it; the process renews it. At least 1 s, default 1 min.
+	// Lease is how long a saga stays with its process without a renewal, before a relay may take it over. The process
+	// renews the lease automatically. At least 1 s; default 1 min.
 	Lease time.Duration
-	// RollbackTimeout bounds all compensations of one saga in the caller's goroutine; it runs on when the caller's context
-	// ends. After that the relay takes over; in memory each remaining step gets one try. Default 2 min.
+	// RollbackTimeout bounds the rollback of one saga in the caller's goroutine. The rollback continues even if the
+	// caller's context ends. After the timeout the relay takes over; without Durable, each remaining step gets one try.
+	// Default 2 min.
 	RollbackTimeout time.Duration
-	// RulesTimeout bounds the Rules of a saga with calls, and each Apply. After that their context ends, the lease is no longer
-	// renewed, and the saga is undone. Default 10 min.
+	// RulesTimeout bounds each Apply, and the Rules of a saga that has called actions. After the timeout their context
+	// is cancelled, the lease is no longer renewed, and the saga is undone. Default 10 min.
 	RulesTimeout time.Duration
-	// SettleTimeout bounds how long Postgres is asked for an outcome. Default 10 s.
+	// SettleTimeout bounds how long the executor keeps asking Postgres whether a saga committed. Default 10 s.
 	SettleTimeout time.Duration
 	Logger        zerolog.Logger
 }
@@ -85,21 +90,21 @@ type Executor struct {
 	cfg     Config
 	tx      Transactor
 	actions serviceActions
-	store   *postgres // nil unless the log is in Postgres
-	relay   *Relay    // nil without a store
+	store   *postgresLog // nil unless the log is in Postgres
+	relay   *Relay       // nil if store is nil
 	metrics
 
-	sizeLimit    atomic.Pointer[sizeLimit]
-	sameDatabase atomic.Bool
-	relayCheck   throttle
+	sizeLimit          atomic.Pointer[sizeLimit]
+	sameDatabase       atomic.Bool
+	relayCheckThrottle throttle
 }
 
-// New makes an Executor. The error names everything that is wrong.
+// New returns an Executor. The error lists all invalid settings.
 func New(cfg Config) (*Executor, error) {
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, "saga")
-	cfg.Instance = cmp.Or(cfg.Instance, instance())
+	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.RollbackTimeout = cmp.Or(cfg.RollbackTimeout, DefaultRollbackTimeout)
 	cfg.SettleTimeout = cmp.Or(cfg.SettleTimeout, DefaultSettleTimeout)
@@ -132,9 +137,9 @@ func New(cfg Config) (*Executor, error) {
 	}
 	x.actions = actionsOf(x.cfg.Registry, cfg.Service, false)
 	if cfg.Durable {
-		x.cfg.Log = &postgres{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
+		x.cfg.Log = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
 	}
-	if x.store, _ = x.cfg.Log.(*postgres); x.store != nil {
+	if x.store, _ = x.cfg.Log.(*postgresLog); x.store != nil {
 		var err error
 		if x.relay, err = NewRelay(x.relayConfig()); err != nil {
 			return nil, err
@@ -150,8 +155,8 @@ func (x *Executor) relayConfig() RelayConfig {
 	return cfg
 }
 
-// Run undoes the sagas of crashed processes and retries failed compensations until ctx ends, see [Relay.Run]. At least one process
-// of a service with durable sagas must call it; all may.
+// Run undoes the sagas of crashed processes and retries failed compensations until ctx ends, see [Relay.Run]. At least
+// one process of a service with durable sagas must call it; all may.
 func (x *Executor) Run(ctx context.Context) error {
 	if x.relay == nil {
 		return errors.New("saga: Executor.Run needs Config.Durable")
@@ -162,14 +167,15 @@ func (x *Executor) Run(ctx context.Context) error {
 // Relay returns the relay of [Executor.Run], for [Relay.RunOnce]. It is nil unless the executor is durable.
 func (x *Executor) Relay() *Relay { return x.relay }
 
-// Execute runs one work, see the package's comment. It is [Unit] for one aggregate.
+// Execute runs one [Work] as a saga; the package comment describes the phases. To change several aggregates together,
+// use a [Unit].
 func Execute[A Aggregate](ctx context.Context, x *Executor, c Work[A]) error {
 	u := x.Unit()
 	Add(u, c)
 	return u.Commit(ctx)
 }
 
-// poolTransactor wakes the outbox's relay after each commit that wrote events.
+// poolTransactor is the default Transactor. It wakes the outbox relay after each commit that wrote events.
 type poolTransactor struct {
 	pool   *pgxpool.Pool
 	schema outbox.Schema
@@ -179,7 +185,7 @@ func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) erro
 	return t.schema.InTx(ctx, t.pool, fn)
 }
 
-func instance() string {
+func defaultInstance() string {
 	host, _ := os.Hostname()
 	return fmt.Sprintf("%s/%d", host, os.Getpid())
 }

@@ -1,6 +1,6 @@
 package saga
 
-// faultPoint is called before and after steps that a crash may separate; only tests set it.
+// faultPoint lets tests crash the process at named points of the protocol. It is nil in production.
 var faultPoint func(name string)
 
 func fault(name string) {

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// encode returns JSON that Postgres accepts.
+// encode marshals v to JSON. It rejects invalid UTF-8, which Postgres would not store.
 func encode(v any) (data []byte, err error) {
 	defer recoverJSON(&err)
 	if data, err = json.Marshal(v); err == nil && !utf8.Valid(data) {
@@ -23,16 +23,16 @@ func decode(data []byte, v any) (err error) {
 	return json.Unmarshal(data, v)
 }
 
-// recoverJSON keeps a type's own JSON methods from ending a relay's process.
+// recoverJSON turns a panic in a user's MarshalJSON or UnmarshalJSON into an error, so that it cannot crash the relay.
 func recoverJSON(err *error) {
 	if p := recover(); p != nil {
 		*err = fmt.Errorf("a JSON method panicked: %v", p)
 	}
 }
 
-// A typeCheck finds the types whose values cannot be written as JSON and read back.
+// A typeCheck finds types whose values do not survive a JSON round trip.
 type typeCheck struct {
-	// strict also refuses types of which only empty values survive.
+	// strict also rejects types that round-trip only when they are empty, such as structs without exported fields.
 	strict bool
 	seen   map[reflect.Type]bool
 }
@@ -54,7 +54,7 @@ func (c typeCheck) check(t reflect.Type, path string, top bool) error {
 		return nil
 	}
 	if implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {
-		// The method may write a form that the default decoder reads.
+		// A custom marshaler needs no unmarshaler if the default decoder can read its output.
 		if data, err := encode(reflect.New(t).Interface()); err == nil && decode(data, reflect.New(t).Interface()) != nil {
 			return fmt.Errorf("%s can be written but not read back: give %v an UnmarshalJSON method", path, t)
 		}

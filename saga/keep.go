@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// keep renews a saga's lease until stop is called, which waits. When another process has taken the saga over the context ends,
-// with ErrFenced as its cause. That saves time; safety rests on the epoch in each write.
-func keep(ctx context.Context, log sagaLog, ref sagaRef, lease time.Duration) (_ context.Context, stop func()) {
+// keepLease renews a saga's lease in the background until stop is called; stop waits for the goroutine. If another
+// process takes the saga over, the returned context is cancelled with cause ErrFenced. The cancellation only saves
+// work: safety comes from the epoch check in every write.
+func keepLease(ctx context.Context, log sagaLog, ref sagaRef, lease time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if _, alone := log.(*memory); alone {
+	if _, alone := log.(*memoryLog); alone {
 		return ctx, func() { cancel(nil) }
 	}
 	var wg sync.WaitGroup

@@ -9,11 +9,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Key names one step of one saga. Its text is the idempotency key of the call, of each repetition, and of the compensation: send
-// it along.
+// A Key identifies one step of one saga. Send its text to the external system as the idempotency key of the call, of
+// its retries and of its compensation.
 type Key struct {
 	Saga string // a UUID
-	Seq  int    // of the step, from 1
+	Seq  int    // the step's number, starting at 1
 }
 
 // String is the form sent to participants: the saga's id, a slash, the step's number.

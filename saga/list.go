@@ -18,40 +18,40 @@ import (
 	"jetmesh/outbox"
 )
 
-// A Saga as operators see it.
+// A Saga is the stored state of one saga, as [Operator] returns it.
 type Saga struct {
 	ID        string
 	Name      string
 	Outcome   string
 	TraceID   string
-	Cause     string // what failed at first; "" if nothing has
-	Attempts  int    // passes of relays since it began, or was replayed
+	Cause     string // the error that started the rollback; "" if there was none
+	Attempts  int    // relay passes since the saga began or was last replayed from dead
 	Epoch     int64
-	Owner     string // who works on it; "" if nobody does
+	Owner     string // the process that holds the lease; "" if there is none
 	CreatedAt time.Time
 	UpdatedAt time.Time
-	SettledAt time.Time // zero: not yet
-	DueAt     time.Time // from when on a relay may take it, zero where none is to: the end of its owner's lease, or its next pass
+	SettledAt time.Time // zero until the saga is committed, compensated or dead
+	DueAt     time.Time // when a relay may claim the saga (lease expiry or next pass); zero once it has ended
 	Steps     int
-	UndoError string // of a dead saga: the last error of the step that could not be undone
+	UndoError string // for a dead saga, the last error of the step that could not be undone
 }
 
-// Version changes whenever another process takes the saga, or an operator decides about it.
+// Version changes whenever a process takes the saga over, or an operator replays it or skips a step. See [Decision].
 func (s Saga) Version() string { return fmt.Sprintf("%d-%d", s.Epoch, s.UpdatedAt.UnixMicro()) }
 
-// A StepStatus is a step as operators see it. Requests and results are the business's own and are not shown.
+// A StepStatus is the stored state of one step. It omits the request and the result, which are business data.
 type StepStatus struct {
 	Seq       int
 	Code      string
 	State     string
-	Attempts  int    // at its compensation
-	Error     string // the last one
-	Answered  bool   // the call's result is known
+	Attempts  int    // compensation attempts
+	Error     string // the most recent error
+	Answered  bool   // true if the call's result is stored
 	CreatedAt time.Time
 	UpdatedAt time.Time
 }
 
-// A Detail is a saga with its steps, in their order.
+// A Detail is a saga with its steps, in execution order.
 type Detail struct {
 	Saga
 	StepList []StepStatus
@@ -59,7 +59,7 @@ type Detail struct {
 
 // A Filter selects sagas; fields that are set must all match.
 type Filter struct {
-	Outcome     string // see OutcomeRunning and the others
+	Outcome     string // one of the Outcome constants
 	Name        string
 	TraceID     string
 	RequestID   string    // the Work.ID that the saga was started with
@@ -67,7 +67,7 @@ type Filter struct {
 	CreatedTo   time.Time // exclusive
 }
 
-// Bounds of a page.
+// Page sizes of [Operator.List].
 const (
 	DefaultLimit = 50
 	MaxLimit     = 200
@@ -76,18 +76,18 @@ const (
 // A Page is one page of a list, newest first.
 type Page struct {
 	Items      []Saga
-	NextCursor string // "": this is the last page
+	NextCursor string // "" on the last page
 }
 
-// A Summary counts sagas that are not done, at most 100,000 of each.
+// A Summary counts unfinished sagas by outcome. Each count is capped at 100,000.
 type Summary struct{ Running, Aborting, Dead int64 }
 
-const columns = `h.id::text, h.name, h.outcome, h.trace_id, coalesce(h.cause, ''), h.attempts, h.epoch, h.owner, h.created_at, h.updated_at, h.settled_at,
+const sagaColumns = `h.id::text, h.name, h.outcome, h.trace_id, coalesce(h.cause, ''), h.attempts, h.epoch, h.owner, h.created_at, h.updated_at, h.settled_at,
 	case when h.outcome in ('running', 'aborting') then h.due_at end, (select count(*) from {{schema}}.saga_step s where s.saga_id = h.id),
 	coalesce(case when h.outcome = 'dead' then
 		(select s.error from {{schema}}.saga_step s where s.saga_id = h.id and s.state = 'DEAD' order by s.seq desc limit 1) end, '')`
 
-func scan(row pgx.CollectableRow) (s Saga, err error) {
+func scanSaga(row pgx.CollectableRow) (s Saga, err error) {
 	var settled, due *time.Time
 	err = row.Scan(&s.ID, &s.Name, &s.Outcome, &s.TraceID, &s.Cause, &s.Attempts, &s.Epoch, &s.Owner, &s.CreatedAt, &s.UpdatedAt, &settled, &due, &s.Steps, &s.UndoError)
 	if settled != nil {
@@ -99,8 +99,8 @@ func scan(row pgx.CollectableRow) (s Saga, err error) {
 	return s, err
 }
 
-// List reads one page, newest first by when they began. limit is 1 to [MaxLimit]; 0 means [DefaultLimit]. cursor is the NextCursor of
-// the page before, "" for the first. An invalid argument is a [*mesh.FieldError].
+// List returns one page of sagas, most recently started first. limit is 1 to [MaxLimit]; 0 means [DefaultLimit]. cursor
+// is the previous page's NextCursor, or "" for the first page. An invalid argument returns a [*mesh.FieldError].
 func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) (Page, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	limit = cmp.Or(limit, DefaultLimit)
@@ -129,7 +129,7 @@ func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) 
 		}
 	}
 	if f.Outcome != "" && f.Outcome != OutcomeCommitted {
-		conditions = append(conditions, "h.outcome <> 'committed'") // names the partial index
+		conditions = append(conditions, "h.outcome <> 'committed'") // lets the planner use the partial index
 	}
 	if !f.CreatedFrom.IsZero() {
 		where("h.created_at >= ?", f.CreatedFrom)
@@ -137,7 +137,7 @@ func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) 
 	if !f.CreatedTo.IsZero() {
 		where("h.created_at < ?", f.CreatedTo)
 	}
-	sql := "select " + columns + " from {{schema}}.saga h"
+	sql := "select " + sagaColumns + " from {{schema}}.saga h"
 	if len(conditions) > 0 {
 		sql += " where " + strings.Join(conditions, " and ")
 	}
@@ -147,7 +147,7 @@ func (o Operator) List(ctx context.Context, f Filter, limit int, cursor string) 
 	if err != nil {
 		return Page{}, fmt.Errorf("saga: list: %w", err)
 	}
-	items, err := pgx.CollectRows(rows, scan)
+	items, err := pgx.CollectRows(rows, scanSaga)
 	if err != nil {
 		return Page{}, fmt.Errorf("saga: list: %w", err)
 	}
@@ -189,18 +189,18 @@ func (o Operator) Get(ctx context.Context, id string) (d Detail, err error) {
 		return Detail{}, err
 	}
 	err = pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
-		d, err = o.detail(ctx, tx, id)
+		d, err = o.readDetail(ctx, tx, id)
 		return err
 	})
 	return d, err
 }
 
-func (o Operator) detail(ctx context.Context, tx pgx.Tx, id string) (d Detail, err error) {
-	rows, err := tx.Query(ctx, o.Schema.SQL("select "+columns+" from {{schema}}.saga h where h.id = $1::uuid"), id)
+func (o Operator) readDetail(ctx context.Context, tx pgx.Tx, id string) (d Detail, err error) {
+	rows, err := tx.Query(ctx, o.Schema.SQL("select "+sagaColumns+" from {{schema}}.saga h where h.id = $1::uuid"), id)
 	if err != nil {
 		return d, fmt.Errorf("saga: read a saga: %w", err)
 	}
-	if d.Saga, err = pgx.CollectExactlyOneRow(rows, scan); errors.Is(err, pgx.ErrNoRows) {
+	if d.Saga, err = pgx.CollectExactlyOneRow(rows, scanSaga); errors.Is(err, pgx.ErrNoRows) {
 		return d, fmt.Errorf("%w: saga %s", ErrNotFound, id)
 	} else if err != nil {
 		return d, fmt.Errorf("saga: read a saga: %w", err)
@@ -217,18 +217,18 @@ func (o Operator) detail(ctx context.Context, tx pgx.Tx, id string) (d Detail, e
 	return d, nil
 }
 
-// Died reads the dead sagas that were given up at that time or later, the oldest death first, at most limit.
+// Died returns up to limit sagas that became dead at or after from, in the order in which they died.
 func (o Operator) Died(ctx context.Context, from time.Time, limit int) ([]Saga, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	if err := o.Schema.Check(); err != nil {
 		return nil, err
 	}
-	rows, err := o.db().Query(ctx, o.Schema.SQL("select "+columns+` from {{schema}}.saga h
+	rows, err := o.db().Query(ctx, o.Schema.SQL("select "+sagaColumns+` from {{schema}}.saga h
 		where h.outcome <> 'committed' and h.outcome = 'dead' and h.settled_at >= $1 order by h.settled_at, h.id limit $2`), from, limit)
 	if err != nil {
 		return nil, fmt.Errorf("saga: list dead sagas: %w", err)
 	}
-	died, err := pgx.CollectRows(rows, scan)
+	died, err := pgx.CollectRows(rows, scanSaga)
 	if err != nil {
 		return nil, fmt.Errorf("saga: list dead sagas: %w", err)
 	}

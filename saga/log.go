@@ -8,13 +8,14 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A sagaRef names a saga as one owner knows it: a takeover raises the epoch, and a former owner's late writes change no row.
+// A sagaRef is a saga's id with the epoch at which its owner holds it. A takeover increments the epoch, so late writes
+// by the former owner match no row.
 type sagaRef struct {
 	ID    string
 	Epoch int64
 }
 
-// A sagaHeader is a saga that begins.
+// A sagaHeader holds the values for a new saga's row.
 type sagaHeader struct {
 	Ref
 	Name    string
@@ -23,16 +24,16 @@ type sagaHeader struct {
 	Lease   time.Duration
 }
 
-// A loggedStep is one action as the log knows it.
+// A loggedStep is one action call as the saga log stores it.
 type loggedStep struct {
 	Seq     int
 	Code    string
 	State   string
 	Request json.RawMessage
-	Result  json.RawMessage // nil: the outcome is unknown
+	Result  json.RawMessage // nil if the call's outcome is unknown
 }
 
-// callOutcome is how the call of a step ended, which is not in the log yet.
+// A callOutcome is the outcome of a step's call. It is logged together with the next write, which saves a commit.
 type callOutcome struct {
 	Seq    int
 	State  string // StepExecuted, StepNotApplied or StepPending
@@ -40,32 +41,35 @@ type callOutcome struct {
 	Error  string
 }
 
-// settlement is the decision about a saga.
+// A settlement is a saga's state after Settle: whether it committed, and who rolls it back.
 type settlement struct {
 	Outcome string // "" if there is no such saga
 	Epoch   int64
-	Ours    bool // it is aborting, and the asker's to compensate
+	Ours    bool // true if the saga is aborting and the caller must compensate it
 }
 
-// A sagaLog stores a saga's progress. Every write names the saga by a [sagaRef]: it is [ErrFenced], and changes nothing, if the saga is
-// no longer at that epoch.
+// A sagaLog stores a saga's progress. Every write takes a [sagaRef], and fails with [ErrFenced] without changing
+// anything if the saga's epoch has moved on.
 type sagaLog interface {
-	// Begin writes the header and the first step, PENDING, at once.
+	// Begin atomically writes the header and the first step, as PENDING.
 	Begin(ctx context.Context, h sagaHeader, first loggedStep) error
-	// Append notes how the step before ended, and the next, PENDING, at once, if the saga is running.
+	// Append atomically records the previous step's outcome and adds the next step as PENDING, if the saga is still
+	// running.
 	Append(ctx context.Context, ref sagaRef, before *callOutcome, next loggedStep) error
-	// Decide is the first statement of the business transaction: the saga is committed, if it was running.
+	// Decide marks a running saga as committed. It is the first statement of the business transaction.
 	Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error
-	// Settle aborts the saga if it was running, raises the epoch, and returns the saga's outcome.
+	// Settle aborts the saga and increments its epoch if it is still running. It returns the saga's outcome either way.
 	Settle(ctx context.Context, h sagaHeader, last *callOutcome, cause string) (settlement, error)
-	// Steps of a saga in their order.
+	// Steps returns the saga's steps in execution order.
 	Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error)
-	// Start notes that a step's compensation begins, and counts it.
+	// Start marks a step as COMPENSATING and counts the attempt.
 	Start(ctx context.Context, ref sagaRef, seq int) error
-	// End notes how it ended: StepCompensated, or StepFailed with an error.
+	// End records the result of a step's compensation: StepCompensated, StepNotApplied, or StepFailed with the error's
+	// text.
 	End(ctx context.Context, ref sagaRef, seq int, state, failure string) error
-	// Close ends the rollback: compensated if every step is done with, else the relay may take it.
+	// Close ends the rollback. If done is true it marks the saga as compensated; otherwise it releases the saga to the
+	// relay.
 	Close(ctx context.Context, ref sagaRef, done bool) error
-	// Extend the lease.
+	// Extend renews the saga's lease.
 	Extend(ctx context.Context, ref sagaRef, lease time.Duration) error
 }

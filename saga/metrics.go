@@ -14,7 +14,7 @@ type metrics struct {
 	hanging       prometheus.Gauge
 }
 
-// newMetrics: by is executor or relay, so that both fit one registry.
+// newMetrics labels the shared metrics with by, "executor" or "relay", so that both can use one Prometheus registry.
 func newMetrics(by string) metrics {
 	label := prometheus.Labels{"by": by}
 	m := metrics{
@@ -41,7 +41,7 @@ func newMetrics(by string) metrics {
 	return m
 }
 
-func (m metrics) count(repeated bool, err error) {
+func (m metrics) countExecution(repeated bool, err error) {
 	outcome := "committed"
 	switch {
 	case repeated:
@@ -56,7 +56,7 @@ func (m metrics) count(repeated bool, err error) {
 	m.outcomes.WithLabelValues(outcome).Inc()
 }
 
-func (m metrics) compensated(code, state string) {
+func (m metrics) countCompensation(code, state string) {
 	result := "ok"
 	if state != StepCompensated {
 		result = "failed"
@@ -74,7 +74,8 @@ func (x *Executor) Collector() prometheus.Collector {
 	return all
 }
 
-// actionMetrics are there at 0 for each action, also for one that was registered since the last scrape.
+// actionMetrics exports the per-action series. Each scrape first creates missing series at 0, so that actions
+// registered later appear too.
 type actionMetrics struct {
 	metrics
 	actions serviceActions
@@ -85,7 +86,7 @@ func (m actionMetrics) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (m actionMetrics) Collect(ch chan<- prometheus.Metric) {
-	for _, code := range m.actions.written() {
+	for _, code := range m.actions.storedCodes() {
 		m.compensations.WithLabelValues(code, "ok")
 		m.compensations.WithLabelValues(code, "failed")
 		m.givenUp.WithLabelValues(code)

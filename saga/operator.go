@@ -15,18 +15,18 @@ import (
 	"jetmesh/outbox"
 )
 
-// An Operator is for people: it lists sagas, shows them, and decides about those that are dead. Safe for concurrent use.
+// An Operator lists and inspects sagas, and replays or skips failed compensations. It is safe for concurrent use.
 type Operator struct {
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // default "mesh"
 }
 
-// A StateError refuses an operation that the saga's state does not allow.
+// A StateError reports that the saga's state does not allow an operation.
 type StateError struct {
-	Op      string // replay, skip
-	ID      string // of the saga
-	Outcome string // it has
-	Reason  string // where it is not the outcome
+	Op      string // the refused operation, such as "replay"
+	ID      string // the saga's id
+	Outcome string // the saga's current outcome
+	Reason  string // set if the outcome alone does not explain the refusal
 }
 
 func (e *StateError) Error() string {
@@ -38,17 +38,18 @@ func (e *StateError) Error() string {
 
 // A Decision holds the details that accompany an operator's action.
 type Decision struct {
-	By, Reason string // kept with a step that is skipped
-	// Version that the operator has seen, see [Saga.Version]: the saga must still have it. "": whatever it is.
+	By, Reason string // who decided and why; stored with a skipped step
+	// Version is the [Saga.Version] that the operator last saw. If it is set and the saga has changed since, the action
+	// fails with [ErrStaleDecision].
 	Version string
 }
 
-// Replay has a relay compensate a saga at once: a dead saga gets five new passes, and a waiting saga skips its backoff. It
-// returns the saga as it is then. The error is [ErrNotFound], [ErrStaleDecision], or a [*StateError] if the saga is neither, or is being
-// worked on.
+// Replay makes a saga due for compensation now: a dead saga gets five new passes, and a waiting saga skips its backoff.
+// It returns the updated saga. The error is [ErrNotFound], [ErrStaleDecision], or a [*StateError] if the saga is
+// neither dead nor waiting for its next pass.
 func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	return o.operate(ctx, "replay", id, d, func(tx pgx.Tx, _ Saga) error {
+	return o.modifyIdleSaga(ctx, "replay", id, d, func(tx pgx.Tx, _ Saga) error {
 		if _, err := tx.Exec(ctx, o.Schema.SQL(`
 			update {{schema}}.saga set attempts = case when outcome = 'dead' then 0 else attempts end,
 				outcome = 'aborting', epoch = epoch + 1, owner = '', due_at = now(), settled_at = null, updated_at = now() where id = $1::uuid`), id); err != nil {
@@ -59,12 +60,13 @@ func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, er
 	})
 }
 
-// SkipStep marks a step as needing no compensation: an operator has undone it by hand, or accepts its effect. The saga is
-// compensated when no other step is left. The error is [ErrNotFound], also for the step, [ErrStaleDecision], or a [*StateError] if the saga
-// is neither dead nor waiting for its next pass, or the step is done with.
+// SkipStep marks a step as needing no compensation, because an operator has undone it by hand or accepts its effect. If
+// no other step is left to undo, the saga becomes compensated. The error is [ErrNotFound] for an unknown saga or step,
+// [ErrStaleDecision], or a [*StateError] if the saga is neither dead nor waiting for its next pass, or the step needs
+// no compensation.
 func (o Operator) SkipStep(ctx context.Context, id string, seq int, d Decision) (Detail, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	return o.operate(ctx, "skip a step of", id, d, func(tx pgx.Tx, s Saga) error {
+	return o.modifyIdleSaga(ctx, "skip a step of", id, d, func(tx pgx.Tx, s Saga) error {
 		var state string
 		err := tx.QueryRow(ctx, o.Schema.SQL(`select state from {{schema}}.saga_step where saga_id = $1::uuid and seq = $2`), id, seq).Scan(&state)
 		switch {
@@ -72,10 +74,10 @@ func (o Operator) SkipStep(ctx context.Context, id string, seq int, d Decision) 
 			return fmt.Errorf("%w: step %d of saga %s", ErrNotFound, seq, id)
 		case err != nil:
 			return err
-		case !open(state):
+		case !needsCompensation(state):
 			return &StateError{Op: "skip a step of", ID: id, Outcome: s.Outcome, Reason: fmt.Sprintf("step %d is %s", seq, state)}
 		}
-		note := short(fmt.Sprintf("skipped by %s: %s", cmp.Or(d.By, "somebody"), cmp.Or(d.Reason, "no reason given")))
+		note := truncateText(fmt.Sprintf("skipped by %s: %s", cmp.Or(d.By, "somebody"), cmp.Or(d.Reason, "no reason given")))
 		if _, err := tx.Exec(ctx, o.Schema.SQL(`
 			update {{schema}}.saga_step set state = 'SKIPPED', error = concat_ws('; ', error, $3::text), updated_at = now() where saga_id = $1::uuid and seq = $2`), id, seq, note); err != nil {
 			return err
@@ -95,8 +97,9 @@ func (o Operator) SkipStep(ctx context.Context, id string, seq int, d Decision) 
 
 func (o Operator) db() readcommitted.DB { return readcommitted.DB{Pool: o.DB} }
 
-// operate changes a saga that no process works on.
-func (o Operator) operate(ctx context.Context, op, id string, decision Decision, change func(tx pgx.Tx, s Saga) error) (d Detail, err error) {
+// modifyIdleSaga locks a saga and applies change, provided the saga is dead, or is aborting and no process holds its
+// lease.
+func (o Operator) modifyIdleSaga(ctx context.Context, op, id string, decision Decision, change func(tx pgx.Tx, s Saga) error) (d Detail, err error) {
 	if err := errors.Join(o.Schema.Check(), checkID(id)); err != nil {
 		return Detail{}, err
 	}
@@ -119,7 +122,7 @@ func (o Operator) operate(ctx context.Context, op, id string, decision Decision,
 		if err := change(tx, s); err != nil {
 			return err
 		}
-		d, err = o.detail(ctx, tx, id)
+		d, err = o.readDetail(ctx, tx, id)
 		return err
 	})
 	readcommitted.LeaveReadOnly(o.DB, err)

@@ -16,22 +16,24 @@ import (
 	"jetmesh/outbox"
 )
 
-// A Participant is a service that sagas call, and that keeps its state in Postgres. It runs each call in a transaction behind the
-// [Barrier], so a call counts once even if it is repeated or late. Safe for concurrent use.
+// A Participant is the receiving side of a saga's calls, for a service that keeps its state in Postgres. It runs each
+// call in a transaction that starts with [Barrier], so duplicate and late calls have no effect. It is safe for
+// concurrent use.
 type Participant struct {
 	DB *pgxpool.Pool
 	// Schema holds the barrier's table, made by the outbox's migrations or by [CreateBarrier]. Default "mesh".
 	Schema outbox.Schema
 }
 
-// Forward runs do, unless the call with this key (a [Key] as text) was applied or compensated before. It returns:
+// Forward runs do, unless the call with this key (a [Key] as text) was already applied or compensated. It returns:
 //
 //   - nil if the call is applied, now or earlier. Read the answer from your own tables by the key.
-//   - an error that is [ErrCompensated] if the call has no effect and never will have. Report only this error as a refusal.
-//   - any other error if the outcome is open. The call may be repeated.
+//   - an error matching [ErrCompensated] if the call has no effect and never will. Only this error is a refusal.
+//   - any other error if the outcome is unknown. The call may be retried.
 //
-// An error of do refuses the call permanently: its changes are rolled back, the refusal is committed, and Forward returns an error that
-// has do's text and is both do's error and ErrCompensated. A serialization failure or a deadlock is no refusal.
+// If do returns an error, the call is refused permanently: do's changes are rolled back and the refusal is committed.
+// Forward's error then has do's text, and matches both do's error and ErrCompensated. Serialization failures and
+// deadlocks do not count as refusals.
 func (p Participant) Forward(ctx context.Context, key string, do func(tx pgx.Tx) error) error {
 	var refused error
 	err := p.behindBarrier(ctx, key, Forward, func(tx pgx.Tx) error {
@@ -49,7 +51,7 @@ func (p Participant) Forward(ctx context.Context, key string, do func(tx pgx.Tx)
 			_, err = barrierCompensate(ctx, tx, p.schema(), key)
 		}
 		if err != nil {
-			// The refusal is not wrapped: the caller must not report it as final.
+			// Do not wrap the refusal: it was not stored, so the caller must not report it as final.
 			return fmt.Errorf("saga: store the refusal %q: %w", refused.Error(), err)
 		}
 		return nil
@@ -64,8 +66,8 @@ type refusal struct{ error }
 
 func (r *refusal) Unwrap() []error { return []error{r.error, ErrCompensated} }
 
-// Compensate runs undo if the call with this key was applied and is not undone yet. After nil the call has no effect and never will
-// have. An error of undo rolls everything back, and the saga tries again.
+// Compensate runs undo if the call with this key was applied and has not been undone yet. Once Compensate returns nil,
+// the call has no effect and never will. If undo fails, the transaction rolls back and the saga tries again.
 func (p Participant) Compensate(ctx context.Context, key string, undo func(tx pgx.Tx) error) error {
 	return p.behindBarrier(ctx, key, Compensate, undo)
 }
@@ -87,9 +89,9 @@ var errNoDB = errors.New("saga: Participant.DB is missing")
 
 func (p Participant) schema() outbox.Schema { return cmp.Or(p.Schema, outbox.DefaultSchema) }
 
-// Purge deletes the barrier's keys that were last written more than retention ago, and returns the number of deleted rows. 0 means
-// 28 days. Call it daily where no [Relay] runs on the schema. A purged call can no longer be compensated, so the retention must
-// exceed the time that a dead saga may wait for its replay.
+// Purge deletes the barrier's keys that were last written more than retention ago, and returns the number of deleted
+// rows. 0 means 28 days. Call it daily where no [Relay] runs on the schema. A purged call can no longer be compensated,
+// so the retention must exceed the time that a dead saga may wait for its replay.
 func (p Participant) Purge(ctx context.Context, retention time.Duration) (int64, error) {
 	switch {
 	case p.DB == nil:

@@ -9,8 +9,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// next makes a pass over one saga that is due. It has claimed none if the Stats are zero.
-func (r *Relay) next(ctx context.Context) (Stats, error) {
+// runNextPass claims one due saga and runs a compensation pass on it. It returns zero Stats if no saga was claimed.
+func (r *Relay) runNextPass(ctx context.Context) (Stats, error) {
 	if err := r.cfg.Schema.RefuseCopy(ctx, r.cfg.Pool); err != nil {
 		return Stats{}, err
 	}
@@ -18,7 +18,7 @@ func (r *Relay) next(ctx context.Context) (Stats, error) {
 	if c == nil {
 		return Stats{}, err
 	}
-	working, done := r.drain(ctx)
+	working, done := r.drainContext(ctx)
 	defer done()
 	s := Stats{Claimed: 1}
 	log := r.cfg.Logger.With().Str("saga_id", c.ID).Str("name", c.name).Str("trace_id", c.traceID).Int("attempt", c.attempts).Logger()
@@ -32,15 +32,15 @@ func (r *Relay) next(ctx context.Context) (Stats, error) {
 }
 
 func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats) error {
-	w := walker{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, spent: c.spent}
+	w := walker{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, exhausted: c.exhausted}
 	failures, err := w.walk(ctx, c.Ref)
 	if err != nil {
-		if ctx.Err() != nil && !c.spent {
-			r.giveBack(c)
+		if ctx.Err() != nil && !c.exhausted {
+			r.release(c)
 		}
-		return err // it is due when the lease ends
+		return err // unless released above, the saga is due again when its lease expires
 	}
-	ctx, cancel := lastWrite(ctx)
+	ctx, cancel := finalWriteContext(ctx)
 	defer cancel()
 	fault("close")
 	switch {
@@ -50,7 +50,7 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 			log.Info().Msg("a saga was compensated")
 		}
 	case c.attempts >= MaxPasses:
-		if err = r.bury(ctx, c); err == nil {
+		if err = r.markDead(ctx, c); err == nil {
 			s.Dead++
 			log.Error().Msg("a saga is dead: its compensation failed too often")
 		}
@@ -63,8 +63,8 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 	return err
 }
 
-// drain is a context for one pass, which outlives ctx by the drain timeout.
-func (r *Relay) drain(ctx context.Context) (context.Context, func()) {
+// drainContext returns the context for one pass. It is cancelled DrainTimeout after ctx ends.
+func (r *Relay) drainContext(ctx context.Context) (context.Context, func()) {
 	working, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
 		timer := time.AfterFunc(r.cfg.DrainTimeout, cancel)
@@ -73,23 +73,24 @@ func (r *Relay) drain(ctx context.Context) (context.Context, func()) {
 	return working, func() { stop(); cancel() }
 }
 
-// giveBack returns a saga whose pass was cut off at the end of the process. Where that fails, it is due when the lease ends.
-func (r *Relay) giveBack(c *claim) {
+// release gives up the lease on a saga whose pass was interrupted by shutdown, and does not count the pass. If the
+// update fails, the saga becomes due when the lease expires.
+func (r *Relay) release(c *claim) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	_ = r.log.change(ctx, "release a saga", `
+	_ = r.log.execFenced(ctx, "release a saga", `
 		update {{schema}}.saga set owner = '', attempts = greatest(attempts - 1, 0), due_at = now(), updated_at = now()
 		where id = $1::uuid and outcome = 'aborting' and epoch = $2`, c.ID, c.Epoch)
 }
 
-// postpone gives the saga back until its next pass.
+// postpone gives up the lease and schedules the saga's next pass after the backoff.
 func (r *Relay) postpone(ctx context.Context, c *claim) error {
-	return r.log.change(ctx, "postpone a saga", `
+	return r.log.execFenced(ctx, "postpone a saga", `
 		update {{schema}}.saga set owner = '', due_at = now() + $3::interval, updated_at = now()
 		where id = $1::uuid and outcome = 'aborting' and epoch = $2`, c.ID, c.Epoch, r.backoff(c.attempts))
 }
 
-// backoff after that many passes, a tenth more or less.
+// backoff returns the delay after the given number of failed passes, with 10% jitter either way.
 func (r *Relay) backoff(attempts int) time.Duration {
 	d := r.cfg.Backoff
 	for range attempts - 1 {

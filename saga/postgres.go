@@ -14,8 +14,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// postgres is the durable log.
-type postgres struct {
+// postgresLog is the durable sagaLog.
+type postgresLog struct {
 	db     readcommitted.DB
 	schema outbox.Schema
 }
@@ -26,11 +26,11 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
 
-func (p *postgres) Begin(ctx context.Context, h sagaHeader, first loggedStep) error {
-	return p.change(ctx, "begin a saga", beginSaga, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, text(first.Request))
+func (p *postgresLog) Begin(ctx context.Context, h sagaHeader, first loggedStep) error {
+	return p.execFenced(ctx, "begin a saga", beginSaga, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, nullableJSON(first.Request))
 }
 
-// The lock makes an append wait for a claim that has not committed, and then see its epoch.
+// The share lock makes an append wait for a relay's uncommitted claim, so that it sees the new epoch.
 const appendStep = `
 with h as (
 	select id from {{schema}}.saga where id = $1::uuid and outcome = 'running' and epoch = $2 for share
@@ -39,9 +39,9 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $7::int, $8::text, 'PENDING', $9::json from h`
 
-func (p *postgres) Append(ctx context.Context, ref sagaRef, before *callOutcome, next loggedStep) error {
-	return p.change(ctx, "append a step", appendStep, ref.ID, ref.Epoch, before.State, text(before.Result), none(before.Error), before.Seq,
-		next.Seq, next.Code, text(next.Request))
+func (p *postgresLog) Append(ctx context.Context, ref sagaRef, before *callOutcome, next loggedStep) error {
+	return p.execFenced(ctx, "append a step", appendStep, ref.ID, ref.Epoch, before.State, nullableJSON(before.Result), nullIfEmpty(before.Error), before.Seq,
+		next.Seq, next.Code, nullableJSON(next.Request))
 }
 
 const decideSaga = `
@@ -52,8 +52,8 @@ with h as (
 update {{schema}}.saga_step s set state = 'CONFIRMED', result = case when s.seq = $3 then $4::json else s.result end, updated_at = now()
 from h where s.saga_id = h.id`
 
-func (p *postgres) Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error {
-	tag, err := tx.Exec(ctx, p.schema.SQL(decideSaga), ref.ID, ref.Epoch, last.Seq, text(last.Result))
+func (p *postgresLog) Decide(ctx context.Context, tx pgx.Tx, ref sagaRef, last *callOutcome) error {
+	tag, err := tx.Exec(ctx, p.schema.SQL(decideSaga), ref.ID, ref.Epoch, last.Seq, nullableJSON(last.Result))
 	switch {
 	case err != nil:
 		return fmt.Errorf("saga: decide: %w", err)
@@ -72,12 +72,12 @@ with h as (
 )
 select outcome, epoch from h`
 
-func (p *postgres) Settle(ctx context.Context, h sagaHeader, last *callOutcome, cause string) (settlement, error) {
+func (p *postgresLog) Settle(ctx context.Context, h sagaHeader, last *callOutcome, cause string) (settlement, error) {
 	if last == nil {
 		last = &callOutcome{State: StepPending}
 	}
 	var s settlement
-	err := p.db.QueryRow(ctx, p.schema.SQL(settleSaga), h.ID, h.Epoch, cause, h.Lease, last.State, text(last.Result), none(last.Error), last.Seq).
+	err := p.db.QueryRow(ctx, p.schema.SQL(settleSaga), h.ID, h.Epoch, cause, h.Lease, last.State, nullableJSON(last.Result), nullIfEmpty(last.Error), last.Seq).
 		Scan(&s.Outcome, &s.Epoch)
 	if err == nil {
 		s.Ours = true
@@ -94,12 +94,12 @@ func (p *postgres) Settle(ctx context.Context, h sagaHeader, last *callOutcome, 
 	if err != nil {
 		return s, fmt.Errorf("saga: settle: %w", err)
 	}
-	// The answer to an earlier try was lost.
+	// The saga is still ours if an earlier Settle aborted it and only the response was lost.
 	s.Ours = s.Outcome == OutcomeAborting && owner == h.Owner && s.Epoch == h.Epoch+1
 	return s, nil
 }
 
-func (p *postgres) Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error) {
+func (p *postgresLog) Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error) {
 	rows, err := p.db.Query(ctx, p.schema.SQL(`select seq, code, state, request::text, result::text from {{schema}}.saga_step where saga_id = $1::uuid order by seq`), ref.ID)
 	if err != nil {
 		return nil, fmt.Errorf("saga: read the steps: %w", err)
@@ -125,8 +125,8 @@ with h as (
 )
 update {{schema}}.saga_step s set state = 'COMPENSATING', attempts = attempts + 1, updated_at = now() from h where s.saga_id = h.id and s.seq = $3`
 
-func (p *postgres) Start(ctx context.Context, ref sagaRef, seq int) error {
-	return p.change(ctx, "start a compensation", startStep, ref.ID, ref.Epoch, seq)
+func (p *postgresLog) Start(ctx context.Context, ref sagaRef, seq int) error {
+	return p.execFenced(ctx, "start a compensation", startStep, ref.ID, ref.Epoch, seq)
 }
 
 const endStep = `
@@ -135,8 +135,8 @@ with h as (
 )
 update {{schema}}.saga_step s set state = $4, error = coalesce($5, error), updated_at = now() from h where s.saga_id = h.id and s.seq = $3`
 
-func (p *postgres) End(ctx context.Context, ref sagaRef, seq int, state, failure string) error {
-	return p.change(ctx, "end a compensation", endStep, ref.ID, ref.Epoch, seq, state, none(failure))
+func (p *postgresLog) End(ctx context.Context, ref sagaRef, seq int, state, failure string) error {
+	return p.execFenced(ctx, "end a compensation", endStep, ref.ID, ref.Epoch, seq, state, nullIfEmpty(failure))
 }
 
 const closeSaga = `
@@ -145,21 +145,21 @@ where id = $1::uuid and outcome = 'aborting' and epoch = $2 and not exists (
 	select from {{schema}}.saga_step s where s.saga_id = h.id and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED', 'DEAD', 'CONFIRMED')
 )`
 
-func (p *postgres) Close(ctx context.Context, ref sagaRef, done bool) error {
+func (p *postgresLog) Close(ctx context.Context, ref sagaRef, done bool) error {
 	if done {
-		return p.change(ctx, "close a saga", closeSaga, ref.ID, ref.Epoch)
+		return p.execFenced(ctx, "close a saga", closeSaga, ref.ID, ref.Epoch)
 	}
-	return p.change(ctx, "leave a saga to the relay",
+	return p.execFenced(ctx, "leave a saga to the relay",
 		`update {{schema}}.saga set owner = '', due_at = now(), updated_at = now() where id = $1::uuid and outcome = 'aborting' and epoch = $2`, ref.ID, ref.Epoch)
 }
 
-func (p *postgres) Extend(ctx context.Context, ref sagaRef, lease time.Duration) error {
-	return p.change(ctx, "extend a lease",
+func (p *postgresLog) Extend(ctx context.Context, ref sagaRef, lease time.Duration) error {
+	return p.execFenced(ctx, "extend a lease",
 		`update {{schema}}.saga set due_at = now() + $3::interval where id = $1::uuid and outcome in ('running', 'aborting') and epoch = $2`, ref.ID, ref.Epoch, lease)
 }
 
-// change is ErrFenced if it changes nothing.
-func (p *postgres) change(ctx context.Context, what, sql string, args ...any) error {
+// execFenced runs a statement and returns ErrFenced if it affects no row.
+func (p *postgresLog) execFenced(ctx context.Context, what, sql string, args ...any) error {
 	tag, err := p.db.Exec(ctx, p.schema.SQL(sql), args...)
 	switch {
 	case err != nil:
@@ -170,8 +170,8 @@ func (p *postgres) change(ctx context.Context, what, sql string, args ...any) er
 	return nil
 }
 
-// text is JSON as a parameter; none an absent text.
-func text(data json.RawMessage) *string {
+// nullableJSON converts JSON to a query parameter; nil becomes NULL.
+func nullableJSON(data json.RawMessage) *string {
 	if data == nil {
 		return nil
 	}
@@ -179,14 +179,14 @@ func text(data json.RawMessage) *string {
 	return &s
 }
 
-func none(s string) *string {
+func nullIfEmpty(s string) *string {
 	if s == "" {
 		return nil
 	}
 	return &s
 }
 
-// notMigrated reports whether a table or a column is missing.
+// notMigrated reports whether err says that a table or a column is missing.
 func notMigrated(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (pg.Code == "42P01" || pg.Code == "42703")

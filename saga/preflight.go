@@ -16,7 +16,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// checkText refuses a text that Postgres would not store, or that is too long.
+// checkText rejects text that is longer than limit bytes or that Postgres cannot store.
 func checkText(field, text string, limit int) error {
 	switch {
 	case len(text) > limit:
@@ -28,7 +28,7 @@ func checkText(field, text string, limit int) error {
 }
 
 // checkAggregates refuses a missing aggregate, and an aggregate that would be saved twice.
-func checkAggregates(entries []entry) error {
+func checkAggregates(entries []anyWork) error {
 	seen := map[any]int{}
 	for i, e := range entries {
 		if isNil(e.aggregate()) {
@@ -36,7 +36,7 @@ func checkAggregates(entries []entry) error {
 		}
 		t := reflect.TypeOf(e.aggregate())
 		if t.Kind() != reflect.Pointer || t.Elem().Size() == 0 {
-			continue // it has no identity
+			continue // only pointers to non-empty values can be compared for identity
 		}
 		if first, twice := seen[e.aggregate()]; twice {
 			return fmt.Errorf("saga: one %v was added to the unit twice, as work %d and %d; make both changes in one Logic", t, first, i+1)
@@ -51,7 +51,8 @@ func isNil(a any) bool {
 	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
 }
 
-// preflight checks the requirements and events that were collected since the last call, before the next call is made.
+// preflight validates the requirements and events collected since it last ran, so that a saga that cannot commit fails
+// before it makes another external call.
 func (r *run) preflight(ctx context.Context) error {
 	if len(r.queue) > maxSteps {
 		return fmt.Errorf("saga: more than %d requirements in one saga; put several items into one requirement", maxSteps)
@@ -81,7 +82,7 @@ func (r *run) preflight(ctx context.Context) error {
 	return nil
 }
 
-// checkRepeats refuses events that the outbox would not take together.
+// checkRepeats rejects events whose ids or idempotency keys would conflict with each other in the outbox.
 func checkRepeats(events []mesh.Event) error {
 	ids, keys := map[string]bool{}, map[string]*mesh.Event{}
 	for i := range events {
@@ -99,15 +100,15 @@ func checkRepeats(events []mesh.Event) error {
 
 // A sizeLimit is the NATS server's max_payload, as the outbox recorded it.
 type sizeLimit struct {
-	bytes int
-	read  time.Time
+	bytes  int
+	readAt time.Time
 }
 
 const sizeLimitLifetime = time.Minute
 
 var placeholderID = uuid.Max.String()
 
-// checkEvent completes a copy of the event as the outbox will, and checks it.
+// checkEvent fills in the outbox's defaults on a copy of the event, then validates it and checks its size.
 func (x *Executor) checkEvent(ctx context.Context, e mesh.Event) error {
 	if e.ID == "" {
 		e.ID = placeholderID
@@ -119,11 +120,11 @@ func (x *Executor) checkEvent(ctx context.Context, e mesh.Event) error {
 	if e.ContentType == "" {
 		e.ContentType = mesh.DefaultContentType
 	}
-	// Only a fresh limit refuses an event: it may have been raised.
-	if limit := x.sizeLimit.Load(); limit != nil && time.Since(limit.read) < sizeLimitLifetime && e.CheckSize(limit.bytes) == nil {
+	// Reread the limit before rejecting an event: the limit may have been raised.
+	if limit := x.sizeLimit.Load(); limit != nil && time.Since(limit.readAt) < sizeLimitLifetime && e.CheckSize(limit.bytes) == nil {
 		return nil
 	}
-	limit := &sizeLimit{read: time.Now()}
+	limit := &sizeLimit{readAt: time.Now()}
 	sql := x.cfg.Schema.SQL(`select max_payload from {{schema}}.meta`)
 	var err error
 	if x.cfg.Pool != nil {
@@ -138,10 +139,11 @@ func (x *Executor) checkEvent(ctx context.Context, e mesh.Event) error {
 	return e.CheckSize(limit.bytes)
 }
 
-// The start time tells a server from its physical copies, which have the same system identifier.
+// The start time distinguishes a server from its physical replicas, which share its system identifier.
 const databaseIdentity = `select current_database(), pg_postmaster_start_time()`
 
-// checkDatabase refuses a log that the business transaction could not decide. It asks Postgres until it has succeeded once.
+// checkDatabase verifies that the saga log and the business transactions use the same database, because the transaction
+// must update the saga's row. It caches the first success.
 func (x *Executor) checkDatabase(ctx context.Context) error {
 	if x.store == nil || x.sameDatabase.Load() || x.cfg.Transactor == nil && x.store.db.Pool == x.cfg.Pool {
 		return nil

@@ -11,32 +11,33 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Relays announce their action codes in table saga_relay, and executors read it to warn. The table also lets relays recognise
-// the copy of a database that has no relay of events.
+// Relays announce their action codes in the saga_relay table, and executors read it to warn when no relay is running.
+// The rows also record the database's identity, so relays can detect a copied database even if no outbox relay has run
+// on it.
 const (
-	announceEvery   = 30 * time.Second
-	runLifetime     = 2 * time.Minute // of an announcement of Relay.Run
-	runOnceLifetime = time.Hour       // of an announcement of Relay.RunOnce, whose schedule is unknown
-	relayCheckEvery = time.Minute
-	relayCheckTime  = 5 * time.Second
+	announceInterval   = 30 * time.Second
+	runLifetime        = 2 * time.Minute // how long an announcement by Relay.Run is valid
+	runOnceLifetime    = time.Hour       // the same for Relay.RunOnce, whose schedule is unknown
+	relayCheckInterval = time.Minute
+	relayCheckTimeout  = 5 * time.Second
 )
 
 // A throttle lets one caller through in each period.
 type throttle struct{ last atomic.Pointer[time.Time] }
 
-func (t *throttle) due(period time.Duration) bool {
+func (t *throttle) allow(period time.Duration) bool {
 	last := t.last.Load()
 	return (last == nil || time.Since(*last) >= period) && t.last.CompareAndSwap(last, new(time.Now()))
 }
 
-// The order keeps two relays from deadlocking.
+// Sorting by code makes all relays lock the rows in the same order, which prevents deadlocks.
 const announceRelay = `
 insert into {{schema}}.saga_relay as r (code, expires_at, home)
 select distinct code, now() + $2::interval, {{schema}}.home() from unnest($1::text[]) code order by code
 on conflict (code) do update set expires_at = greatest(r.expires_at, excluded.expires_at)`
 
 func (r *Relay) announce(ctx context.Context, lifetime time.Duration) {
-	codes := r.actions.accepted()
+	codes := r.actions.acceptedCodes()
 	if len(codes) == 0 {
 		return
 	}
@@ -48,12 +49,12 @@ func (r *Relay) announce(ctx context.Context, lifetime time.Duration) {
 func (r *Relay) keepAnnouncing(ctx context.Context) {
 	for ctx.Err() == nil {
 		r.announce(ctx, runLifetime)
-		retry.Sleep(ctx, announceEvery)
+		retry.Sleep(ctx, announceInterval)
 	}
 }
 
-// Check reports whether a durable executor can finish its sagas after a crash: its log must be in the database of its transactions,
-// and a relay with its actions must run in some process ([ErrNoRelay]). It suits a readiness probe.
+// Check reports whether a durable executor can finish its sagas after a crash: its log must be in the database of its
+// transactions, and a relay with its actions must run in some process ([ErrNoRelay]). It suits a readiness probe.
 func (x *Executor) Check(ctx context.Context) error {
 	return errors.Join(x.checkDatabase(ctx), x.checkRelay(ctx))
 }
@@ -66,7 +67,7 @@ func (x *Executor) checkRelay(ctx context.Context) error {
 		return nil
 	}
 	var missing []string
-	if err := x.store.db.QueryRow(ctx, x.store.schema.SQL(codesWithoutRelay), x.actions.written()).Scan(&missing); err != nil {
+	if err := x.store.db.QueryRow(ctx, x.store.schema.SQL(codesWithoutRelay), x.actions.storedCodes()).Scan(&missing); err != nil {
 		return fmt.Errorf("saga: look for a relay: %w", explainSchema(err))
 	}
 	if len(missing) > 0 {
@@ -75,14 +76,15 @@ func (x *Executor) checkRelay(ctx context.Context) error {
 	return nil
 }
 
-// warnWithoutRelay runs after a saga, when a relay that was started just before the saga has had time to announce itself.
+// warnWithoutRelay logs a warning if no relay is running, and adds that fact to a CompensationError. It runs after the
+// saga rather than before, so that a relay that was just started has had time to announce itself.
 func (x *Executor) warnWithoutRelay(ctx context.Context, result error) {
 	left, waits := result.(*CompensationError)
-	due := x.relayCheck.due(relayCheckEvery)
+	due := x.relayCheckThrottle.allow(relayCheckInterval)
 	if !due && !waits {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, relayCheckTime)
+	ctx, cancel := context.WithTimeout(ctx, relayCheckTimeout)
 	defer cancel()
 	err := x.checkRelay(ctx)
 	if !errors.Is(err, ErrNoRelay) {

@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	purgeEvery = 10 * time.Minute
-	purgeSlice = 1000
+	purgeInterval  = 10 * time.Minute
+	purgeBatchSize = 1000
 )
 
-// purge periodically deletes old sagas.
-func (r *Relay) purge(ctx context.Context) {
+// purgeLoop periodically deletes old sagas.
+func (r *Relay) purgeLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := r.Purge(ctx); err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn().Err(err).Msg("old sagas could not be purged")
 		}
-		retry.Sleep(ctx, purgeEvery)
+		retry.Sleep(ctx, purgeInterval)
 	}
 }
 
-// Ids begin with the time they were made at, in milliseconds: the primary key finds the old ones.
+// Saga ids are UUIDv7 and begin with their creation time in milliseconds, so the primary key finds the old sagas.
 const purgeSagas = `
 with old as (
 	select id from {{schema}}.saga
@@ -36,8 +36,9 @@ with old as (
 )
 delete from {{schema}}.saga h using old where h.id = old.id`
 
-// purgeBarrier deletes both rows of a key together: with only one of them the barrier would misjudge a late call or compensation.
-// If the schema has sagas, it keeps the keys of the unfinished ones.
+// purgeBarrier returns the statement that deletes old barrier keys. It deletes both rows of a key together, because
+// with only one row left the barrier would misjudge a late call or compensation. If hasSagas is set, it keeps the keys
+// of unfinished sagas.
 func purgeBarrier(hasSagas bool) string {
 	finished := ""
 	if hasSagas {
@@ -61,14 +62,14 @@ func (r *Relay) Purge(ctx context.Context) error {
 	return err
 }
 
-// purge repeats a delete in short transactions. A negative retention keeps everything.
+// purge runs a delete statement in batches until no old rows are left. A negative retention keeps everything.
 func purge(ctx context.Context, db readcommitted.DB, sql string, retention time.Duration) (deleted int64, _ error) {
 	for retention >= 0 {
-		tag, err := db.Exec(ctx, sql, retention, purgeSlice)
+		tag, err := db.Exec(ctx, sql, retention, purgeBatchSize)
 		if err != nil {
 			return deleted, fmt.Errorf("saga: purge: %w", err)
 		}
-		if deleted += tag.RowsAffected(); tag.RowsAffected() < purgeSlice {
+		if deleted += tag.RowsAffected(); tag.RowsAffected() < purgeBatchSize {
 			break
 		}
 	}

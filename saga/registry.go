@@ -9,15 +9,16 @@ import (
 	"sync"
 )
 
-// A Registry knows the action of each type of requirement. The zero value is empty and ready. Safe for concurrent use.
+// A Registry maps each requirement type to its action. The zero value is an empty registry, ready to use. It is safe
+// for concurrent use.
 type Registry struct {
 	mu     sync.RWMutex
 	byCode map[string]*action
 	byType map[reflect.Type]*action
 }
 
-// Register adds an action. It refuses a code or a requirement type that is taken, a missing function, and types that do not survive
-// JSON.
+// Register adds an action. It fails if the code or the requirement type is already registered, if a required function
+// is missing, or if the types do not survive a JSON round trip.
 func Register[A, R, T any](reg *Registry, act Action[A, R, T]) error {
 	if reg == nil {
 		return errors.New("saga: register an action: the Registry is nil; use new(saga.Registry)")
@@ -55,24 +56,24 @@ func (reg *Registry) add(e *action) error {
 	if _, taken := reg.byCode[e.code]; taken {
 		return fmt.Errorf("register action %q: the code is taken", e.code)
 	}
-	if other, taken := reg.byType[e.requirement]; taken {
-		return fmt.Errorf("register action %q: action %q fulfils requirements of type %v already", e.code, other.code, e.requirement)
+	if other, taken := reg.byType[e.requirementType]; taken {
+		return fmt.Errorf("register action %q: action %q fulfils requirements of type %v already", e.code, other.code, e.requirementType)
 	}
 	if reg.byCode == nil {
 		reg.byCode, reg.byType = map[string]*action{}, map[reflect.Type]*action{}
 	}
-	reg.byCode[e.code], reg.byType[e.requirement] = e, e
+	reg.byCode[e.code], reg.byType[e.requirementType] = e, e
 	return nil
 }
 
-// MustRegister is [Register] for the start of a program: it panics on an error.
+// MustRegister is like [Register] but panics on an error. Use it at program start.
 func MustRegister[A, R, T any](reg *Registry, act Action[A, R, T]) {
 	if err := Register(reg, act); err != nil {
 		panic(err)
 	}
 }
 
-// Codes are those of the registered actions, sorted.
+// Codes returns the codes of the registered actions, sorted.
 func (reg *Registry) Codes() []string {
 	if reg == nil {
 		return []string{}
@@ -86,7 +87,7 @@ func (reg *Registry) Codes() []string {
 	return codes
 }
 
-func (reg *Registry) code(code string) *action {
+func (reg *Registry) findByCode(code string) *action {
 	if reg == nil {
 		return nil
 	}
@@ -107,8 +108,8 @@ func (reg *Registry) resolve(requirement, aggregate any) (*action, error) {
 	if act == nil {
 		return nil, fmt.Errorf("saga: no action is registered for requirements of type %v; add one to Config.Actions", t)
 	}
-	if a := reflect.TypeOf(aggregate); a == nil || !a.AssignableTo(act.owner) {
-		return nil, fmt.Errorf("saga: action %q is for aggregates of type %v, not %v", act.code, act.owner, a)
+	if a := reflect.TypeOf(aggregate); a == nil || !a.AssignableTo(act.aggregateType) {
+		return nil, fmt.Errorf("saga: action %q is for aggregates of type %v, not %v", act.code, act.aggregateType, a)
 	}
 	return act, nil
 }

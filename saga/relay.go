@@ -19,7 +19,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// MaxPasses is after how many failed passes of a relay a saga is dead.
+// MaxPasses is the number of failed relay passes after which a saga is dead.
 const MaxPasses = 5
 
 // Defaults of [RelayConfig].
@@ -34,59 +34,64 @@ const (
 	DefaultDeadConsumer = "sagas"
 )
 
-// RelayConfig is how a [Relay] works.
+// RelayConfig configures a [Relay].
 type RelayConfig struct {
 	Pool     *pgxpool.Pool
 	Schema   outbox.Schema // default "mesh"
-	Registry *Registry     // of the actions it compensates
-	Instance string        // names this process to operators; default host and process id
+	Registry *Registry     // the actions that the relay can compensate
+	Instance string        // names this process for operators; default host name and process id
 	// Service is the Config.Service of the executors whose sagas the relay undoes.
 	Service string
-	// PrefixedOnly makes the relay of a named Service ignore steps whose code has no prefix. By default it takes them for steps that
-	// the service stored before it had a name. Set it if a service without a name uses the same codes in this schema.
+	// PrefixedOnly makes the relay of a named Service ignore steps whose code has no prefix. By default the relay
+	// assumes that the service stored such steps before it had a name. Set it if an unnamed service uses the same codes
+	// in this schema.
 	PrefixedOnly bool
-	// Lease is how long a saga belongs to a relay that is silent; it renews it. At least 1 s, default 1 min.
+	// Lease is how long a claimed saga stays with this relay without a renewal. The relay renews the lease
+	// automatically. At least 1 s; default 1 min.
 	Lease time.Duration
-	// Interval between looks for sagas that are due; default 5 s.
+	// Interval is how often the relay polls for due sagas. Default 5 s.
 	Interval time.Duration
 	// Concurrency is how many sagas are compensated at once; default 4.
 	Concurrency int
-	// Backoff follows a saga's first failed pass, four times as long each further one, at most MaxBackoff. Defaults 30 s
-	// and 10 min: the five passes span 20 min.
+	// Backoff is the delay after a saga's first failed pass. It quadruples with each further pass, up to MaxBackoff.
+	// Defaults 30 s and 10 min, so the five passes span 20 min.
 	Backoff, MaxBackoff time.Duration
-	// OrphanAfter is for how long a saga with actions that are not in the Registry is left to other processes that may know
-	// them. After that it is taken, its known steps are compensated, and the others fail. Default 10 min; negative: never.
+	// OrphanAfter is how long the relay leaves a due saga to other processes if some of its actions are not in
+	// Registry. After that the relay claims it, compensates the steps it knows, and marks the others as failed. Default
+	// 10 min; a negative value means never.
 	OrphanAfter time.Duration
 	// DrainTimeout is how long a running compensation may take after Run's context ends. Default 30 s.
 	DrainTimeout time.Duration
-	// DeadConsumer is whom the event mesh.saga.dead is for; default "sagas".
+	// DeadConsumer is the consumer that the mesh.saga.dead event is addressed to. Default "sagas".
 	DeadConsumer string
-	// Retention is how long sagas that committed or were compensated are kept; default 7 days. Negative: for ever. Dead ones
-	// stay.
+	// Retention is how long committed and compensated sagas are kept. Dead sagas are never purged. Default 7 days; a
+	// negative value means forever.
 	Retention time.Duration
-	// BarrierRetention is how long rows of a barrier in this schema are kept, at least as long as a late call or a replay
-	// may come; default four times Retention. Negative: for ever.
+	// BarrierRetention is how long the barrier rows in this schema are kept. It must cover the longest delay of a late
+	// call or a replay. Default four times Retention; a negative value means forever.
 	BarrierRetention time.Duration
 	Logger           zerolog.Logger
 }
 
-// A Relay ends sagas whose process died, or which could not be undone by it. Any number may run: each saga is taken by one.
+// A Relay compensates sagas whose process died or failed to undo them. Any number of relays may run: each saga is
+// leased to one at a time.
 type Relay struct {
 	cfg     RelayConfig
-	log     *postgres
+	log     *postgresLog
 	passes  passMetrics
 	metrics metrics
 	actions serviceActions
 
-	running   atomic.Int32 // calls of Run
-	announced throttle     // by RunOnce
+	running          atomic.Int32 // number of active Run calls
+	announceThrottle throttle     // limits how often RunOnce announces the relay
 }
 
-// NewRelay makes a relay for a process without an executor; others call [Executor.Run]. The error names everything that is wrong.
+// NewRelay returns a relay for a process that has no executor. A process with an executor calls [Executor.Run] instead.
+// The error lists all invalid settings.
 func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
-	cfg.Instance = cmp.Or(cfg.Instance, instance())
+	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Interval = cmp.Or(cfg.Interval, DefaultInterval)
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, DefaultConcurrency)
@@ -114,23 +119,23 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 		return nil, fmt.Errorf("saga: make a relay: %w", err)
 	}
 	return &Relay{
-		cfg: cfg, log: &postgres{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}, passes: newPassMetrics(), metrics: newMetrics("relay"),
+		cfg: cfg, log: &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}, passes: newPassMetrics(), metrics: newMetrics("relay"),
 		actions: actionsOf(cfg.Registry, cfg.Service, !cfg.PrefixedOnly),
 	}, nil
 }
 
 // Stats counts a relay's work.
 type Stats struct {
-	Claimed     int // sagas that it took: one pass each
-	Compensated int // ended so
-	Failed      int // of which another pass follows
-	Dead        int // given up, an event says so
+	Claimed     int // sagas claimed, each for one pass
+	Compensated int // passes that undid all remaining steps
+	Failed      int // passes that failed and will be retried
+	Dead        int // sagas marked as dead
 }
 
-// RunOnce makes a pass over each saga that is due, until none is. It is for a caller who owns the schedule;
-// [Relay.Run] owns one. Errors come from Postgres; the Stats cover the work done before the error.
+// RunOnce runs a pass on each due saga and returns when none is due. Use it in place of [Relay.Run] to drive the relay
+// from your own scheduler. Errors come from Postgres; the Stats cover the work done before the error.
 func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
-	if r.announced.due(announceEvery) {
+	if r.announceThrottle.allow(announceInterval) {
 		r.announce(ctx, runOnceLifetime)
 	}
 	var (
@@ -142,7 +147,7 @@ func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
 	for range r.cfg.Concurrency {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				one, err := r.next(ctx)
+				one, err := r.runNextPass(ctx)
 				mu.Lock()
 				total.add(one)
 				errs = errors.Join(errs, err)
@@ -164,20 +169,20 @@ func (s *Stats) add(one Stats) {
 	s.Dead += one.Dead
 }
 
-// Run works until ctx ends, then lets compensations under way finish, for up to DrainTimeout, and returns nil. A pass that was cut
-// off does not count. A slow or failing saga holds up only its own worker. Faults of Postgres are waited out; an error is
-// a schema without the tables, or [outbox.ErrCopy].
+// Run compensates due sagas until ctx ends. It then waits up to DrainTimeout for running compensations, and returns
+// nil. An interrupted pass does not count toward [MaxPasses]. A slow or failing saga blocks only its own worker. Run
+// retries through Postgres outages; it returns an error only if the saga tables are missing, or [outbox.ErrCopy].
 func (r *Relay) Run(ctx context.Context) error {
 	r.running.Add(1)
 	defer r.running.Add(-1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
-	var away atomic.Bool // Postgres, as far as it was told
+	var away atomic.Bool // true during a Postgres outage, so that the outage is logged once
 	for range r.cfg.Concurrency {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				one, err := r.next(ctx)
+				one, err := r.runNextPass(ctx)
 				var missing *pgconn.PgError
 				switch {
 				case errors.Is(err, outbox.ErrCopy):
@@ -197,7 +202,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		})
 	}
 	wg.Go(func() { r.keepAnnouncing(ctx) })
-	wg.Go(func() { r.purge(ctx) })
+	wg.Go(func() { r.purgeLoop(ctx) })
 	wg.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
 		return err

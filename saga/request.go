@@ -9,23 +9,24 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A request is the ID and the Result of a [Work].
+// A request holds a [Work]'s idempotency key (ID) and its Result pointer.
 type request struct {
 	id     string
 	result any
 }
 
-// A RepeatedError answers a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied] report the same for it
-// as for the first error. To try again, use a new ID.
+// A RepeatedError is returned for a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied]
+// give the same results for it as for the original error. To try again, use a new ID.
 type RepeatedError struct {
 	Saga    string // the id of the first execution's saga
 	Outcome string // OutcomeAborting, OutcomeCompensated or OutcomeDead
 	Cause   string // the text of the first error
-	failure failure
+	failure storedFailure
 }
 
-// A failure is the part of an error that is stored for repeated requests, beside its text.
-type failure struct {
+// A storedFailure classifies a saga's error. It is stored next to the error's text, to build the RepeatedError for a
+// repeated request.
+type storedFailure struct {
 	Broken     RuleErrors `json:"broken,omitempty"`
 	NotApplied bool       `json:"notApplied,omitempty"`
 	Conflict   bool       `json:"conflict,omitempty"`
@@ -50,7 +51,7 @@ func (e *RepeatedError) Unwrap() (errs []error) {
 }
 
 // requestOf returns the unit's request, which is empty if no work has an ID.
-func (x *Executor) requestOf(entries []entry) (found request, err error) {
+func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 	for _, e := range entries {
 		q := e.request()
 		switch {
@@ -76,25 +77,27 @@ func (x *Executor) requestOf(entries []entry) (found request, err error) {
 	return found, nil
 }
 
-// once executes the unit unless its request is known. The unique index on requests decides between concurrent executions.
-func (r *run) once(ctx context.Context) (repeated bool, err error) {
+// executeOnce executes the unit unless its Work.ID was seen before. If two executions race, the unique index on request
+// ids picks the winner.
+func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	first, err := r.findRequest(ctx)
 	if err != nil {
 		return false, err
 	}
 	if first != nil {
-		return true, first.answer(r.request)
+		return true, first.repeatOutcome(r.request)
 	}
-	if err = r.execute(ctx); err == nil || r.steps > 0 {
+	if err = r.execute(ctx); err == nil || r.loggedSteps > 0 {
 		return false, err
 	}
-	// Nothing was called. The failure may come from a concurrent execution of the request, or from a lost answer to COMMIT.
+	// No action was called. A concurrent execution may have won the race, or COMMIT may have succeeded with its
+	// response lost, so look the request up again.
 	first, _ = r.findRequest(ctx)
 	switch {
 	case first == nil:
 		return false, err
 	case first.id != r.header.ID:
-		return true, first.answer(r.request)
+		return true, first.repeatOutcome(r.request)
 	case r.inDoubt:
 		return false, nil
 	}
@@ -123,8 +126,9 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	return &s, nil
 }
 
-// answer is what Execute returns for a repeated request.
-func (s *storedRequest) answer(q request) error {
+// repeatOutcome returns Execute's result for a repeated request, and fills in Work.Result if the first execution
+// committed.
+func (s *storedRequest) repeatOutcome(q request) error {
 	switch s.outcome {
 	case OutcomeRunning:
 		return fmt.Errorf("%w (saga %s)", ErrInProgress, s.id)
@@ -138,7 +142,7 @@ func (s *storedRequest) answer(q request) error {
 		return nil
 	}
 	e := &RepeatedError{Saga: s.id, Outcome: s.outcome, Cause: s.cause}
-	_ = decode([]byte(s.result), &e.failure) // most failures store their text alone
+	_ = decode([]byte(s.result), &e.failure) // most failures have no stored classification, only a text
 	return e
 }
 
@@ -149,11 +153,11 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, 1, $8::text, 'PENDING', $9::json from h`
 
-// beginRequest is the log's Begin for a saga with a request.
+// beginRequest replaces sagaLog.Begin for a saga with a Work.ID. It returns ErrInProgress if the ID is taken.
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
-	err := r.x.store.change(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.x.cfg.Service,
-		first.Code, text(first.Request))
+	err := r.x.store.execFenced(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.x.cfg.Service,
+		first.Code, nullableJSON(first.Request))
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
 	}
@@ -164,7 +168,7 @@ const commitRequest = `
 insert into {{schema}}.saga (id, name, outcome, owner, trace_id, due_at, settled_at, request_id, service)
 values ($1::uuid, $2, 'committed', '', $3, now(), now(), $4, $5) on conflict do nothing`
 
-// commitRequest writes the header of a saga without calls in its business transaction.
+// commitRequest records the Work.ID of a saga that called no action, by inserting its row in the business transaction.
 func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
 	tag, err := tx.Exec(ctx, r.x.store.schema.SQL(commitRequest), r.header.ID, r.header.Name, r.header.TraceID, r.request.id, r.x.cfg.Service)
 	if err != nil {
@@ -182,7 +186,7 @@ func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
 	}
 	result, err := encode(r.request.result)
 	if err == nil {
-		_, err = tx.Exec(ctx, r.x.store.schema.SQL(`update {{schema}}.saga set result = $2::json where id = $1::uuid`), r.header.ID, text(result))
+		_, err = tx.Exec(ctx, r.x.store.schema.SQL(`update {{schema}}.saga set result = $2::json where id = $1::uuid`), r.header.ID, nullableJSON(result))
 	}
 	if err != nil {
 		return fmt.Errorf("saga: store Work.Result: %w", err)
@@ -190,16 +194,17 @@ func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-// storeFailure runs before the saga is settled, so that no repeated request sees the failure without its broken rules.
+// storeFailure stores the classification of cause for repeated requests. It runs before the saga is settled, so that a
+// repeated request never sees the failure without its broken rules.
 func (r *run) storeFailure(ctx context.Context, cause error) error {
-	f := failure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict)}
+	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict)}
 	if r.request.id == "" || len(f.Broken) == 0 && !f.NotApplied && !f.Conflict {
 		return nil
 	}
 	result, err := encode(f)
 	if err == nil {
 		_, err = r.x.store.db.Exec(ctx, r.x.store.schema.SQL(`
-			update {{schema}}.saga set result = $2::json where id = $1::uuid and outcome = 'running'`), r.header.ID, text(result))
+			update {{schema}}.saga set result = $2::json where id = $1::uuid and outcome = 'running'`), r.header.ID, nullableJSON(result))
 	}
 	return err
 }

@@ -13,27 +13,27 @@ import (
 
 // A run is one execution of a unit.
 type run struct {
-	x       *Executor
-	entries []entry
-	request request
-	logger  zerolog.Logger
-	header  sagaHeader
-	log     sagaLog
-	queue   []required
-	events  []mesh.Event
-	steps   int          // that the log may know
-	last    *callOutcome // how the last step ended, not in the log yet
+	x           *Executor
+	works       []anyWork
+	request     request
+	logger      zerolog.Logger
+	header      sagaHeader
+	log         sagaLog
+	queue       []queuedRequirement
+	events      []mesh.Event
+	loggedSteps int          // number of steps written to the log
+	lastCall    *callOutcome // outcome of the latest call, not yet logged
 
-	checkedRequirements, checkedEvents int // by preflight
+	checkedRequirements, checkedEvents int // how many of each preflight has validated
 
 	inDoubt bool   // the business transaction may have committed
-	xid     string // its number, if rolledBack needs it
+	xid     string // the transaction's id, set only if rolledBack may need it
 }
 
-// required is a requirement and the aggregate that has it.
-type required struct {
+// A queuedRequirement is a requirement together with the work whose aggregate asked for it.
+type queuedRequirement struct {
 	value any
-	by    entry
+	work  anyWork
 }
 
 func (r *run) run(ctx context.Context) (err error) {
@@ -41,17 +41,17 @@ func (r *run) run(ctx context.Context) (err error) {
 	if r.request.id == "" {
 		err = r.execute(ctx)
 	} else {
-		repeated, err = r.once(ctx)
+		repeated, err = r.executeOnce(ctx)
 	}
-	r.x.count(repeated, err)
-	if r.logged() {
+	r.x.countExecution(repeated, err)
+	if r.hasDurableSteps() {
 		r.x.warnWithoutRelay(ctx, err)
 	}
 	return err
 }
 
-// logged reports whether a durable log holds steps of the saga.
-func (r *run) logged() bool { return r.x.cfg.Log != nil && r.steps > 0 }
+// hasDurableSteps reports whether a durable log holds steps of the saga.
+func (r *run) hasDurableSteps() bool { return r.x.cfg.Log != nil && r.loggedSteps > 0 }
 
 func (r *run) execute(ctx context.Context) (err error) {
 	if err := r.logic(ctx); err != nil {
@@ -66,14 +66,14 @@ func (r *run) execute(ctx context.Context) (err error) {
 		}
 	}
 	if len(r.queue) == 0 {
-		return r.withoutCalls(ctx)
+		return r.commitWithoutCalls(ctx)
 	}
 	if err := r.preflight(ctx); err != nil {
 		return err
 	}
 	returned := false
 	defer func() {
-		if !returned { // a callback panicked, and the panic goes on after this
+		if !returned { // a callback panicked: roll back, then let the panic continue
 			r.undo(ctx, errPanic)
 		}
 	}()
@@ -88,7 +88,7 @@ func (r *run) execute(ctx context.Context) (err error) {
 	return nil
 }
 
-func (r *run) withoutCalls(ctx context.Context) error {
+func (r *run) commitWithoutCalls(ctx context.Context) error {
 	if err := r.rules(ctx); err != nil {
 		return err
 	}
@@ -99,10 +99,10 @@ func (r *run) withoutCalls(ctx context.Context) error {
 	return err
 }
 
-// logic is the first phase: all aggregates, and their requirements.
+// logic runs the first phase: it calls each work's Logic and collects the events and requirements.
 func (r *run) logic(ctx context.Context) error {
-	var found findings
-	for _, e := range r.entries {
+	var found brokenRuleList
+	for _, e := range r.works {
 		if err := found.add(e.logic(ctx)); err != nil {
 			return err
 		}
@@ -112,8 +112,8 @@ func (r *run) logic(ctx context.Context) error {
 }
 
 func (r *run) rules(ctx context.Context) error {
-	var found findings
-	for _, e := range r.entries {
+	var found brokenRuleList
+	for _, e := range r.works {
 		if err := found.add(e.rules(ctx)); err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (r *run) rules(ctx context.Context) error {
 }
 
 func (r *run) name() string {
-	for _, e := range r.entries {
+	for _, e := range r.works {
 		if e.name() != "" {
 			return e.name()
 		}
@@ -130,15 +130,15 @@ func (r *run) name() string {
 	return r.x.cfg.Name
 }
 
-func (r *run) collect(e entry) {
+func (r *run) collect(e anyWork) {
 	events, requirements := e.take()
 	r.events = append(r.events, events...)
 	for _, value := range requirements {
-		r.queue = append(r.queue, required{value, e})
+		r.queue = append(r.queue, queuedRequirement{value, e})
 	}
 }
 
-// begin names the saga.
+// begin gives the saga its id, trace id, logger and log. It writes nothing yet.
 func (r *run) begin(ctx context.Context) (context.Context, error) {
 	id, err := uuid.NewV7()
 	if err != nil {
@@ -152,12 +152,13 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	}
 	r.logger = r.x.cfg.Logger.With().Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
 	if r.log = r.x.cfg.Log; r.log == nil {
-		r.log = new(memory)
+		r.log = new(memoryLog)
 	}
 	return mesh.WithTraceID(ctx, traced.TraceID), nil
 }
 
-// forward makes the calls and checks the rules, and keeps the lease meanwhile. Applying an answer may bring further requirements.
+// forward calls the actions and then checks the rules, renewing the lease throughout. An Apply may add further
+// requirements.
 func (r *run) forward(ctx context.Context) error {
 	act, step, err := r.appendStep(ctx)
 	if err != nil {
@@ -165,9 +166,10 @@ func (r *run) forward(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	ctx, stop := keep(ctx, r.log, r.header.Ref, r.header.Lease)
+	ctx, stop := keepLease(ctx, r.log, r.header.Ref, r.header.Lease)
 	defer stop()
-	// Apply and Rules run in the caller's goroutine and cannot be given up. If they hang, the lease must end.
+	// Apply and Rules run in the caller's goroutine and cannot be abandoned. If they hang, cancelling ctx stops the
+	// lease renewal, so that a relay can take over.
 	bounded := func(fn func() error) error {
 		defer time.AfterFunc(r.x.cfg.RulesTimeout, func() { cancel(errRulesTimeout) }).Stop()
 		err := fn()
@@ -180,13 +182,13 @@ func (r *run) forward(ctx context.Context) error {
 		q := r.queue[step.Seq-1]
 		answer, err := r.call(ctx, act, step, q)
 		if err == nil && act.apply != nil {
-			err = bounded(func() error { return act.apply(q.by.aggregate(), answer) })
+			err = bounded(func() error { return act.apply(q.work.aggregate(), answer) })
 		}
 		if err != nil {
 			return err
 		}
-		r.collect(q.by)
-		if r.steps == len(r.queue) {
+		r.collect(q.work)
+		if r.loggedSteps == len(r.queue) {
 			return bounded(func() error { return r.rules(ctx) })
 		}
 		if err = r.preflight(ctx); err != nil {
@@ -199,8 +201,8 @@ func (r *run) forward(ctx context.Context) error {
 }
 
 // encode finds a requirement's action, and returns the requirement as the log stores it.
-func (r *run) encode(q required) (*action, []byte, error) {
-	act, err := r.x.cfg.Registry.resolve(q.value, q.by.aggregate())
+func (r *run) encode(q queuedRequirement) (*action, []byte, error) {
+	act, err := r.x.cfg.Registry.resolve(q.value, q.work.aggregate())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -213,40 +215,40 @@ func (r *run) encode(q required) (*action, []byte, error) {
 
 // appendStep logs the next step before its call.
 func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
-	// The requirement is encoded again: it may point to a value that an earlier Apply has set.
-	act, request, err := r.encode(r.queue[r.steps])
+	// Encode the requirement again after preflight: it may point to a value that an earlier Apply has set.
+	act, request, err := r.encode(r.queue[r.loggedSteps])
 	if err != nil {
 		return nil, loggedStep{}, err
 	}
-	next := loggedStep{Seq: r.steps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
+	next := loggedStep{Seq: r.loggedSteps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
 	fault("append")
 	switch {
-	case r.steps > 0:
-		err = r.log.Append(ctx, r.header.Ref, r.last, next)
+	case r.loggedSteps > 0:
+		err = r.log.Append(ctx, r.header.Ref, r.lastCall, next)
 	case r.request.id != "":
 		err = r.beginRequest(ctx, next)
 	default:
 		err = r.log.Begin(ctx, r.header, next)
 	}
-	if err != nil { // not called, whether or not the log has the step
+	if err != nil { // the action is not called, even if the write did reach the log
 		return nil, next, err
 	}
-	r.steps, r.last = next.Seq, nil
+	r.loggedSteps, r.lastCall = next.Seq, nil
 	fault("appended")
 	return act, next, nil
 }
 
-// call runs Forward, and remembers how it ended.
-func (r *run) call(ctx context.Context, act *action, s loggedStep, q required) (answer any, err error) {
-	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.by.aggregate(), q.value, s.Request)
+// call runs the step's Forward and keeps the outcome in r.lastCall.
+func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequirement) (answer any, err error) {
+	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.work.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)
 	}
 	fault("called")
 	if reply.err != nil {
-		r.last = &callOutcome{Seq: s.Seq, State: StepPending, Error: short(reply.err.Error())}
+		r.lastCall = &callOutcome{Seq: s.Seq, State: StepPending, Error: truncateText(reply.err.Error())}
 		if IsNotApplied(reply.err) {
-			r.last.State = StepNotApplied
+			r.lastCall.State = StepNotApplied
 		}
 		return nil, reply.err
 	}
@@ -254,6 +256,6 @@ func (r *run) call(ctx context.Context, act *action, s loggedStep, q required) (
 	if err != nil {
 		return nil, fmt.Errorf("saga: encode the result of action %q: %w", act.code, err)
 	}
-	r.last = &callOutcome{Seq: s.Seq, State: StepExecuted, Result: result}
+	r.lastCall = &callOutcome{Seq: s.Seq, State: StepExecuted, Result: result}
 	return reply.answer, nil
 }

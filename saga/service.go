@@ -19,7 +19,7 @@ func checkService(name string) error {
 type serviceActions struct {
 	registry   *Registry
 	prefix     string // "service/"; empty for a service without a name
-	unprefixed bool   // also accepts the steps that were stored before the service had a name
+	unprefixed bool   // also accept codes without the prefix, stored before the service had a name
 }
 
 func actionsOf(registry *Registry, service string, unprefixed bool) serviceActions {
@@ -29,8 +29,8 @@ func actionsOf(registry *Registry, service string, unprefixed bool) serviceActio
 	return serviceActions{registry, service + "/", unprefixed}
 }
 
-// written returns the codes that new steps get.
-func (s serviceActions) written() []string {
+// storedCodes returns the action codes as new steps store them, with the service prefix.
+func (s serviceActions) storedCodes() []string {
 	codes := s.registry.Codes()
 	for i := range codes {
 		codes[i] = s.prefix + codes[i]
@@ -38,23 +38,23 @@ func (s serviceActions) written() []string {
 	return codes
 }
 
-// accepted returns the codes that the service compensates.
-func (s serviceActions) accepted() []string {
+// acceptedCodes returns the stored codes that this service can compensate.
+func (s serviceActions) acceptedCodes() []string {
 	if s.unprefixed {
-		return append(s.written(), s.registry.Codes()...)
+		return append(s.storedCodes(), s.registry.Codes()...)
 	}
-	return s.written()
+	return s.storedCodes()
 }
 
 // find returns the action of a stored code, or nil.
 func (s serviceActions) find(stored string) *action {
 	if code, ours := strings.CutPrefix(stored, s.prefix); ours {
-		if act := s.registry.code(code); act != nil {
+		if act := s.registry.findByCode(code); act != nil {
 			return act
 		}
 	}
 	if s.unprefixed {
-		return s.registry.code(stored)
+		return s.registry.findByCode(stored)
 	}
 	return nil
 }

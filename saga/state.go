@@ -1,9 +1,9 @@
 package saga
 
-// Outcomes of a saga. They stand in its header, and operators filter by them.
+// Outcomes of a saga. The saga table stores these values, and [Filter] selects by them.
 const (
-	OutcomeRunning     = "running"     // being executed, or its process died and nobody has looked yet
-	OutcomeCommitted   = "committed"   // done
+	OutcomeRunning     = "running"     // being executed, or its process died and no relay has claimed it yet
+	OutcomeCommitted   = "committed"   // the business transaction committed
 	OutcomeAborting    = "aborting"    // being undone
 	OutcomeCompensated = "compensated" // undone
 	OutcomeDead        = "dead"        // given up after five passes; waits for an operator
@@ -14,16 +14,16 @@ const (
 	StepPending      = "PENDING"      // the call was about to be made; its outcome is unknown
 	StepExecuted     = "EXECUTED"     // the call was answered
 	StepNotApplied   = "NOT_APPLIED"  // the call was certainly not applied
-	StepCompensating = "COMPENSATING" // being compensated, or its process died at it
+	StepCompensating = "COMPENSATING" // being compensated, or the process died during the compensation
 	StepCompensated  = "COMPENSATED"  // undone
 	StepConfirmed    = "CONFIRMED"    // the saga committed
-	StepFailed       = "FAILED"       // its compensation failed and is repeated
-	StepDead         = "DEAD"         // its compensation was given up
-	StepSkipped      = "SKIPPED"      // an operator says that nothing is to be undone
+	StepFailed       = "FAILED"       // its compensation failed and will be retried
+	StepDead         = "DEAD"         // its compensation failed in the saga's last pass
+	StepSkipped      = "SKIPPED"      // an operator marked it as needing no compensation
 )
 
-// open reports whether a step in that state is still to be undone.
-func open(state string) bool {
+// needsCompensation reports whether a step in that state is still to be undone.
+func needsCompensation(state string) bool {
 	switch state {
 	case StepPending, StepExecuted, StepCompensating, StepFailed, StepDead:
 		return true

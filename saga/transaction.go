@@ -22,10 +22,11 @@ func (r *run) commit(ctx context.Context) error {
 	txCtx, detach, release := r.transactionContext(ctx)
 	defer release()
 	var tries int
-	var failure error // of the first try
+	var failure error // the error of the first try
 	fault("begin")
 	err := r.x.tx.InTx(txCtx, func(tx pgx.Tx) error {
-		// Save may have changed the aggregate, its version too: a second try could overwrite another writer's change.
+		// Refuse a retry. Save may have changed the aggregate's version, so a second try could overwrite another
+		// writer's change.
 		if tries++; tries > 1 {
 			return ErrRetried
 		}
@@ -48,14 +49,14 @@ func (r *run) commit(ctx context.Context) error {
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
 	fault("committed")
-	if err != nil && r.inDoubt && !r.logged() && r.rolledBack(ctx, err) {
+	if err != nil && r.inDoubt && !r.hasDurableSteps() && r.rolledBack(ctx, err) {
 		r.inDoubt = false
 	}
 	return err
 }
 
-// transactionContext ends with ctx until detach is called. So a Transactor that commits with its context does not lose the answer to
-// COMMIT when the caller goes away.
+// transactionContext returns a context that follows ctx's cancellation until detach is called. A Transactor that
+// commits with this context therefore still gets the result of COMMIT if the caller cancels meanwhile.
 func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach func() error, release func()) {
 	if r.x.cfg.Transactor == nil {
 		return ctx, func() error { return nil }, func() {}
@@ -75,8 +76,8 @@ func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach
 // write is the body of the business transaction.
 func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 	switch {
-	case r.steps > 0:
-		if err := r.log.Decide(ctx, tx, r.header.Ref, r.last); err != nil {
+	case r.loggedSteps > 0:
+		if err := r.log.Decide(ctx, tx, r.header.Ref, r.lastCall); err != nil {
 			return err
 		}
 		fault("decided")
@@ -85,16 +86,16 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 			return err
 		}
 	}
-	for _, e := range r.entries {
+	for _, e := range r.works {
 		if err := e.save(ctx, tx); err != nil {
 			return err
 		}
 	}
-	for _, e := range r.entries {
+	for _, e := range r.works {
 		r.collect(e)
 	}
-	if len(r.queue) > r.steps {
-		return fmt.Errorf("saga: %T was required after the actions; require it in Logic", r.queue[r.steps].value)
+	if len(r.queue) > r.loggedSteps {
+		return fmt.Errorf("saga: %T was required after the actions; require it in Logic", r.queue[r.loggedSteps].value)
 	}
 	if err := r.storeResult(ctx, tx); err != nil {
 		return err
@@ -103,7 +104,7 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 		r.x.sizeLimit.Store(nil) // the limit may have been lowered
 		return outboxError(err)
 	}
-	if r.x.cfg.Transactor != nil && !r.logged() && tx != nil {
+	if r.x.cfg.Transactor != nil && !r.hasDurableSteps() && tx != nil {
 		// If this fails, COMMIT fails too and reports it.
 		_ = tx.QueryRow(ctx, `select pg_current_xact_id()::text`).Scan(&r.xid)
 	}
@@ -117,9 +118,10 @@ func outboxError(err error) error {
 	return nil
 }
 
-// rolledBack reports whether Postgres says that the transaction was rolled back, although its body had succeeded.
+// rolledBack reports whether a transaction whose body succeeded is known to have rolled back.
 func (r *run) rolledBack(ctx context.Context, err error) bool {
-	// The error of a Config.Transactor need not be the answer to COMMIT: it may have retried, or run further statements.
+	// A Config.Transactor's error may not come from COMMIT: it may have retried, or run further statements. So ask
+	// Postgres about the transaction itself.
 	if r.xid != "" {
 		if status := r.transactionStatus(ctx); status != "" {
 			return status == "aborted"
@@ -128,16 +130,16 @@ func (r *run) rolledBack(ctx context.Context, err error) bool {
 	if errors.Is(err, lazytx.ErrNotTried) || errors.Is(err, pgx.ErrTxCommitRollback) {
 		return true
 	}
-	// Postgres answers COMMIT with an ERROR only after it has rolled back, whatever the code. The exceptions come from a proxy
-	// that lost its server.
+	// If Postgres answers COMMIT with severity ERROR, it has rolled back, whatever the code. Class 08 and 40003 are the
+	// exceptions: a proxy sends them when it loses its server.
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	return answered && pg.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(pg.Code, "08") && pg.Code != "40003"
 }
 
-// transactionStatus waits until the transaction has ended. Only "aborted" proves something: after a failover another transaction may
-// have committed under the same number. The status is empty if Postgres does not answer.
+// transactionStatus polls pg_xact_status until the transaction has ended. Only "aborted" is conclusive: after a
+// failover, another transaction may have committed under the same id. The status is empty if Postgres does not answer.
 func (r *run) transactionStatus(ctx context.Context) (status string) {
-	_ = r.insist(ctx, func(ctx context.Context) error {
+	_ = r.retryQuery(ctx, func(ctx context.Context) error {
 		err := r.x.tx.InTx(ctx, func(tx pgx.Tx) error {
 			return tx.QueryRow(ctx, `select pg_xact_status($1::text::xid8)`, r.xid).Scan(&status)
 		})
@@ -149,8 +151,8 @@ func (r *run) transactionStatus(ctx context.Context) (status string) {
 	return status
 }
 
-// insist repeats a request to Postgres until it succeeds or SettleTimeout is over, even if the caller has gone.
-func (r *run) insist(ctx context.Context, ask func(context.Context) error) error {
+// retryQuery retries ask until it succeeds or SettleTimeout expires, even if ctx is cancelled.
+func (r *run) retryQuery(ctx context.Context, ask func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.SettleTimeout)
 	defer cancel()
 	for b := retry.Start(10*time.Millisecond, time.Second); ; {

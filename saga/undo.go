@@ -7,12 +7,13 @@ import (
 	"strings"
 )
 
-// undo follows every failure of a saga: its outcome is settled first, then its steps are compensated. It returns the error for the caller.
+// undo handles a failed saga: it first settles whether the saga committed after all, and if not, compensates its steps.
+// It returns the error for Execute's caller.
 func (r *run) undo(ctx context.Context, cause error) error {
 	if r.x.cfg.Log == nil && r.inDoubt {
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
 	}
-	if r.steps == 0 && r.x.cfg.Log == nil {
+	if r.loggedSteps == 0 && r.x.cfg.Log == nil {
 		return cause
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.x.cfg.RollbackTimeout)
@@ -23,33 +24,33 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	case err != nil && r.inDoubt:
 		log.Warn().Err(err).AnErr("cause", cause).Msg("it is not known whether a saga committed; the relay finishes it")
 		return fmt.Errorf("saga %s: %w: %w", r.header.ID, ErrOutcomeUnknown, cause)
-	case err != nil && r.steps == 0:
+	case err != nil && r.loggedSteps == 0:
 		return cause // nothing was called
 	case err != nil:
-		return r.left(cause, err)
+		return r.compensationError(cause, err)
 	case decided.Outcome == OutcomeCommitted && !r.inDoubt:
 		return fmt.Errorf("saga %s: the Transactor committed a transaction that failed: %w", r.header.ID, cause)
 	case decided.Outcome == OutcomeCommitted:
 		return nil
-	case decided.Outcome == "" && r.steps > 0 && r.inDoubt:
+	case decided.Outcome == "" && r.loggedSteps > 0 && r.inDoubt:
 		return fmt.Errorf("saga %s: %w: %w: %w", r.header.ID, ErrOutcomeUnknown, errLogLost, cause)
-	case decided.Outcome == "" && r.steps > 0:
+	case decided.Outcome == "" && r.loggedSteps > 0:
 		return &CompensationError{Saga: r.header.ID, Cause: cause, Failed: []error{errLogLost}}
 	case decided.Outcome == OutcomeCompensated, decided.Outcome == "":
 		return cause
 	case !decided.Ours:
-		return r.left(cause, ErrFenced)
+		return r.compensationError(cause, ErrFenced)
 	}
 	fault("settled")
 	ref := sagaRef{ID: r.header.ID, Epoch: decided.Epoch}
 	failed, err := (&walker{
-		log: r.log, actions: r.x.actions, logger: log, lease: r.x.cfg.Lease, metrics: r.x.metrics, retry: true, uncalled: r.steps + 1,
+		log: r.log, actions: r.x.actions, logger: log, lease: r.x.cfg.Lease, metrics: r.x.metrics, retry: true, uncalledSeq: r.loggedSteps + 1,
 	}).walk(ctx, ref)
 	if err != nil {
 		failed = append(failed, err)
 	}
-	if err == nil || ctx.Err() != nil { // after RollbackTimeout the relay need not wait for the lease
-		ctx, cancel := lastWrite(ctx)
+	if err == nil || ctx.Err() != nil { // also close after RollbackTimeout, so the relay need not wait for the lease
+		ctx, cancel := finalWriteContext(ctx)
 		defer cancel()
 		fault("close")
 		if err := r.log.Close(ctx, ref, len(failed) == 0); err != nil && !errors.Is(err, ErrFenced) {
@@ -58,29 +59,30 @@ func (r *run) undo(ctx context.Context, cause error) error {
 		fault("closed")
 	}
 	if len(failed) > 0 {
-		return r.left(cause, failed...)
+		return r.compensationError(cause, failed...)
 	}
 	return cause
 }
 
-func (r *run) left(cause error, failed ...error) error {
+func (r *run) compensationError(cause error, failed ...error) error {
 	return &CompensationError{Saga: r.header.ID, Cause: cause, Failed: failed, Relay: r.x.cfg.Log != nil}
 }
 
-// settle asks until Postgres answers, or the time is over. It waits for a transaction that is under way.
+// settle aborts the saga unless it has committed, retrying for up to SettleTimeout. If the business transaction is
+// still running, settle blocks on its row lock.
 func (r *run) settle(ctx context.Context, cause error) (decided settlement, err error) {
 	fault("settle")
-	err = r.insist(ctx, func(ctx context.Context) (err error) {
+	err = r.retryQuery(ctx, func(ctx context.Context) (err error) {
 		if err = r.storeFailure(ctx, cause); err == nil {
-			decided, err = r.log.Settle(ctx, r.header, r.last, short(cause.Error()))
+			decided, err = r.log.Settle(ctx, r.header, r.lastCall, truncateText(cause.Error()))
 		}
 		return err
 	})
 	return decided, err
 }
 
-// short bounds a text that is kept.
-func short(text string) string {
+// truncateText makes text safe to store: at most maxText bytes of valid UTF-8, without NUL.
+func truncateText(text string) string {
 	text = strings.ReplaceAll(text, "\x00", "")
 	if len(text) > maxText {
 		text = text[:maxText]

@@ -11,43 +11,43 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A walker compensates the steps of a saga, in reverse order: in the caller's goroutine, and in the relay.
+// A walker compensates a saga's steps in reverse order. Both the executor's immediate rollback and the relay use it.
 type walker struct {
-	log      sagaLog
-	actions  serviceActions
-	logger   zerolog.Logger
-	lease    time.Duration
-	metrics  metrics
-	retry    bool // as the action says; else once
-	uncalled int  // the step that may be logged although its call was never made; 0 if that is unknown
-	spent    bool // the last pass was interrupted: try only the steps that it did not reach
+	log         sagaLog
+	actions     serviceActions
+	logger      zerolog.Logger
+	lease       time.Duration
+	metrics     metrics
+	retry       bool // retry each step according to Action.Retry; if false, try once
+	uncalledSeq int  // a step that may be logged although its call was never made; 0 if unknown
+	exhausted   bool // the final pass was interrupted: try only the steps that it did not reach
 }
 
-// walk tries every step that is to be undone. The failures are those of compensations; the error is one of the log, ErrFenced
-// above all, after which nothing more may be done.
+// walk tries every step that needs compensation. failed holds the errors of the compensations. err is an error of the
+// saga log, such as ErrFenced, after which the caller must stop working on the saga.
 func (w *walker) walk(ctx context.Context, ref sagaRef) (failed []error, err error) {
-	ctx, stop := keep(ctx, w.log, ref, w.lease)
+	ctx, stop := keepLease(ctx, w.log, ref, w.lease)
 	defer stop()
 	defer func() {
 		if err != nil && errors.Is(context.Cause(ctx), ErrFenced) {
-			err = ErrFenced // and not that the context ended
+			err = ErrFenced // report the takeover, not the cancellation that it caused
 		}
 	}()
 	steps, err := w.log.Steps(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	interrupted := false // the walk has passed the step at which the last pass ended
+	interrupted := false // true once the walk has passed the step at which the final pass was interrupted
 	for _, s := range slices.Backward(steps) {
-		if !open(s.State) {
+		if !needsCompensation(s.State) {
 			continue
 		}
-		if w.spent && (s.State == StepCompensating || s.State == StepFailed && !interrupted) {
+		if w.exhausted && (s.State == StepCompensating || s.State == StepFailed && !interrupted) {
 			interrupted = interrupted || s.State == StepCompensating
-			failed = append(failed, &FailedCompensation{Key{ref.ID, s.Seq}, s.Code, errSpent})
+			failed = append(failed, &FailedCompensation{Key{ref.ID, s.Seq}, s.Code, errNoPassesLeft})
 			continue
 		}
-		failure, err := w.step(ctx, ref, s)
+		failure, err := w.compensateStep(ctx, ref, s)
 		if failure != nil {
 			failed = append(failed, &FailedCompensation{Key{ref.ID, s.Seq}, s.Code, failure})
 		}
@@ -59,9 +59,9 @@ func (w *walker) walk(ctx context.Context, ref sagaRef) (failed []error, err err
 	return failed, nil
 }
 
-// step compensates one step, and logs how that ended.
-func (w *walker) step(ctx context.Context, ref sagaRef, s loggedStep) (failure, err error) {
-	if s.Seq == w.uncalled {
+// compensateStep compensates one step and records the result in the saga log.
+func (w *walker) compensateStep(ctx context.Context, ref sagaRef, s loggedStep) (failure, err error) {
+	if s.Seq == w.uncalledSeq {
 		return nil, w.log.End(ctx, ref, s.Seq, StepNotApplied, "the call was never made")
 	}
 	failure = errNoHandler
@@ -75,34 +75,34 @@ func (w *walker) step(ctx context.Context, ref sagaRef, s loggedStep) (failure, 
 	}
 	state, text := StepCompensated, ""
 	if failure != nil {
-		state, text = StepFailed, short(failure.Error())
+		state, text = StepFailed, truncateText(failure.Error())
 		w.logger.Warn().Err(failure).Int("step", s.Seq).Str("code", s.Code).Msg("a compensation failed")
 	}
-	w.metrics.compensated(s.Code, state)
-	writing, cancel := lastWrite(ctx)
+	w.metrics.countCompensation(s.Code, state)
+	writing, cancel := finalWriteContext(ctx)
 	defer cancel()
 	if err = w.log.End(writing, ref, s.Seq, state, text); err == nil && failure != nil && !w.inMemory() {
-		err = ctx.Err() // the walk was cut off
+		err = ctx.Err() // the walk was interrupted
 	}
 	return failure, err
 }
 
 func (w *walker) inMemory() bool {
-	_, is := w.log.(*memory)
+	_, is := w.log.(*memoryLog)
 	return is
 }
 
-// lastWrite gives a write to the log a few seconds if ctx has ended already.
-func lastWrite(ctx context.Context) (context.Context, context.CancelFunc) {
+// finalWriteContext returns ctx, or a 5 s replacement if ctx has already ended, so that a result can still be logged.
+func finalWriteContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Err() == nil {
 		return ctx, func() {}
 	}
 	return context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 }
 
-var errSpent = errors.New("no compensation pass is left")
+var errNoPassesLeft = errors.New("no compensation pass is left")
 
-// errNoHandler: the program that knew the action is no more, or is another one.
+// errNoHandler means that a step's action was removed from the program, or belongs to another program.
 var errNoHandler = errors.New("no handler: no action of this code is registered in this process")
 
 func (w *walker) compensate(ctx context.Context, c caller, s loggedStep) error {
@@ -112,7 +112,7 @@ func (w *walker) compensate(ctx context.Context, c caller, s loggedStep) error {
 	}
 	for try := 1; ; try++ {
 		err := c.compensate(calling, s.Request, s.Result)
-		// A call that was given up still runs: another try would most likely hang beside it.
+		// Do not retry an abandoned call: it is still running, and another try would most likely hang too.
 		if err == nil || !w.retry || try >= c.act.retry.Tries || errors.Is(err, ErrGivenUp) {
 			return err
 		}

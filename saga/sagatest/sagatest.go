@@ -1,12 +1,3 @@
-// Package sagatest runs a service's sagas on the database of an [outboxtest.Env], and asserts on how they ended.
-//
-//	sagas := sagatest.New(t, env, saga.Config{Actions: actions})
-//	err := placeOrder(ctx, sagas.Executor)
-//	sagas.Settle()
-//	s := sagas.Require("place-order", saga.OutcomeCompensated)
-//	sagas.RequireStep(s, "reserve-stock", saga.StepCompensated)
-//
-// Methods fail the test instead of returning errors: call them from the test's goroutine.
 package sagatest
 
 import (
@@ -22,16 +13,16 @@ import (
 	"jetmesh/saga"
 )
 
-// Sagas are those of one test.
+// Sagas runs and inspects the sagas of one test.
 type Sagas struct {
-	Executor *saga.Executor // for the code under test
+	Executor *saga.Executor // pass this to the code under test
 	Operator saga.Operator
 
 	tb  testing.TB
 	env *outboxtest.Env
 }
 
-// New makes a durable executor from the service's settings, with the Pool and Schema of env. Its relay works only in [Sagas.Settle].
+// New creates a durable executor from cfg, with the Pool and Schema of env. Its relay runs only during [Sagas.Settle].
 func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	tb.Helper()
 	cfg.Pool, cfg.Schema, cfg.Durable, cfg.Logger = env.Pool, env.Schema, true, logging.Or(cfg.Logger, env.Logger)
@@ -42,7 +33,7 @@ func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	return Of(tb, env, x)
 }
 
-// Of is [New] for a durable executor that the service makes itself, on env.Pool.
+// Of is like [New], but takes a durable executor that the service has created itself on env.Pool.
 func Of(tb testing.TB, env *outboxtest.Env, x *saga.Executor) *Sagas {
 	tb.Helper()
 	if x.Relay() == nil {
@@ -53,15 +44,16 @@ func Of(tb testing.TB, env *outboxtest.Env, x *saga.Executor) *Sagas {
 
 const skipBackoff = `update {{schema}}.saga set due_at = now() where outcome = 'aborting' and owner = '' and due_at > now()`
 
-// Settle retries failed compensations, without the relay's backoff, until every saga is committed, compensated or dead and every
-// event is settled. Sagas that handlers begin count, too. After the Env's Timeout it fails the test and lists the sagas.
+// Settle retries failed compensations, skipping the relay's backoff, until every saga is committed, compensated or dead
+// and every event is settled. It also waits for sagas that event handlers start. After the Env's Timeout it fails the
+// test and lists the sagas.
 func (s *Sagas) Settle() {
 	s.tb.Helper()
 	ctx, cancel := context.WithTimeout(s.tb.Context(), s.env.Timeout)
 	defer cancel()
 	for {
-		if s.open() == 0 {
-			if s.env.Settle(); s.open() == 0 {
+		if s.countUnfinished() == 0 {
+			if s.env.Settle(); s.countUnfinished() == 0 {
 				return
 			}
 		}
@@ -72,12 +64,12 @@ func (s *Sagas) Settle() {
 			s.tb.Fatalf("sagatest: after %s, not all sagas have ended\n%s", s.env.Timeout, s.listing())
 		}
 		if s.check(err); stats.Claimed == 0 {
-			time.Sleep(10 * time.Millisecond) // another goroutine runs it
+			time.Sleep(10 * time.Millisecond) // another goroutine is running the saga
 		}
 	}
 }
 
-func (s *Sagas) open() int64 {
+func (s *Sagas) countUnfinished() int64 {
 	s.tb.Helper()
 	sum, err := s.Operator.Summary(s.tb.Context())
 	s.check(err)
@@ -112,12 +104,13 @@ func (s *Sagas) Require(name, outcome string) saga.Detail {
 	return list[0]
 }
 
-// RequireStep fails the test unless the saga has steps of an action, and all of them are in a state such as [saga.StepCompensated].
+// RequireStep fails the test unless the saga has at least one step with this action code, and all such steps are in the
+// given state, such as [saga.StepCompensated].
 func (s *Sagas) RequireStep(d saga.Detail, code, state string) {
 	s.tb.Helper()
 	found, right := false, true
 	for _, step := range d.StepList {
-		if step.Code == code || strings.HasSuffix(step.Code, "/"+code) { // stored with the service's name
+		if step.Code == code || strings.HasSuffix(step.Code, "/"+code) { // stored codes may have a service prefix
 			found, right = true, right && step.State == state
 		}
 	}
@@ -126,7 +119,7 @@ func (s *Sagas) RequireStep(d saga.Detail, code, state string) {
 	}
 }
 
-// Replay has a dead saga compensated again at the next Settle, as an operator would.
+// Replay replays a dead saga, as an operator would. The next Settle compensates it.
 func (s *Sagas) Replay(id string) {
 	s.tb.Helper()
 	_, err := s.Operator.Replay(s.tb.Context(), id, saga.Decision{})

@@ -15,7 +15,7 @@ var mutants = []mutant{
 			"select 1 where not exists (select from {{schema}}.barrier where key = $1 and op = 'forward')"},
 	}},
 	{"PENDING: the call is made before it is durable", "TestSagaSurvivesAKillAtEachPoint", []edit{
-		{"run.go", "fault(\"append\")", "act.forward(ctx, Key{r.header.ID, next.Seq}, r.queue[r.steps].by.aggregate(), r.queue[r.steps].value)\n\tfault(\"append\")"},
+		{"run.go", "fault(\"append\")", "act.forward(ctx, Key{r.header.ID, next.Seq}, r.queue[r.loggedSteps].work.aggregate(), r.queue[r.loggedSteps].value)\n\tfault(\"append\")"},
 	}},
 	{"PENDING: such a step is not compensated", "TestCompensationIsGivenWhatWasPersisted", []edit{
 		{"state.go", "case StepPending, StepExecuted,", "case StepExecuted,"},
@@ -80,7 +80,7 @@ var mutants = []mutant{
 		{"transaction.go", "WriteMany(ctx, tx, r.events)", "WriteMany(ctx, tx, nil)"},
 	}},
 	{"collected events stay in the aggregate", "TestNothingCollectedOutlivesAFailure", []edit{
-		{"unit.go", "\tdefer u.clear()\n\tif len(u.entries) == 0 {", "\tif len(u.entries) == 0 {"},
+		{"unit.go", "\tdefer u.clear()\n\tif len(u.works) == 0 {", "\tif len(u.works) == 0 {"},
 	}},
 	{"timeout: a call that hangs is waited for", "TestCompensationThatIgnoresItsContextIsGivenUp", []edit{
 		{"call.go", "time.NewTimer(cb.timeout)", "time.NewTimer(time.Hour)"},
@@ -98,13 +98,13 @@ var mutants = []mutant{
 		{"call.go", "&c.act.lookupCall", "&c.act.compensateCall"},
 	}},
 	{"untried step: dies with its saga", "TestCompensationThatKillsTheProcessEndsInDeath", []edit{
-		{"walk.go", "if w.spent && (", "if w.spent && (true || "},
+		{"walk.go", "if w.exhausted && (", "if w.exhausted && (true || "},
 	}},
 	{"untried step: lost at RollbackTimeout", "TestStepsLeftAtRollbackTimeoutAreStillUndone", []edit{
 		{"walk.go", "calling = context.WithoutCancel(ctx)", ""},
 	}},
 	{"uncalled step: is compensated", "TestLoggedStepThatWasNeverCalledIsNotCompensated", []edit{
-		{"walk.go", "s.Seq == w.uncalled", "false"},
+		{"walk.go", "s.Seq == w.uncalledSeq", "false"},
 	}},
 	{"lease: not renewed while rules run", "TestLeaseIsRenewedWhileRulesRun", []edit{
 		{"run.go", "return bounded(func() error { return r.rules(ctx) })", "stop(); return r.rules(context.WithoutCancel(ctx))"},
