@@ -74,7 +74,7 @@ var mutants = []mutant{
 		{"walk.go", "failure = errNoHandler", ""},
 	}},
 	{"a dead saga is not told of", "TestSagaIsDeadAfterTheFifthFailedPass", []edit{
-		{"bury.go", "_, err = r.cfg.Schema.Write(ctx, tx, event)", "_ = event"},
+		{"dead.go", "_, err = r.cfg.Schema.Write(ctx, tx, event)", "_ = event"},
 	}},
 	{"events are not written", "TestUnitIsAllOrNothing", []edit{
 		{"transaction.go", "WriteMany(ctx, tx, r.events)", "WriteMany(ctx, tx, nil)"},
