@@ -63,14 +63,9 @@ const (
 	trackedMost    = 100_000 // of each kind are counted
 )
 
-// snapshots is a pool or a connection.
-type snapshots interface {
-	BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error)
-}
-
 // Backlog looks at the table. It takes some milliseconds however many rows there are, a second at most while no relay works
 // and very many were written; bound it by ctx.
-func (s Schema) Backlog(ctx context.Context, db snapshots) (b Backlog, err error) {
+func (s Schema) Backlog(ctx context.Context, db SnapshotBeginner) (b Backlog, err error) {
 	if err := s.check(); err != nil {
 		return b, err
 	}
@@ -83,7 +78,7 @@ func (s Schema) Backlog(ctx context.Context, db snapshots) (b Backlog, err error
 
 // survey reads the lease, and measures in the same transaction. Whatever the statistics of the table are worth, no
 // statement may read the whole of it.
-func (s Schema) survey(ctx context.Context, db snapshots, measure func(tx pgx.Tx, low int64) error, b *Backlog) error {
+func (s Schema) survey(ctx context.Context, db SnapshotBeginner, measure func(tx pgx.Tx, low int64) error, b *Backlog) error {
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`); err != nil {
 			return err

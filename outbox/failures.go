@@ -168,7 +168,7 @@ var largestVariants = fmt.Sprintf(`
 
 // FailureGroups groups all events that are failed or skipped now: by consumer, type, aggregate type, status and error. Those that need an
 // operator come first, then the largest. more says that there are more than [GroupsMost].
-func (s Schema) FailureGroups(ctx context.Context, db snapshots, f GroupFilter) (groups []FailureGroup, more bool, err error) {
+func (s Schema) FailureGroups(ctx context.Context, db SnapshotBeginner, f GroupFilter) (groups []FailureGroup, more bool, err error) {
 	groups, err = groupFailures(ctx, s, db, f, `
 		select g.fingerprint, f.consumer, f.event_type, f.aggregate_type, g.skipped, f.error_code, {{schema}}.error_pattern(coalesce(o.error_message, '')),
 			g.total, g.retryable, g.postponed, g.first_failed_at, g.failed_at, g.next_retry_at, o.id::text, cardinality(g.variants) / 3, v.list
@@ -183,7 +183,7 @@ func (s Schema) FailureGroups(ctx context.Context, db snapshots, f GroupFilter) 
 }
 
 // FailureSummary groups them without regard to their errors: Fingerprint, ErrorCode, Error, Sample and Variants are empty.
-func (s Schema) FailureSummary(ctx context.Context, db snapshots, f GroupFilter) ([]FailureGroup, error) {
+func (s Schema) FailureSummary(ctx context.Context, db SnapshotBeginner, f GroupFilter) ([]FailureGroup, error) {
 	return groupFailures(ctx, s, db, f, `
 		select 0::bigint, f.consumer, f.event_type, f.aggregate_type, g.skipped, '', '', sum(g.total)::bigint, sum(g.retryable)::bigint, sum(g.postponed)::bigint,
 			min(g.first_failed_at), max(g.failed_at), min(g.next_retry_at), '', 0, null::json
@@ -191,7 +191,7 @@ func (s Schema) FailureSummary(ctx context.Context, db snapshots, f GroupFilter)
 		order by f.consumer, f.event_type, f.aggregate_type, g.skipped`)
 }
 
-func groupFailures(ctx context.Context, s Schema, db snapshots, f GroupFilter, query string) (groups []FailureGroup, err error) {
+func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFilter, query string) (groups []FailureGroup, err error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}

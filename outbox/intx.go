@@ -6,18 +6,11 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/readcommitted"
 )
-
-// beginner is a pool or a connection.
-type beginner interface {
-	Begin(ctx context.Context) (pgx.Tx, error)
-	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
-}
 
 // wakeTimeout bounds the wake-up of the relay after a commit. wakeAfterCommit has the same limit.
 const wakeTimeout = time.Second
@@ -35,12 +28,12 @@ const wakeTimeout = time.Second
 // COMMIT. So now() is the time of that statement, and that statement reports a broken connection. See docs/transactions.md.
 //
 // If the database is read-only and db is a pool, the pool's connections are replaced, so that a later call finds the new primary.
-func InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error) error {
+func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
 	return DefaultSchema.InTx(ctx, db, fn)
 }
 
 // InTx is [InTx] for this schema.
-func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error) error {
+func (s Schema) InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
 	if err := s.check(); err != nil {
 		return err
 	}
@@ -52,7 +45,7 @@ func (s Schema) InTx(ctx context.Context, db beginner, fn func(tx pgx.Tx) error)
 }
 
 // runTx is [InTx] for a transaction that was begun on db.
-func runTx(ctx context.Context, db beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
+func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
 	var wrote []Schema
 	own, wakesWithCommit := tx.(*lazytx.Tx)
 	err := lazytx.Func(ctx, tx, func() error {
@@ -79,7 +72,7 @@ func runTx(ctx context.Context, db beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 }
 
 // beginOn saves round trips on the types of pgx. Any other type may do more in its Begin, such as setting a role.
-func beginOn(ctx context.Context, db beginner) (pgx.Tx, error) {
+func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	switch db := db.(type) {
 	case *pgxpool.Pool:
 		return lazytx.OnPool(ctx, db)

@@ -34,7 +34,7 @@ func (i lateIndex) create(how string) string {
 
 // MissingIndexes names the indexes that [Migrate] has yet to build, or that an interrupted build has left unusable. Lists are slow or come in
 // short pages without them; nothing else needs them.
-func (s Schema) MissingIndexes(ctx context.Context, db querier) ([]string, error) {
+func (s Schema) MissingIndexes(ctx context.Context, db Querier) ([]string, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (s Schema) MissingIndexes(ctx context.Context, db querier) ([]string, error
 	return s.missing(ctx, db, names...)
 }
 
-func (s Schema) missing(ctx context.Context, db querier, names ...string) ([]string, error) {
+func (s Schema) missing(ctx context.Context, db Querier, names ...string) ([]string, error) {
 	names, err := queryAll(ctx, db, pgx.RowTo[string], `
 		select name from unnest($2::text[]) with ordinality t (name, n) where not exists (
 			select from pg_class c join pg_index i on i.indexrelid = c.oid join pg_namespace n on n.oid = c.relnamespace

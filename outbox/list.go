@@ -44,12 +44,12 @@ type Page struct {
 // However many rows there are, a page takes some tens of milliseconds. It is full, or the last, with two exceptions, in which it may be short,
 // even empty, and its NextCursor says where to go on: while [Migrate] still builds indexes, and where next to none of very many rows of the
 // consumers and types that are asked for has the status.
-func List(ctx context.Context, db snapshots, f Filter, limit int, cursor string) (Page, error) {
+func List(ctx context.Context, db SnapshotBeginner, f Filter, limit int, cursor string) (Page, error) {
 	return DefaultSchema.List(ctx, db, f, limit, cursor)
 }
 
 // List is [List] for this schema.
-func (s Schema) List(ctx context.Context, db snapshots, f Filter, limit int, cursor string) (Page, error) {
+func (s Schema) List(ctx context.Context, db SnapshotBeginner, f Filter, limit int, cursor string) (Page, error) {
 	return s.Find(ctx, db, f.query(), limit, cursor)
 }
 

@@ -39,12 +39,12 @@ import (
 //
 // Handlers that share a *pgx.Conn, *pgxpool.Conn or pgx.Tx take turns, across subscriptions, and a warning is logged. Nothing else
 // may use that connection meanwhile, and once it breaks, as it does when a statement times out, every attempt fails.
-func Once[T any](db beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+func Once[T any](db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	return OnceIn(DefaultSchema, db, consumer, eventType, fn)
 }
 
 // OnceIn is [Once] for another schema.
-func OnceIn[T any](s Schema, db beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
+func OnceIn[T any](s Schema, db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	if fn == nil {
 		return mesh.On[T](consumer, eventType, nil)
 	}
@@ -56,12 +56,12 @@ func OnceIn[T any](s Schema, db beginner, consumer, eventType string, fn func(ct
 
 // OnceRaw is the untyped form of [Once]: fn gets the payload's bytes, whatever their content type.
 // The event type may be [mesh.AnyType].
-func OnceRaw(db beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
+func OnceRaw(db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
 	return DefaultSchema.OnceRaw(db, consumer, eventType, fn)
 }
 
 // OnceRaw is [OnceRaw] for this schema.
-func (s Schema) OnceRaw(db beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
+func (s Schema) OnceRaw(db Beginner, consumer, eventType string, fn func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error) mesh.Subscription {
 	if fn == nil {
 		return mesh.OnRaw(consumer, eventType, nil)
 	}
@@ -98,12 +98,12 @@ func inboxKey(e *mesh.Event) string {
 }
 
 // RenameInbox carries a renamed subscription's inbox notes over to the new name, and returns their number. It may be run again.
-func RenameInbox(ctx context.Context, db beginner, from, to string) (int64, error) {
+func RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
 	return DefaultSchema.RenameInbox(ctx, db, from, to)
 }
 
 // RenameInbox is [RenameInbox] for this schema.
-func (s Schema) RenameInbox(ctx context.Context, db beginner, from, to string) (int64, error) {
+func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
 	if err := s.check(); err != nil {
 		return 0, err
 	}

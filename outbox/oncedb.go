@@ -19,13 +19,13 @@ import (
 
 // A onceDB is the database of a handler made with [Once]. It implements [sibling.Database].
 type onceDB struct {
-	db     beginner
+	db     Beginner
 	schema Schema
 	turn   chan struct{} // of a single connection; nil for a pool
 	inbox  atomic.Pointer[string]
 }
 
-func newOnceDB(s Schema, db beginner) *onceDB {
+func newOnceDB(s Schema, db Beginner) *onceDB {
 	o := &onceDB{db: db, schema: s}
 	o.inbox.Store(new(inboxName(s, "")))
 	if isNil(db) {
@@ -37,13 +37,13 @@ func newOnceDB(s Schema, db beginner) *onceDB {
 	return o
 }
 
-func isNil(db beginner) bool {
+func isNil(db Beginner) bool {
 	v := reflect.ValueOf(db)
 	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
 }
 
 // singleConn is the connection behind a *pgx.Conn, a *pgxpool.Conn, a pgx.Tx or a type that embeds one. It is nil for a pool.
-func singleConn(db beginner) *pgconn.PgConn {
+func singleConn(db Beginner) *pgconn.PgConn {
 	switch db := db.(type) {
 	case interface{ PgConn() *pgconn.PgConn }:
 		return db.PgConn()
@@ -95,7 +95,7 @@ type onceConn struct {
 }
 
 // begin leaves a wrapper's panic to the handler's run, where it fails an attempt instead of the process.
-func (c *onceConn) begin(ctx context.Context, db beginner) {
+func (c *onceConn) begin(ctx context.Context, db Beginner) {
 	defer func() {
 		if p := recover(); p != nil {
 			c.err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())

@@ -6,10 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgxpool"
-
-	"jetmesh/internal/pg/readcommitted"
 )
 
 // Write and Get run in the caller's transaction, whose settings they must not change. In the text protocols datestyle and
@@ -85,12 +81,4 @@ func parseHexTime(text string) (time.Time, error) {
 	}
 	micros := int64(bits)
 	return time.Unix(year2000+micros/1e6, micros%1e6*1e3), nil
-}
-
-// withOwnSettings runs reads on a pool with the mesh's isolation and settings. A transaction or a connection keeps the caller's.
-func withOwnSettings(db querier) querier {
-	if pool, ok := db.(*pgxpool.Pool); ok {
-		return readcommitted.DB{Pool: pool}
-	}
-	return db
 }

@@ -53,12 +53,12 @@ const queryMost = 100
 var fingerprintText = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
 // Find is [List] with more filters.
-func Find(ctx context.Context, db snapshots, q Query, limit int, cursor string) (Page, error) {
+func Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor string) (Page, error) {
 	return DefaultSchema.Find(ctx, db, q, limit, cursor)
 }
 
 // Find is [Find] for this schema.
-func (s Schema) Find(ctx context.Context, db snapshots, q Query, limit int, cursor string) (Page, error) {
+func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor string) (Page, error) {
 	if err := s.check(); err != nil {
 		return Page{}, err
 	}

@@ -366,7 +366,7 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 }
 
 // subjects reads the columns that operations need, without payloads.
-func (s Schema) subjects(ctx context.Context, db querier, ids []string) (map[string]Row, error) {
+func (s Schema) subjects(ctx context.Context, db Querier, ids []string) (map[string]Row, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}

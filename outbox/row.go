@@ -58,13 +58,8 @@ type Attempt struct {
 	ErrorMessage string
 }
 
-// querier runs reads: a pool, a connection, or a transaction.
-type querier interface {
-	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
-}
-
 // queryAll runs a query and scans its rows.
-func queryAll[T any](ctx context.Context, db querier, scan pgx.RowToFunc[T], query string, args ...any) ([]T, error) {
+func queryAll[T any](ctx context.Context, db Querier, scan pgx.RowToFunc[T], query string, args ...any) ([]T, error) {
 	rows, err := db.Query(ctx, query, args...)
 	if err != nil {
 		return nil, err
@@ -73,7 +68,7 @@ func queryAll[T any](ctx context.Context, db querier, scan pgx.RowToFunc[T], que
 }
 
 // queryOne scans the only row of a query into dest. Without a row the error is [pgx.ErrNoRows].
-func queryOne(ctx context.Context, db querier, query string, args []any, dest ...any) error {
+func queryOne(ctx context.Context, db Querier, query string, args []any, dest ...any) error {
 	rows, err := queryAll(ctx, db, func(row pgx.CollectableRow) (any, error) { return nil, row.Scan(dest...) }, query, args...)
 	if err == nil && len(rows) == 0 {
 		return pgx.ErrNoRows
@@ -186,12 +181,12 @@ var ErrNotFound = errors.New("outbox: no such event")
 
 // Get reads an event and its failed attempts, oldest first, with successes that have a note. The error is [ErrNotFound] if
 // there is no event of that id.
-func Get(ctx context.Context, db querier, id string) (Row, []Attempt, error) {
+func Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
 	return DefaultSchema.Get(ctx, db, id)
 }
 
 // Get is [Get] for this schema.
-func (s Schema) Get(ctx context.Context, db querier, id string) (Row, []Attempt, error) {
+func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
 	if err := s.check(); err != nil {
 		return Row{}, nil, err
 	}

@@ -33,23 +33,23 @@ type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, Ide
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit and
 // cursor are as for [List]. db may be a transaction.
-func ListScheduled(ctx context.Context, db querier, f ScheduledFilter, limit int, cursor string) (Page, error) {
+func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int, cursor string) (Page, error) {
 	return DefaultSchema.ListScheduled(ctx, db, f, limit, cursor)
 }
 
 // Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its idempotency
 // key. db may be a transaction: the relay leaves the event alone until that ends.
-func Reschedule(ctx context.Context, db querier, idOrKey string, notBefore time.Time) error {
+func Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
 	return DefaultSchema.Reschedule(ctx, db, idOrKey, notBefore)
 }
 
 // Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The arguments are those of [Reschedule].
-func Cancel(ctx context.Context, db querier, idOrKey string) error {
+func Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return DefaultSchema.Cancel(ctx, db, idOrKey)
 }
 
 // ListScheduled is [ListScheduled] for this schema.
-func (s Schema) ListScheduled(ctx context.Context, db querier, f ScheduledFilter, limit int, cursor string) (page Page, err error) {
+func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int, cursor string) (page Page, err error) {
 	if limit = cmp.Or(limit, DefaultLimit); limit < 1 || limit > MaxLimit {
 		return page, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and %d, not %d", MaxLimit, limit)}
 	}
@@ -79,7 +79,7 @@ func (s Schema) ListScheduled(ctx context.Context, db querier, f ScheduledFilter
 }
 
 // Reschedule is [Reschedule] for this schema.
-func (s Schema) Reschedule(ctx context.Context, db querier, idOrKey string, notBefore time.Time) error {
+func (s Schema) Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
 	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
 		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
 	}
@@ -87,12 +87,12 @@ func (s Schema) Reschedule(ctx context.Context, db querier, idOrKey string, notB
 }
 
 // Cancel is [Cancel] for this schema.
-func (s Schema) Cancel(ctx context.Context, db querier, idOrKey string) error {
+func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return s.changeScheduled(ctx, db, `delete from {{schema}}.scheduled`, idOrKey)
 }
 
 // changeScheduled changes one event. If a key equals another event's id, the id counts.
-func (s Schema) changeScheduled(ctx context.Context, db querier, statement, idOrKey string, args ...any) error {
+func (s Schema) changeScheduled(ctx context.Context, db Querier, statement, idOrKey string, args ...any) error {
 	var id *string
 	if checkUUID("", idOrKey) == nil {
 		id = &idOrKey
@@ -106,7 +106,7 @@ func (s Schema) changeScheduled(ctx context.Context, db querier, statement, idOr
 	return err
 }
 
-func (s Schema) queryScheduled(ctx context.Context, db querier, statement string, args []any, scan pgx.RowToFunc[Row]) ([]Row, error) {
+func (s Schema) queryScheduled(ctx context.Context, db Querier, statement string, args []any, scan pgx.RowToFunc[Row]) ([]Row, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func (s Sources) Owns(source string) bool {
 }
 
 // Sources reads them from table meta, and needs the right to select from it.
-func (s Schema) Sources(ctx context.Context, db querier) (Sources, error) {
+func (s Schema) Sources(ctx context.Context, db Querier) (Sources, error) {
 	if err := s.check(); err != nil {
 		return Sources{}, err
 	}
@@ -41,7 +41,7 @@ type identity struct {
 	epoch            int64  // of the latest lease
 }
 
-func (s Schema) identity(ctx context.Context, db querier) (m identity, err error) {
+func (s Schema) identity(ctx context.Context, db Querier) (m identity, err error) {
 	err = queryOne(ctx, withOwnSettings(db), s.sql(`
 		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`),
 		nil, &m.source, &m.former, &m.original, &m.home, &m.moved, &m.epoch)

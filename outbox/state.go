@@ -18,7 +18,7 @@ type State struct {
 }
 
 // State reads the one row of table meta, and needs the right to select from it.
-func (s Schema) State(ctx context.Context, db querier) (State, error) {
+func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 	if err := s.check(); err != nil {
 		return State{}, err
 	}
@@ -41,7 +41,7 @@ func (l LeaseState) Void() bool { return l.Left > 2*leaseTime }
 
 // Failed counts the events whose last attempt failed, each at most 100,000: those that are tried again, and those that are
 // exhausted, which wait for an operator.
-func (s Schema) Failed(ctx context.Context, db querier) (retrying, exhausted int64, err error) {
+func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int64, err error) {
 	if err := s.check(); err != nil {
 		return 0, 0, err
 	}
@@ -64,7 +64,7 @@ type WaitingConsumer struct {
 }
 
 // WaitingConsumers lists them by name, at most 100.
-func (s Schema) WaitingConsumers(ctx context.Context, db querier) ([]WaitingConsumer, error) {
+func (s Schema) WaitingConsumers(ctx context.Context, db Querier) ([]WaitingConsumer, error) {
 	if err := s.check(); err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func (s Schema) WaitingConsumers(ctx context.Context, db querier) ([]WaitingCons
 }
 
 // waitingConsumers counts up to most rows of each.
-func (s Schema) waitingConsumers(ctx context.Context, db querier, most int) ([]WaitingConsumer, error) {
+func (s Schema) waitingConsumers(ctx context.Context, db Querier, most int) ([]WaitingConsumer, error) {
 	scan := func(row pgx.CollectableRow) (w WaitingConsumer, err error) {
 		var oldest float64
 		err = row.Scan(&w.Consumer, &w.Rows, &oldest)

@@ -1,0 +1,36 @@
+package outbox
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/pg/readcommitted"
+)
+
+// A Beginner begins transactions and runs statements. *pgxpool.Pool, *pgxpool.Conn, *pgx.Conn and pgx.Tx implement it.
+type Beginner interface {
+	Begin(ctx context.Context) (pgx.Tx, error)
+	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
+}
+
+// A Querier runs queries. *pgxpool.Pool, *pgxpool.Conn, *pgx.Conn and pgx.Tx implement it.
+type Querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+// A SnapshotBeginner begins transactions with options, for reads that set their own isolation level. *pgxpool.Pool,
+// *pgxpool.Conn and *pgx.Conn implement it; pgx.Tx does not.
+type SnapshotBeginner interface {
+	BeginTx(ctx context.Context, o pgx.TxOptions) (pgx.Tx, error)
+}
+
+// withOwnSettings runs reads on a pool with the mesh's isolation and settings. A transaction or a connection keeps the caller's.
+func withOwnSettings(db Querier) Querier {
+	if pool, ok := db.(*pgxpool.Pool); ok {
+		return readcommitted.DB{Pool: pool}
+	}
+	return db
+}
