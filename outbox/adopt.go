@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // formerMost bounds the former ids of an outbox, the latest ones: its relay reads a durable for each, and table meta must stay small.
@@ -35,7 +37,7 @@ func (e *AdoptionError) Error() string {
 // may be named, such as an id that a relay of an older release has not recorded.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
 	for _, id := range further {
-		if err := checkUUID("source", id); err != nil {
+		if err := store.CheckUUID("source", id); err != nil {
 			return Adoption{}, err
 		}
 	}
@@ -87,7 +89,7 @@ func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 		return nil
 	}
 	// The active relay loses its lease, which no other relay takes before it expires.
-	tag, err := o.db().Exec(ctx, o.schema().sql(`
+	tag, err := o.db().Exec(ctx, o.schema().SQL(`
 		update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
 		where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[]`),
 		a.former, a.was.source, a.was.home, a.was.former, a.was.original)

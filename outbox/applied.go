@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // A SchemaError says how the schema in the database differs from the program's.
@@ -98,7 +100,7 @@ func (s Schema) applied(ctx context.Context, conn *pgx.Conn) ([]Migration, error
 		err = portable(row.Scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
 		return m, err
 	}
-	list, err := queryAll(ctx, conn, scan, s.sql(`select version, name, checksum, `+portableTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
+	list, err := store.QueryAll(ctx, conn, scan, s.SQL(`select version, name, checksum, `+portableTimes("applied_at")+`, oldest_program from (`+query+`) m order by version`))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read applied migrations: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // A Backlog describes an outbox's unfinished events and its relay.
@@ -37,14 +38,14 @@ func (b Backlog) OldestUnpublished() time.Duration { return b.oldest.relay }
 
 // TrackedStates are the keys of [Backlog].Tracked.
 var TrackedStates = []string{
-	StatusPending,     // wait for an owner that is absent or lags
-	StatusDispatching, // published, without an outcome for 15 s
-	StatusFailed,      // their last attempt failed; they are tried again, or are exhausted
-	StatusSkipped,     // an operator, or another outbox's event, made them unnecessary
-	trackReplay,       // an operator's replay, to be published
-	trackRetry,        // failed by an operator, to be published when due
-	trackRepublish,    // their message was lost, to be published again
-	trackRedeliver,    // their outcome was lost, to be published again to their owner
+	StatusPending,        // wait for an owner that is absent or lags
+	StatusDispatching,    // published, without an outcome for 15 s
+	StatusFailed,         // their last attempt failed; they are tried again, or are exhausted
+	StatusSkipped,        // an operator, or another outbox's event, made them unnecessary
+	store.TrackReplay,    // an operator's replay, to be published
+	store.TrackRetry,     // failed by an operator, to be published when due
+	store.TrackRepublish, // their message was lost, to be published again
+	store.TrackRedeliver, // their outcome was lost, to be published again to their owner
 }
 
 // A LeaseState says which relay works on an outbox.
@@ -66,7 +67,7 @@ const (
 // Backlog looks at the table. It takes some milliseconds however many rows there are, a second at most while no relay works
 // and very many were written; bound it by ctx.
 func (s Schema) Backlog(ctx context.Context, db SnapshotBeginner) (b Backlog, err error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return b, err
 	}
 	err = s.survey(ctx, db, func(tx pgx.Tx, low int64) error {
@@ -85,7 +86,7 @@ func (s Schema) survey(ctx context.Context, db SnapshotBeginner, measure func(tx
 		}
 		var low int64
 		var left float64
-		err := tx.QueryRow(ctx, s.sql(`
+		err := tx.QueryRow(ctx, s.SQL(`
 			select coalesce(lease_holder, ''), lease_epoch, coalesce(extract(epoch from lease_until - clock_timestamp()), 0)::float8, relay_low
 			from {{schema}}.meta`)).Scan(&b.Lease.Holder, &b.Lease.Epoch, &left, &low)
 		if errors.Is(err, pgx.ErrNoRows) {
@@ -146,7 +147,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 		next = low
 		var n, last, pending int64
 		var oldestPending, oldestDispatching float64
-		err := tx.QueryRow(ctx, s.sql(untrackedWindow), low, backlogWindow).Scan(&n, &last, &pending, &oldestPending, &oldestDispatching)
+		err := tx.QueryRow(ctx, s.SQL(untrackedWindow), low, backlogWindow).Scan(&n, &last, &pending, &oldestPending, &oldestDispatching)
 		if err != nil {
 			return 0, err
 		}
@@ -160,7 +161,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 		case unread > 0 && last >= unread || unread == 0 && pending > n/2:
 			// From here on nothing was published.
 			var highest int64
-			if err := tx.QueryRow(ctx, s.sql(highestSeq)).Scan(&highest); err != nil {
+			if err := tx.QueryRow(ctx, s.SQL(highestSeq)).Scan(&highest); err != nil {
 				return 0, err
 			}
 			b.Pending, b.Estimated = b.Pending+max(highest-last, 0), true
@@ -172,7 +173,7 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 }
 
 func (b *Backlog) measureTracked(ctx context.Context, s Schema, tx pgx.Tx) error {
-	rows, err := tx.Query(ctx, s.sql(trackedCounts), TrackedStates, trackedMost)
+	rows, err := tx.Query(ctx, s.SQL(trackedCounts), TrackedStates, trackedMost)
 	if err != nil {
 		return err
 	}
@@ -185,10 +186,10 @@ func (b *Backlog) measureTracked(ctx context.Context, s Schema, tx pgx.Tx) error
 		switch state {
 		case StatusPending:
 			b.oldest.owner = seconds(age)
-		case StatusDispatching, trackReplay, trackRepublish, trackRedeliver:
+		case StatusDispatching, store.TrackReplay, store.TrackRepublish, store.TrackRedeliver:
 			b.oldest.outcome = max(b.oldest.outcome, seconds(age))
 		}
-		if state == StatusPending || state == trackReplay {
+		if state == StatusPending || state == store.TrackReplay {
 			b.Pending += n
 			b.OldestPending = max(b.OldestPending, seconds(age))
 		}

@@ -80,7 +80,7 @@ func (s *settler) followClock(ctx context.Context) error {
 	}
 	var events int64
 	batch := s.lease.fenced(time.Second)
-	batch.Queue(s.cfg.Schema.sql(moveDue), by.Seconds(), since.Seconds()).QueryRow(func(row pgx.Row) error { return row.Scan(&events) })
+	batch.Queue(s.cfg.Schema.SQL(moveDue), by.Seconds(), since.Seconds()).QueryRow(func(row pgx.Row) error { return row.Scan(&events) })
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("move due times with the clock: %w", err)
 	}

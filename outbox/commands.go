@@ -15,18 +15,8 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
-
-// A compensation command that was written in a transaction is an event of commandsConsumer, whose handler, the bridge, makes a document of it
-// in a bucket of JetStream. Then the row is dispatched, and the document is all there is to the command: a store that is lost takes it along.
-// So the row has a column more, command_ended:
-//
-//   - null: nobody has told. A bridge of the first release made the command, and never will. The row is like any other.
-//   - false: the command is still to be done. The row is not purged, and published again if the bucket has lost the document.
-//   - true: the command succeeded or was skipped. The row is like any other.
-//
-// The bridge and the sweeps of package command tell by [mesh.Outcome].Command.
-const commandsConsumer = "jetmesh-commands"
 
 // commandOver says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
 const commandOver = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
@@ -60,7 +50,7 @@ func (c *commandColumns) add(o *mesh.Outcome) {
 	}
 }
 
-func (c *commandColumns) args() []any { return []any{uuids(c.ids), c.ended} }
+func (c *commandColumns) args() []any { return []any{store.UUIDs(c.ids), c.ended} }
 
 const (
 	commandsEvery = 3 * time.Second // between looks at the bucket
@@ -108,7 +98,7 @@ func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID strin
 func (k *commandsKeeper) look(ctx context.Context) error {
 	if k.known == nil {
 		var b commandsBucket
-		if err := k.db.QueryRow(ctx, k.cfg.Schema.sql(`select coalesce(commands_bucket, ''), coalesce(commands_last, 0) from {{schema}}.meta`)).Scan(&b.name, &b.last); err != nil {
+		if err := k.db.QueryRow(ctx, k.cfg.Schema.SQL(`select coalesce(commands_bucket, ''), coalesce(commands_last, 0) from {{schema}}.meta`)).Scan(&b.name, &b.last); err != nil {
 			return fmt.Errorf("read table meta: %w", err)
 		}
 		k.known = &b
@@ -141,7 +131,7 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 		}
 	}
 	batch := k.lease.fenced(3 * time.Second)
-	batch.Queue(k.cfg.Schema.sql(`update {{schema}}.meta set commands_bucket = $1, commands_last = $2`), is.name, is.last)
+	batch.Queue(k.cfg.Schema.SQL(`update {{schema}}.meta set commands_bucket = $1, commands_last = $2`), is.name, is.last)
 	if err := k.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("record the state of the command bucket: %w", err)
 	}
@@ -154,10 +144,10 @@ func (k *commandsKeeper) look(ctx context.Context) error {
 const bringBackCommands = `
 with looked as materialized (
 	select seq, status = 'dispatched' and command_ended is false as lost from {{schema}}.outbox
-	where consumer between '` + commandsConsumer + `' and '` + commandsConsumer + `' and seq > $1 order by consumer, seq limit $2::int -- by the index outbox_consumer
+	where consumer between '` + store.CommandsConsumer + `' and '` + store.CommandsConsumer + `' and seq > $1 order by consumer, seq limit $2::int -- by the index outbox_consumer
 ),
 back as (
-	update {{schema}}.outbox o set status = 'pending', tracked_status = '` + trackReplay + `', generation = generation + 1, attempt = 0, updated_at = now(), settled_at = null
+	update {{schema}}.outbox o set status = 'pending', tracked_status = '` + store.TrackReplay + `', generation = generation + 1, attempt = 0, updated_at = now(), settled_at = null
 	where o.seq = any(array(select seq from looked where lost)) and o.status = 'dispatched' and o.command_ended is false
 	returning 1
 )
@@ -176,7 +166,7 @@ func (k *commandsKeeper) bringBack(ctx context.Context) error {
 		began := time.Now()
 		var next, back int64
 		batch := k.lease.fenced(3 * time.Second)
-		batch.Queue(k.cfg.Schema.sql(bringBackCommands), k.from, commandsStep).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &more, &back) })
+		batch.Queue(k.cfg.Schema.SQL(bringBackCommands), k.from, commandsStep).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &more, &back) })
 		if err := k.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("restore commands: %w", err)
 		}
@@ -184,7 +174,7 @@ func (k *commandsKeeper) bringBack(ctx context.Context) error {
 		if back > 0 {
 			k.wake.signal()
 		}
-		if err := rest(ctx, time.Since(began)); err != nil {
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // ErrCopy ends a relay of events or sagas that finds itself in a copy of a database.
@@ -22,21 +23,21 @@ var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events,
 // replication. It cannot recognise a physical copy, nor any copy for a user who may not read table meta. It accepts the copy of a
 // database in which no relay has ever worked, such as a template for tests.
 func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return err
 	}
 	var moved, hadRelay bool
 	db := readcommitted.DB{Pool: pool}
-	err := db.QueryRow(ctx, s.sql(`select home <> {{schema}}.home(), stream_created is not null from {{schema}}.meta`)).Scan(&moved, &hadRelay)
+	err := db.QueryRow(ctx, s.SQL(`select home <> {{schema}}.home(), stream_created is not null from {{schema}}.meta`)).Scan(&moved, &hadRelay)
 	if moved && !hadRelay {
-		err = db.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.saga_relay where home <> {{schema}}.home())`)).Scan(&hadRelay)
+		err = db.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.saga_relay where home <> {{schema}}.home())`)).Scan(&hadRelay)
 	}
 	switch {
 	case moved && hadRelay:
 		return ErrCopy
 	case err == nil, errors.Is(err, pgx.ErrNoRows): // an emptied table meta must not stop compensations
 		return nil
-	case sqlState(err) == "42501", sqlState(err) == "42P01": // nor a right or a table that is missing
+	case store.SQLState(err) == "42501", store.SQLState(err) == "42P01": // nor a right or a table that is missing
 		return nil
 	}
 	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)
@@ -51,8 +52,8 @@ func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool
 	const isCopy = `home <> {{schema}}.home()`
 	batch := readcommitted.NewBatch()
 	// The trigger that remembers the original expects that a lease was taken before.
-	batch.Queue(s.sql(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where stream_created is not null and ` + isCopy))
-	batch.Queue(s.sql(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + isCopy)).
+	batch.Queue(s.SQL(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where stream_created is not null and ` + isCopy))
+	batch.Queue(s.SQL(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + isCopy)).
 		Exec(func(tag pgconn.CommandTag) error { adopted = tag.RowsAffected() > 0; return nil })
 	if err := (readcommitted.DB{Pool: pool}).Send(ctx, batch); err != nil {
 		return false, fmt.Errorf("outbox: adopt the copy: %w", err)
@@ -75,14 +76,14 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 	}
 	err = pgx.BeginTxFunc(ctx, pool, readcommitted.Options, func(tx pgx.Tx) error {
 		var works bool
-		err := tx.QueryRow(ctx, s.sql(`select (home = {{schema}}.home() and lease_until > now()) is true from {{schema}}.meta for update`)).Scan(&works)
+		err := tx.QueryRow(ctx, s.SQL(`select (home = {{schema}}.home() and lease_until > now()) is true from {{schema}}.meta for update`)).Scan(&works)
 		if works {
 			return ErrRelayWorks
 		}
 		run := func(statement string) int64 {
 			var tag pgconn.CommandTag
 			if err == nil {
-				tag, err = tx.Exec(ctx, s.sql(statement))
+				tag, err = tx.Exec(ctx, s.SQL(statement))
 			}
 			return tag.RowsAffected()
 		}
@@ -91,7 +92,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		done.Events = run(`update {{schema}}.outbox set ` + skipRow + ` where ` + unsettledRow)
 		done.Events += run(`delete from {{schema}}.scheduled`)
 		run(`update {{schema}}.outbox set unowned = null where unowned`) // or an owner would get them
-		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + commandsConsumer + `' and not command_ended`)
+		done.Commands = run(`update {{schema}}.outbox set command_ended = true where consumer = '` + store.CommandsConsumer + `' and not command_ended`)
 		run(`delete from {{schema}}.saga_step where saga_id in (select id from ` + unfinished + `)`)
 		done.Sagas = run(`delete from ` + unfinished)
 		run(`delete from {{schema}}.admin_backup`)

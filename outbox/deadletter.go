@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // A DeadReplay is a dead letter that was replayed.
@@ -62,13 +63,13 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	owns := s.Kind == mesh.KindOwner
 	var row Row
 	ours := false
-	if owns && checkUUID("id", letter.ID) == nil {
+	if owns && store.CheckUUID("id", letter.ID) == nil {
 		if row, _, err = o.schema().Get(ctx, o.db(), letter.ID); err != nil && !errors.Is(err, ErrNotFound) {
 			return DeadReplay{}, err
 		}
 		ours = err == nil
 	}
-	if letter.Sequence == 0 && checkUUID("id", letter.ID) == nil { // an older release published or buried it
+	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // an older release published or buried it
 		if r, _, err := o.schema().Get(ctx, o.db(), letter.ID); err == nil {
 			letter.Sequence = r.Seq
 		}

@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // decisionsLoop lets rows follow decisions whose operator crashed between record and row, and
@@ -72,7 +73,7 @@ func (s *decisionSweeper) run(ctx context.Context) error {
 	}
 	s.known = known
 	for _, all := range bySubscription {
-		for part := range slices.Chunk(all, replayMost) {
+		for part := range slices.Chunk(all, store.MaxDecisionBatch) {
 			if err := s.look(ctx, part); err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // SetTrackInterval shortens what takes too long for a test; call it before relays run.
@@ -19,7 +20,7 @@ func SetReclaimEvery(d time.Duration) { reclaimEvery = d }
 func SetTrimEvery(d time.Duration)    { trimEvery = d }
 
 // SetLeaseTime lengthens leases for a machine that is busy.
-func SetLeaseTime(d time.Duration) { leaseTime = d }
+func SetLeaseTime(d time.Duration) { store.LeaseTime = d }
 
 // SetSettleTimeout lengthens what a statement of a working relay may wait.
 func SetSettleTimeout(d time.Duration) { settleTimeout = d }
@@ -71,7 +72,7 @@ func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger 
 func (p *Purger) join(ctx context.Context) error {
 	here := new(position)
 	p.p.lease.position.Store(here)
-	return p.p.db.QueryRow(ctx, p.p.cfg.Schema.sql(`select lease_epoch, `+herePosition+` from {{schema}}.meta`)).Scan(&p.p.lease.epoch, &here.Timeline, &here.WAL)
+	return p.p.db.QueryRow(ctx, p.p.cfg.Schema.SQL(`select lease_epoch, `+herePosition+` from {{schema}}.meta`)).Scan(&p.p.lease.epoch, &here.Timeline, &here.WAL)
 }
 
 // Rows is one pass: how many rows it deleted, and how many it looked at.
@@ -103,22 +104,22 @@ func PublishByBatches(r *Relay) { r.pace.fixed, r.pace.batches = true, true }
 
 // StateQueries are the statements of Failed and WaitingConsumers; each takes a bound.
 func StateQueries() []string {
-	return []string{DefaultSchema.sql(failedQuery), DefaultSchema.sql(waitingQuery)}
+	return []string{DefaultSchema.SQL(failedQuery), DefaultSchema.SQL(waitingQuery)}
 }
 
 // The statements of a Backlog, with their arguments.
 func BacklogStatements(s Schema, low int64) map[string][]any {
 	return map[string][]any{
-		s.sql(trackedCounts):   {TrackedStates, trackedMost},
-		s.sql(untrackedWindow): {low, backlogWindow},
-		s.sql(highestSeq):      nil,
+		s.SQL(trackedCounts):   {TrackedStates, trackedMost},
+		s.SQL(untrackedWindow): {low, backlogWindow},
+		s.SQL(highestSeq):      nil,
 	}
 }
 
 // PlannedOnce returns the statements whose plans are kept, and their settings.
 func PlannedOnce() (settings, next, due string) {
 	q := rowQuery{from: nextRows, publishable: publishableNow, most: 1000}
-	return plannedOnce, DefaultSchema.sql(q.statement()), DefaultSchema.sql(lookForDue)
+	return plannedOnce, DefaultSchema.SQL(q.statement()), DefaultSchema.SQL(lookForDue)
 }
 
 // BacklogMost bounds the rows that one scan of a Backlog's statement reads.

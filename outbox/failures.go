@@ -31,7 +31,7 @@ func (q search) failures(ctx context.Context) (items []Row, next place, err erro
 		c.add("f.seq < $%d", q.after.seq)
 	}
 	f.addFailures(&c)
-	rows, err := q.tx.Query(ctx, q.schema.sql(`select `+listColumns+`, f.failed_at
+	rows, err := q.tx.Query(ctx, q.schema.SQL(`select `+listColumns+`, f.failed_at
 		from (select f.seq, f.failed_at from {{schema}}.failure f where `+c.where()+` order by `+order+` limit $1) f,
 			lateral (select * from {{schema}}.outbox o where o.seq = f.seq offset 0) o
 		order by `+order), c.args...)
@@ -192,7 +192,7 @@ func (s Schema) FailureSummary(ctx context.Context, db SnapshotBeginner, f Group
 }
 
 func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFilter, query string) (groups []FailureGroup, err error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	q := Query{Consumers: listOf(f.Consumer), Types: listOf(f.EventType), AggregateTypes: listOf(f.AggregateType), ErrorText: f.ErrorText, Unsearched: f.Unsearched, Hidden: f.Hidden}
@@ -205,7 +205,7 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('statement_timeout', '5s', true)`); err != nil {
 			return err
 		}
-		rows, err := tx.Query(ctx, s.sql(`
+		rows, err := tx.Query(ctx, s.SQL(`
 			with v as materialized (
 				select fingerprint, skipped, variant, count(*) as total, count(next_retry_at) as retryable, count(*) filter (where postponed) as postponed,
 					min(first_failed_at) as first_failed_at, max(failed_at) as failed_at, min(next_retry_at) as next_retry_at, max(seq) as seq

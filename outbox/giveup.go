@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // An Unwanted selects the events of a consumer that is given up.
@@ -61,7 +62,7 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 	if err := d.require(ctx, "outbox", "select"); err != nil {
 		return nil, err
 	}
-	list, err = queryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], d.Schema.sql(writtenTypes), u.args()...)
+	list, err = store.QueryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], d.Schema.SQL(writtenTypes), u.args()...)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
@@ -97,19 +98,19 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		return done, err
 	}
 	// First, so that an event that becomes due meanwhile is found in the outbox.
-	cancelled, err := d.db().Exec(ctx, d.Schema.sql(`delete from {{schema}}.scheduled where consumer = $1 and `+selectedRow), u.args()...)
+	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(`delete from {{schema}}.scheduled where consumer = $1 and `+selectedRow), u.args()...)
 	if err != nil {
 		return done, fmt.Errorf("outbox: cancel the scheduled events of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
 	done.Cancelled = cancelled.RowsAffected()
 	var seq, last int64
-	if err := d.db().QueryRow(ctx, d.Schema.sql(highestSeq)).Scan(&last); err != nil {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(highestSeq)).Scan(&last); err != nil {
 		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
 	}
 	for seq < last && err == nil {
 		var skipped int64
 		var published []string
-		if err := d.db().QueryRow(ctx, d.Schema.sql(skipUnpublished), u.args(seq, last, owner != "")...).Scan(&seq, &skipped, &published); err != nil {
+		if err := d.db().QueryRow(ctx, d.Schema.SQL(skipUnpublished), u.args(seq, last, owner != "")...).Scan(&seq, &skipped, &published); err != nil {
 			return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
 		}
 		done.Unpublished += skipped

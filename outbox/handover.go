@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // A handover gives a consumer's unowned events to the owner that it has now. Each row becomes pending in its next generation, so it is
@@ -93,7 +94,7 @@ func (h *handover) toOwner(ctx context.Context, durable string, consumers []dueH
 				break
 			}
 			moved = true
-			if err := rest(ctx, time.Since(began)/4); err != nil {
+			if err := store.Throttle(ctx, time.Since(began)/4); err != nil {
 				return moved, err
 			}
 		}
@@ -173,12 +174,12 @@ func awaitOutcomes(ctx context.Context, m *mesh.Mesh, source string) error {
 const handOverRows = `
 with place as materialized (select (unowned_from ->> $1::text)::bigint as seq from {{schema}}.meta),
 looked as materialized (
-	select o.seq, ` + awaitsOwner + ` as awaits, coalesce(o.stream_seq between $3 and $4, false) as open from {{schema}}.outbox o
+	select o.seq, ` + store.AwaitsOwner + ` as awaits, coalesce(o.stream_seq between $3 and $4, false) as open from {{schema}}.outbox o
 	where (o.consumer, o.seq) >= ($1, (select seq from place)) and o.consumer <= $1 and (select seq from place) is not null
 	order by o.consumer, o.seq limit $2::int
 ),
 held as materialized (
-	select o.seq from {{schema}}.outbox o where o.seq = any(array(select seq from looked where awaits and not open)) and ` + awaitsOwner + `
+	select o.seq from {{schema}}.outbox o where o.seq = any(array(select seq from looked where awaits and not open)) and ` + store.AwaitsOwner + `
 	for update skip locked
 ),
 given as (
@@ -213,7 +214,7 @@ func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r ha
 	}
 	batch := h.lease.fenced(3 * time.Second)
 	batch.Queue(alongIndexes)
-	batch.Queue(h.cfg.Schema.sql(handOverRows), c.consumer, handoverStep, int64(open.first), int64(open.last)).
+	batch.Queue(h.cfg.Schema.SQL(handOverRows), c.consumer, handoverStep, int64(open.first), int64(open.last)).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&r.given, &r.from, &r.next, &r.done) })
 	if err := h.lease.commit(ctx, batch); err != nil {
 		h.routes.reread(c.consumer, 0) // it may have committed

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // A Database is where an outbox, or the inbox of handlers made with [Once], is kept. A zero field is that of the [Operator].
@@ -32,13 +33,13 @@ func (d Database) name() string {
 
 // require checks that a table exists and that the user has rights on it.
 func (d Database) require(ctx context.Context, table string, rights ...string) error {
-	if err := d.Schema.check(); err != nil {
+	if err := d.Schema.Check(); err != nil {
 		return err
 	}
 	for _, right := range rights {
 		var has *bool
 		var user string
-		err := d.db().QueryRow(ctx, `select has_table_privilege(to_regclass($1)::oid, $2), current_user::text`, d.Schema.sql("{{schema}}."+table), right).Scan(&has, &user)
+		err := d.db().QueryRow(ctx, `select has_table_privilege(to_regclass($1)::oid, $2), current_user::text`, d.Schema.SQL("{{schema}}."+table), right).Scan(&has, &user)
 		switch {
 		case err != nil:
 			return fmt.Errorf("outbox: inspect %s: %w", d.name(), err)
@@ -68,7 +69,7 @@ func (d Database) copyNotes(ctx context.Context, into Database, from, to, consum
 	for {
 		var types, keys, ids []string
 		var times []time.Time
-		rows, err := d.db().Query(ctx, d.Schema.sql(readNotes), from, consumer, eventType, key, since, notesBatch)
+		rows, err := d.db().Query(ctx, d.Schema.SQL(readNotes), from, consumer, eventType, key, since, notesBatch)
 		if err == nil {
 			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at}, func() error {
 				types, keys, ids, times = append(types, eventType), append(keys, key), append(ids, id), append(times, at)
@@ -78,7 +79,7 @@ func (d Database) copyNotes(ctx context.Context, into Database, from, to, consum
 		if err != nil {
 			return copied, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 		}
-		tag, err := into.db().Exec(ctx, into.Schema.sql(writeNotes), to, consumer, types, keys, ids, times)
+		tag, err := into.db().Exec(ctx, into.Schema.SQL(writeNotes), to, consumer, types, keys, ids, times)
 		if err != nil {
 			return copied, fmt.Errorf("outbox: write the inbox in %s: %w", into.name(), err)
 		}
@@ -97,7 +98,7 @@ select array(select virtualtransaction from pg_locks
 func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 	var open []string
 	for began := time.Now(); ; {
-		if err := d.db().QueryRow(ctx, d.Schema.sql(inboxWriters), open).Scan(&open); err != nil {
+		if err := d.db().QueryRow(ctx, d.Schema.SQL(inboxWriters), open).Scan(&open); err != nil {
 			return fmt.Errorf("outbox: look for running handlers in %s: %w", d.name(), err)
 		}
 		if len(open) == 0 {
@@ -106,7 +107,7 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 		if time.Since(began) > wait {
 			return refuseMove("after %s, %d handlers still have a transaction open in %s: nothing was changed; wait longer", wait, len(open), d.name())
 		}
-		if err := rest(ctx, 50*time.Millisecond); err != nil {
+		if err := store.Throttle(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -121,7 +122,7 @@ func (d Database) forgetNotes(ctx context.Context, subscription string, rows []R
 			types, keys = append(types, r.Type), append(keys, inboxKey(&r.Event))
 		}
 	}
-	if err := d.db().QueryRow(ctx, d.Schema.sql(purgeNotes), subscriptions, consumers, types, keys).Scan(&n); err != nil {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys).Scan(&n); err != nil {
 		return 0, fmt.Errorf("outbox: delete inbox notes in %s: %w", d.name(), err)
 	}
 	return n, nil

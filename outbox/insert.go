@@ -15,12 +15,13 @@ import (
 
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // insertOne writes an event if it fits the server's max_payload; $1 is its size. It is [insert] without lists, whose plan takes
 // Postgres longer to set up than the row takes to write. {{payload}} is how the payload comes from a driver.
 const insertOne = `
-insert into {{schema}}.outbox (` + writtenColumns + `)
+insert into {{schema}}.outbox (` + store.WrittenColumns + `)
 select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz
 ` + ifAllFit + `
 on conflict do nothing
@@ -36,14 +37,14 @@ const ifAllFit = `from {{schema}}.meta where max_payload >= $1::int and pg_curre
 // withInput begins the statements for lists. {{input}} is how the events come from a driver, with parameters from $2 on.
 const withInput = `
 with fits as materialized (select ` + ifAllFit + ` limit 1),
-input (` + writtenColumns + `, ord) as (
+input (` + store.WrittenColumns + `, ord) as (
 	{{input}}
 )`
 
 // insert writes events, all or none.
 const insert = withInput + `
-insert into {{schema}}.outbox (` + writtenColumns + `)
-select ` + writtenColumns + ` from fits, input order by ord
+insert into {{schema}}.outbox (` + store.WrittenColumns + `)
+select ` + store.WrittenColumns + ` from fits, input order by ord
 on conflict do nothing
 returning ` + insertedColumns
 
@@ -55,14 +56,14 @@ timed as materialized (
 	from fits, input i join json_array_elements_text({{times}}::json) with ordinality t (at, ord) using (ord)
 ),
 at_once as (
-	insert into {{schema}}.outbox (` + writtenColumns + `)
-	select ` + writtenColumns + ` from timed where not_before is null order by ord
+	insert into {{schema}}.outbox (` + store.WrittenColumns + `)
+	select ` + store.WrittenColumns + ` from timed where not_before is null order by ord
 	on conflict do nothing
 	returning id, seq, created_at, idempotency_key
 ),
 later as (
-	insert into {{schema}}.scheduled (not_before, ` + writtenColumns + `)
-	select not_before, ` + writtenColumns + ` from timed t where not_before is not null
+	insert into {{schema}}.scheduled (not_before, ` + store.WrittenColumns + `)
+	select not_before, ` + store.WrittenColumns + ` from timed t where not_before is not null
 		and not exists (select from {{schema}}.outbox o where o.id = t.id)
 		and not exists (select from {{schema}}.outbox o where o.idempotency_key = t.idempotency_key)
 		and not exists (select from at_once o where o.idempotency_key = t.idempotency_key)
@@ -71,8 +72,6 @@ later as (
 	returning id, created_at
 )
 select ` + insertedColumns + ` from (select id, seq, created_at from at_once union all select id, 0, created_at from later) written`
-
-const writtenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
@@ -84,7 +83,7 @@ func (s Schema) waking(statement string, wake bool) string {
 		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
 		then pg_notify('` + s.channel() + `', '') is not null else true end`
 	}
-	return s.sql(strings.Replace(statement, "{{wake}}", condition, 1))
+	return s.SQL(strings.Replace(statement, "{{wake}}", condition, 1))
 }
 
 // survive keeps an event from being handled before its transaction is on disk.
@@ -135,13 +134,13 @@ func (d pgxTx) input(in *input) (string, []any, error) {
 		e := &in.events[i]
 		ids[i], consumers[i], types[i], aggTypes[i], aggIDs[i], keys[i] = e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey
 		payloads[i], contentTypes[i], traceIDs[i], maxRetries[i], occurred[i] = e.Payload, e.ContentType, e.TraceID, -1, e.Time.UTC()
-		if n := maxRetriesColumn(e); n != nil {
+		if n := store.MaxRetriesColumn(e); n != nil {
 			maxRetries[i] = *n
 		}
 	}
 	return `select * from unnest((select $2::uuid[]), $3::text[], $4::text[], $5::text[], $6::text[], array_replace($7::text[], '', null), $8::bytea[], $9::text[], $10::jsonb[], $11::text[],
 		array_replace($12::int[], -1, null), array_replace($13::timestamptz[], '0001-01-01 00:00+00', null)) with ordinality`,
-		[]any{uuids(ids), consumers, types, aggTypes, aggIDs, keys, payloads, contentTypes, in.headers, traceIDs, maxRetries, occurred}, nil
+		[]any{store.UUIDs(ids), consumers, types, aggTypes, aggIDs, keys, payloads, contentTypes, in.headers, traceIDs, maxRetries, occurred}, nil
 }
 
 func (pgxTx) payload(data []byte) (string, any) { return `$8::bytea`, data }
@@ -197,7 +196,7 @@ func (s Schema) insertFor(d driver, in *input, notify bool) (statement string, a
 			key = e.IdempotencyKey
 		}
 		return singleInsert{s, expression, notify}.statement(), []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
-			key, payload, e.ContentType, in.headers[0], e.TraceID, maxRetriesColumn(e), timeText(e.Time)}, nil
+			key, payload, e.ContentType, in.headers[0], e.TraceID, store.MaxRetriesColumn(e), timeText(e.Time)}, nil
 	}
 	input, args, err := d.input(in)
 	if err != nil {
@@ -258,7 +257,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *input, notify bool) ([
 // checkFit refuses events that exceed the server's max_payload.
 func (s Schema) checkFit(ctx context.Context, d driver, events []mesh.Event) error {
 	maxPayload := -1
-	err := d.query(ctx, s.sql(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
+	err := d.query(ctx, s.SQL(`select max_payload from {{schema}}.meta`), nil, func(scan scanner) error { return scan(&maxPayload) })
 	if err == nil && maxPayload < 0 {
 		err = fmt.Errorf("schema %s has no row in its table meta: run `jetmesh migrate up`", string(s))
 	}
@@ -289,7 +288,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, events []mesh.Event,
 		statement += " union all " + strings.ReplaceAll(existing, "{{schema}}.outbox", scheduledRows)
 	}
 	var found []Row
-	err := d.query(ctx, s.sql(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
+	err := d.query(ctx, s.SQL(statement), []any{jsonText(keys), jsonText(ids)}, func(scan scanner) error {
 		r, err := scanPortable(scan)
 		found = append(found, r)
 		return err
@@ -335,7 +334,7 @@ const (
 // whyNotWritten finds out why an event was not written that did not exist either.
 func (s Schema) whyNotWritten(ctx context.Context, d driver, e *mesh.Event) error {
 	run := func(statement string) error {
-		return d.query(ctx, s.sql(statement), nil, func(scanner) error { return nil })
+		return d.query(ctx, s.SQL(statement), nil, func(scanner) error { return nil })
 	}
 	if err := run(beginTrial); err != nil {
 		return fmt.Errorf("outbox: write events: %w", s.explainMissing(err))

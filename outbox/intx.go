@@ -34,7 +34,7 @@ func InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
 
 // InTx is [InTx] for this schema.
 func (s Schema) InTx(ctx context.Context, db Beginner, fn func(tx pgx.Tx) error) error {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return err
 	}
 	tx, err := beginOn(ctx, db)
@@ -65,7 +65,7 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)
 		defer cancel()
 		for _, s := range wrote {
-			db.Exec(ctx, s.sql(wakeRelay), s.channel())
+			db.Exec(ctx, s.SQL(wakeRelay), s.channel())
 		}
 	}
 	return nil
@@ -88,7 +88,7 @@ func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 func wakeAfterCommit(schemas []Schema) string {
 	sql := `set local lock_timeout = '1s'`
 	for _, s := range schemas {
-		sql += s.sql(`; select pg_notify('` + s.channel() + `', '') from {{schema}}.meta where relay_asleep`)
+		sql += s.SQL(`; select pg_notify('` + s.channel() + `', '') from {{schema}}.meta where relay_asleep`)
 	}
 	return sql
 }

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/outbox/internal/store"
 )
 
 // A read is bounded by bytes also where the sizes are not added up beforehand, and loses no row and no payload to that.
@@ -45,7 +46,7 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 			last = it.seq
 			bytes += len(it.event.Payload)
 		}
-		if bytes > readBytes+large+rows {
+		if bytes > store.MaxReadBytes+large+rows {
 			t.Errorf("read %d bytes at once", bytes)
 		}
 		if s.large != way {

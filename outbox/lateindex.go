@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 // A lateIndex is built once the migrations are applied, beside writers: a large outbox takes minutes, and a migration's transaction would
@@ -35,7 +36,7 @@ func (i lateIndex) create(how string) string {
 // MissingIndexes names the indexes that [Migrate] has yet to build, or that an interrupted build has left unusable. Lists are slow or come in
 // short pages without them; nothing else needs them.
 func (s Schema) MissingIndexes(ctx context.Context, db Querier) ([]string, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	var names []string
@@ -46,7 +47,7 @@ func (s Schema) MissingIndexes(ctx context.Context, db Querier) ([]string, error
 }
 
 func (s Schema) missing(ctx context.Context, db Querier, names ...string) ([]string, error) {
-	names, err := queryAll(ctx, db, pgx.RowTo[string], `
+	names, err := store.QueryAll(ctx, db, pgx.RowTo[string], `
 		select name from unnest($2::text[]) with ordinality t (name, n) where not exists (
 			select from pg_class c join pg_index i on i.indexrelid = c.oid join pg_namespace n on n.oid = c.relnamespace
 			where n.nspname = $1 and c.relname = name and i.indisvalid)
@@ -86,10 +87,10 @@ func (s Schema) buildIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
 		var broken bool
 		err := conn.QueryRow(ctx, `select exists (select from pg_index where indexrelid = to_regclass($1) and not indisvalid)`, string(s)+"."+i.name).Scan(&broken)
 		if err == nil && broken {
-			_, err = conn.Exec(ctx, s.sql("drop index concurrently if exists {{schema}}."+i.name))
+			_, err = conn.Exec(ctx, s.SQL("drop index concurrently if exists {{schema}}."+i.name))
 		}
 		if err == nil {
-			_, err = conn.Exec(ctx, s.sql(i.create("concurrently ")))
+			_, err = conn.Exec(ctx, s.SQL(i.create("concurrently ")))
 		}
 		if err != nil {
 			return fmt.Errorf("outbox: build index %s, migrate again to go on: %w", i.name, err)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // kindsMost is the number of kinds whose rows are merged for one page. With more of them a filter leaves out little.
@@ -42,7 +44,7 @@ func (q search) latest(ctx context.Context) (items []Row, next place, ok bool, e
 	}
 	after := q.after
 	if after.at.IsZero() && after.seq != math.MaxInt64 { // it was sorted by seq
-		err := q.tx.QueryRow(ctx, q.schema.sql(`select coalesce((select created_at from {{schema}}.outbox o where o.seq <= $1 order by o.seq desc limit 1), '0001-01-01')`), after.seq).Scan(&after.at)
+		err := q.tx.QueryRow(ctx, q.schema.SQL(`select coalesce((select created_at from {{schema}}.outbox o where o.seq <= $1 order by o.seq desc limit 1), '0001-01-01')`), after.seq).Scan(&after.at)
 		if err != nil {
 			return nil, next, false, err
 		}
@@ -92,7 +94,7 @@ func (q search) latestStep(ctx context.Context, places string, kinds []any, afte
 	} else if !q.query.CreatedTo.IsZero() {
 		below = pgtype.Timestamptz{Time: q.query.CreatedTo, Valid: true}
 	}
-	items, err = queryAll(ctx, q.tx, scanRow, q.schema.sql(`select `+listColumns+` from (`+places+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
+	items, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(`select `+listColumns+` from (`+places+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
 		order by p.created_at desc, p.seq desc`), append([]any{below, seq, q.query.CreatedFrom, step}, kinds...)...)
 	if err != nil || len(items) == 0 {
 		return nil, last, false, err
@@ -122,7 +124,7 @@ func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 		c.add("aggregate_type = any($%d)", f.AggregateTypes)
 	}
 	// Each step jumps to the next kind in the index.
-	rows, err := q.tx.Query(ctx, q.schema.sql(`
+	rows, err := q.tx.Query(ctx, q.schema.SQL(`
 		with recursive k (consumer, event_type, aggregate_type, n) as (
 			`+first+`
 			union all

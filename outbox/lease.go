@@ -12,11 +12,12 @@ import (
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 // A lease makes its holder the active relay. It stands in table meta, by the database's clock. Each new holder raises the epoch,
 // and every write of a relay checks the epoch first, so late writes of a former holder change nothing. A former holder limits its
-// own publishing: it sends nothing once leaseTime has passed, by either of its clocks, since it asked for the latest renewal. It
+// own publishing: it sends nothing once LeaseTime has passed, by either of its clocks, since it asked for the latest renewal. It
 // also ends when the database has lost what it had at the latest renewal, see recovery.go.
 type lease struct {
 	relay    *Relay
@@ -30,13 +31,10 @@ type lease struct {
 	noted     atomic.Bool
 }
 
-// leaseTime is how long a lease lasts.
-var leaseTime = 5 * time.Second
-
 const leaseTry = time.Second // the most between two tries of a relay that waits
 
 // leaseRenew is the time between renewals, and the timeout of each.
-func leaseRenew() time.Duration { return leaseTime / 4 }
+func leaseRenew() time.Duration { return store.LeaseTime / 4 }
 
 // errLeaseLost ends a session; the relay then waits for its turn like any other.
 var errLeaseLost = errors.New("the lease was lost: another relay has taken over, Postgres did not renew it in time, or another database has taken over")
@@ -52,9 +50,9 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		l, here, asked := &lease{relay: r}, new(position), time.Now()
 		l.position.Store(here)
 		l.extend(asked)
-		err := r.db.QueryRow(ctx, r.cfg.Schema.sql(take), r.m.Instance(), leaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.before, &l.home, &here.Lease, &here.Timeline, &here.WAL)
+		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), store.LeaseTime.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.before, &l.home, &here.Lease, &here.Timeline, &here.WAL)
 		if err == nil {
-			r.clock.tell(l.epoch, here.Lease.Add(-leaseTime), asked, time.Now())
+			r.clock.tell(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
 			return l, nil
 		}
 		if !errors.Is(err, pgx.ErrNoRows) {
@@ -80,7 +78,7 @@ func (l *lease) valid() bool {
 
 // extend counts the lease from the moment it was asked for, which is before the database began to count.
 func (l *lease) extend(asked time.Time) {
-	l.ends.Store(new(expiry.After(asked, leaseTime)))
+	l.ends.Store(new(expiry.After(asked, store.LeaseTime)))
 }
 
 // renewLoop renews the lease until ctx ends.
@@ -103,9 +101,9 @@ func (l *lease) renew(ctx context.Context) error {
 	defer cancel()
 	asked := time.Now()
 	here := new(position)
-	err := l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.sql(`
+	err := l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms' where lease_epoch = $1 returning lease_until, `+herePosition),
-		l.epoch, leaseTime.Milliseconds()).Scan(&here.Lease, &here.Timeline, &here.WAL)
+		l.epoch, store.LeaseTime.Milliseconds()).Scan(&here.Lease, &here.Timeline, &here.WAL)
 	if errors.Is(err, pgx.ErrNoRows) || err == nil && !here.follows(*l.position.Load()) {
 		return errLeaseLost
 	}
@@ -114,7 +112,7 @@ func (l *lease) renew(ctx context.Context) error {
 	}
 	l.extend(asked)
 	l.position.Store(here)
-	l.relay.clock.tell(l.epoch, here.Lease.Add(-leaseTime), asked, time.Now())
+	l.relay.clock.tell(l.epoch, here.Lease.Add(-store.LeaseTime), asked, time.Now())
 	return nil
 }
 
@@ -127,7 +125,7 @@ func (l *lease) release() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_, err := l.relay.db.Exec(ctx, l.relay.cfg.Schema.sql(`
+	_, err := l.relay.db.Exec(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_holder = case when $2 then lease_holder end, lease_until = $3, relay_asleep = false where lease_epoch = $1`),
 		l.epoch, l.inherited && !l.noted.Load(), before)
 	if err != nil {
@@ -139,7 +137,7 @@ func (l *lease) release() {
 // database has taken over, and give up when another transaction locks a row for longer than lockTimeout.
 func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
 	b, since := readcommitted.NewBatch(), l.position.Load()
-	b.Queue(l.relay.cfg.Schema.sql(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),
+	b.Queue(l.relay.cfg.Schema.SQL(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),
 		case when left(pg_walfile_name(pg_current_wal_lsn()), 8) <> $3 or pg_current_wal_lsn() < $4::text::pg_lsn then {{schema}}.fence(-1) end`),
 		l.epoch, fmt.Sprint(lockTimeout.Milliseconds()), since.Timeline, since.WAL)
 	return b
@@ -151,7 +149,7 @@ func (l *lease) commit(ctx context.Context, b *pgx.Batch) error {
 }
 
 func fenceError(err error) error {
-	if sqlState(err) == "JM001" { // raised by the function fence
+	if store.SQLState(err) == "JM001" { // raised by the function fence
 		return errLeaseLost
 	}
 	return err

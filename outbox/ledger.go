@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 const (
@@ -112,7 +113,7 @@ func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.D
 				return err
 			}
 		}
-		if err := rest(ctx, time.Since(began)); err != nil {
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return err
 		}
 	}
@@ -148,7 +149,7 @@ func (p *purger) deadLetters(ctx context.Context, cutoff time.Time, open map[str
 			}
 		}
 		if seq = next; seq != 0 {
-			if err := rest(ctx, time.Since(began)); err != nil {
+			if err := store.Throttle(ctx, time.Since(began)); err != nil {
 				return err
 			}
 		}

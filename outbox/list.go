@@ -2,13 +2,7 @@ package outbox
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"time"
-
-	"github.com/google/uuid"
-
-	"jetmesh/mesh"
 )
 
 // A Filter selects events; fields that are set must all match.
@@ -78,16 +72,4 @@ func (q *Query) filter() (f Filter, ok bool) {
 		}
 	}
 	return f, true
-}
-
-// onlyUUIDs leaves out the ids that no row can have.
-func onlyUUIDs(ids []string) []string {
-	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return checkUUID("id", id) != nil })
-}
-
-func checkUUID(field, s string) error {
-	if id, err := uuid.Parse(s); err != nil || id.String() != s {
-		return &mesh.FieldError{Field: field, Reason: fmt.Sprintf("must be a UUID in canonical form, not %.60q", s)}
-	}
-	return nil
 }

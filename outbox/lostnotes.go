@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // A restored backup looks like a restart of Postgres if no relay noted a WAL position after the backup was taken. So a success from
@@ -23,7 +24,7 @@ type noteCheck struct {
 }
 
 func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
-	r.notes = noteCheck{inbox: inboxName(r.cfg.Schema, r.lease.home), home: r.lease.home, streamLast: streamLast}
+	r.notes = noteCheck{inbox: store.Schema(r.cfg.Schema).InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
 	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.started); err != nil {
 		return fmt.Errorf("ask when Postgres started: %w", err)
 	}
@@ -94,7 +95,7 @@ func (r *recovery) verifyNotes(ctx context.Context, got []arrived) error {
 // mayBeHere reports whether an inbox is in this database, or may be.
 func (c *noteCheck) mayBeHere(inbox string) bool {
 	schema, home, named := strings.Cut(inbox, "@")
-	return inbox == "" || named && (home == c.home || home == "") && Schema(schema).check() == nil
+	return inbox == "" || named && (home == c.home || home == "") && Schema(schema).Check() == nil
 }
 
 func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*mesh.Outcome) ([]doubted, error) {
@@ -117,7 +118,7 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*m
 		return nil, fmt.Errorf("encode the owners of consumers: %w", err)
 	}
 	find := func(note, rows string) ([]doubted, error) {
-		found, err := r.doubted(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, uuids(ids), generations, streamSeqs, string(byConsumer))
+		found, err := r.doubted(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, store.UUIDs(ids), generations, streamSeqs, string(byConsumer))
 		setSucceeded(found, ids, generations)
 		return found, err
 	}
@@ -125,8 +126,8 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*m
 		return find(noteOfRow, missingRowsOfOlderHandlers)
 	}
 	schema, _, _ := strings.Cut(inbox, "@")
-	rows, err := find(Schema(schema).sql(noteOfRow), missingRows)
-	if state := sqlState(err); state == "42501" || state == "42P01" { // no right, no table
+	rows, err := find(Schema(schema).SQL(noteOfRow), missingRows)
+	if state := store.SQLState(err); state == "42501" || state == "42P01" { // no right, no table
 		return find("null", missingRows) // the handler will find its notes, if they are there
 	}
 	return rows, err

@@ -12,7 +12,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// leaseTime is longer than a relay stands still on a machine that is busy with other tests.
+// LeaseTime is longer than a relay stands still on a machine that is busy with other tests.
 const leaseTime = 15 * time.Second
 
 const trackInterval = 300 * time.Millisecond

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // An operator's decision after the publish needs a publish of its own. After a restart of the numbers another event may have the
@@ -44,7 +46,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			// same message id, so the disk is not waited for.
 			batch := s.lease.fenced(time.Second)
 			batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-			batch.Queue(s.cfg.Schema.sql(statement), seqs, streamSeqs, ages, generations, done, uuids(ids))
+			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids))
 			return s.commitMarks(ctx, batch, chunk)
 		}
 		err := update(markRows)
@@ -69,4 +71,4 @@ func (s *settler) reached() int64 {
 }
 
 // lockTimeout recognises that a statement gave up because a row is locked.
-func lockTimeout(err error) bool { return sqlState(err) == "55P03" }
+func lockTimeout(err error) bool { return store.SQLState(err) == "55P03" }

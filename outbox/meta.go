@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // ErrMetaEmpty comes with a [*SchemaError] when the one row of table meta was deleted. See [Schema.RestoreMeta].
@@ -26,10 +27,10 @@ func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
 	filled := true
 	look := func(pgx.Tx) error {
 		var may bool
-		if err := conn.QueryRow(ctx, s.sql(`select has_table_privilege('{{schema}}.meta', 'select')`)).Scan(&may); err != nil || !may {
+		if err := conn.QueryRow(ctx, s.SQL(`select has_table_privilege('{{schema}}.meta', 'select')`)).Scan(&may); err != nil || !may {
 			return err
 		}
-		return conn.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.meta)`)).Scan(&filled)
+		return conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.meta)`)).Scan(&filled)
 	}
 	var err error
 	if conn.PgConn().TxStatus() == 'I' {
@@ -52,7 +53,7 @@ func (s Schema) repairMeta(ctx context.Context, conn *pgx.Conn) error {
 		return err
 	}
 	var events bool
-	if err := conn.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.outbox)`)).Scan(&events); err != nil {
+	if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.outbox)`)).Scan(&events); err != nil {
 		return fmt.Errorf("outbox: look for events: %w", err)
 	}
 	if events {
@@ -69,25 +70,25 @@ on conflict do nothing`
 
 // firstUnowned rebuilds meta.unowned_from, without which no event is handed over. It reads the whole outbox.
 const firstUnowned = `(select coalesce(jsonb_object_agg(consumer, seq), '{}') from (
-	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + awaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
+	select o.consumer, min(o.seq) as seq from {{schema}}.outbox o where ` + store.AwaitsOwner + ` and not exists (select from {{schema}}.meta) group by o.consumer) firsts)`
 
 // RestoreMeta puts the row of table meta back, and changes nothing if it is there. source is the outbox's former source id, see
 // [Schema.LostSource]. With "" the outbox gets a new one, and outcomes under the former id wait for [Operator.Adopt].
 func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) error {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return err
 	}
-	if err := checkUUID("source", source); err != nil && source != "" {
+	if err := store.CheckUUID("source", source); err != nil && source != "" {
 		return err
 	}
 	var hasUnowned bool // the schema may lack that migration
-	err := conn.QueryRow(ctx, s.sql(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`)).Scan(&hasUnowned)
+	err := conn.QueryRow(ctx, s.SQL(`select exists (select from pg_attribute where attrelid = '{{schema}}.meta'::regclass and attname = 'unowned_from')`)).Scan(&hasUnowned)
 	if err == nil {
 		statement := strings.NewReplacer("{{column}}", "", "{{value}}", "").Replace(restoreMeta)
 		if hasUnowned {
 			statement = strings.NewReplacer("{{column}}", ", unowned_from", "{{value}}", ", "+firstUnowned).Replace(restoreMeta)
 		}
-		_, err = conn.Exec(ctx, s.sql(statement), source, leaseTime.Milliseconds())
+		_, err = conn.Exec(ctx, s.SQL(statement), source, store.LeaseTime.Milliseconds())
 	}
 	if err != nil {
 		return fmt.Errorf("outbox: restore table meta: %w", err)
@@ -98,12 +99,12 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 // LostSource finds the outbox's source id in NATS, where its relay has noted the database. It returns "" unless exactly one id
 // fits and the database holds no other outbox. It needs the admin role.
 func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (string, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return "", err
 	}
 	var home string
 	var outboxes int
-	err := conn.QueryRow(ctx, s.sql(`select {{schema}}.home(), count(*) from pg_class where relname = 'outbox_attempt'`)).Scan(&home, &outboxes)
+	err := conn.QueryRow(ctx, s.SQL(`select {{schema}}.home(), count(*) from pg_class where relname = 'outbox_attempt'`)).Scan(&home, &outboxes)
 	if err != nil {
 		return "", fmt.Errorf("outbox: identify the database: %w", err)
 	}

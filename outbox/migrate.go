@@ -50,7 +50,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 	return s.locked(ctx, conn, func(all []Migration) error {
 		if !force && version < 1 && len(all) > 0 && !all[0].AppliedAt.IsZero() {
 			var unsettled bool
-			if err := conn.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.outbox where status in ('pending', 'dispatching', 'failed'))`)).Scan(&unsettled); err != nil {
+			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.outbox where status in ('pending', 'dispatching', 'failed'))`)).Scan(&unsettled); err != nil {
 				return fmt.Errorf("outbox: look for unsettled events: %w", err)
 			}
 			if unsettled {
@@ -59,7 +59,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 		}
 		if !force && version < sagaMigration && len(all) >= sagaMigration && !all[sagaMigration-1].AppliedAt.IsZero() {
 			var open bool
-			if err := conn.QueryRow(ctx, s.sql(`select exists (select from {{schema}}.saga where outcome in ('running', 'aborting', 'dead'))`)).Scan(&open); err != nil {
+			if err := conn.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.saga where outcome in ('running', 'aborting', 'dead'))`)).Scan(&open); err != nil {
 				return fmt.Errorf("outbox: look for open sagas: %w", err)
 			}
 			if open {
@@ -84,7 +84,7 @@ func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, fo
 // MigrationStatus lists all migrations, those that a newer program has applied among them, and when they were applied. It
 // writes nothing. It returns a [SchemaError] when this program cannot use the schema.
 func (s Schema) MigrationStatus(ctx context.Context, conn *pgx.Conn) ([]Migration, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	return s.status(ctx, conn)
@@ -108,7 +108,7 @@ func (s Schema) ValidateMigrations(ctx context.Context, conn *pgx.Conn) error {
 // MigrationSQL is the SQL of all migrations above version, for those who run it with a
 // tool of their own. It records itself like Migrate does.
 func (s Schema) MigrationSQL(version int) (string, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return "", err
 	}
 	all, err := migrations()
@@ -116,13 +116,13 @@ func (s Schema) MigrationSQL(version int) (string, error) {
 		return "", err
 	}
 	var b strings.Builder
-	b.WriteString(s.sql(createRecords))
+	b.WriteString(s.SQL(createRecords))
 	for _, m := range all {
 		if m.Version > version {
-			fmt.Fprintf(&b, "\n-- %04d %s\n%s\n%s", m.Version, m.Name, s.sql(m.up), s.sql(m.record()))
+			fmt.Fprintf(&b, "\n-- %04d %s\n%s\n%s", m.Version, m.Name, s.SQL(m.up), s.SQL(m.record()))
 		}
 	}
-	b.WriteString(s.sql(lateIndexSQL()))
+	b.WriteString(s.SQL(lateIndexSQL()))
 	return b.String(), nil
 }
 
@@ -131,7 +131,7 @@ const sagaMigration = 3
 
 // locked runs do while no other process migrates this schema.
 func (s Schema) locked(ctx context.Context, conn *pgx.Conn, do func([]Migration) error) error {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return err
 	}
 	var server int
@@ -153,7 +153,7 @@ func (s Schema) withMigrationLock(ctx context.Context, conn *pgx.Conn, do func([
 		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), unlock, string(s))
 		err = errors.Join(err, unlockErr)
 	}()
-	if _, err := conn.Exec(ctx, s.sql(createRecords)); err != nil {
+	if _, err := conn.Exec(ctx, s.SQL(createRecords)); err != nil {
 		return fmt.Errorf("outbox: create schema %s: %w", string(s), err)
 	}
 	all, err := s.status(ctx, conn)
@@ -170,10 +170,10 @@ func (s Schema) step(ctx context.Context, conn *pgx.Conn, m Migration, file, not
 		if _, err := tx.Exec(ctx, `set local lock_timeout = '10s'`); err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, s.sql(file)); err != nil {
+		if _, err := tx.Exec(ctx, s.SQL(file)); err != nil {
 			return err
 		}
-		_, err := tx.Exec(ctx, s.sql(note))
+		_, err := tx.Exec(ctx, s.SQL(note))
 		return err
 	})
 	if err != nil {

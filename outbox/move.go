@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // MoveOptions name the databases of [Operator.Move]. The zero value is right where there is only the operator's.
@@ -91,7 +92,7 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	// A note has the time at which its transaction began, a moment before awaitHandlers can see that.
 	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
 	var noted bool
-	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.sql(look), from.Subscription).Scan(&s.since, &noted); err != nil {
+	if err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(look), from.Subscription).Scan(&s.since, &noted); err != nil {
 		return fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
 	}
 	if !noted && from.Answered > 0 {
@@ -133,7 +134,7 @@ select array(
 func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered) (open []uint64, err error) {
 	bySource := map[string][]sibling.Delivered{}
 	for _, m := range messages {
-		if m.Source == "" || checkUUID("id", m.EventID) != nil {
+		if m.Source == "" || store.CheckUUID("id", m.EventID) != nil {
 			open = append(open, m.StreamSeq) // no row knows better
 			continue
 		}
@@ -153,7 +154,7 @@ func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered)
 		for _, m := range list {
 			ids, generations, seqs = append(ids, m.EventID), append(generations, m.Generation), append(seqs, m.StreamSeq)
 		}
-		if err := d.db().QueryRow(ctx, d.Schema.sql(unsettledMessages), ids, generations, seqs).Scan(&found); err != nil {
+		if err := d.db().QueryRow(ctx, d.Schema.SQL(unsettledMessages), ids, generations, seqs).Scan(&found); err != nil {
 			return nil, fmt.Errorf("outbox: look for unsettled events in %s: %w", d.name(), err)
 		}
 		open = append(open, found...)
@@ -190,8 +191,8 @@ func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []s
 	for began := time.Now(); ; {
 		var open bool
 		looked := time.Now()
-		switch err := d.db().QueryRow(ctx, d.Schema.sql(handoverOpen), consumers).Scan(&open); {
-		case sqlState(err) == "42703", err == nil && !open: // a schema without the columns has no such events
+		switch err := d.db().QueryRow(ctx, d.Schema.SQL(handoverOpen), consumers).Scan(&open); {
+		case store.SQLState(err) == "42703", err == nil && !open: // a schema without the columns has no such events
 			return nil
 		case err != nil:
 			return fmt.Errorf("outbox: look for unowned events in %s: %w", d.name(), err)
@@ -199,7 +200,7 @@ func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []s
 			return refuseMove("ordered subscription %s has not finished the events written to %s before it owned their consumer: nothing was changed; "+
 				"let it catch up, or skip those events, then try again", s.move.From, d.name())
 		}
-		if err := rest(ctx, max(time.Since(looked), 100*time.Millisecond)); err != nil {
+		if err := store.Throttle(ctx, max(time.Since(looked), 100*time.Millisecond)); err != nil {
 			return err
 		}
 	}

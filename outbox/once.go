@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // Once makes a subscription whose handler has its effect in Postgres exactly once: fn's work in tx, further
@@ -73,7 +74,7 @@ func (s Schema) OnceRaw(db Beginner, consumer, eventType string, fn func(ctx con
 
 // attach gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other settings.
 func (o *onceDB) attach(sub mesh.Subscription) mesh.Subscription {
-	if err := o.schema.check(); err != nil {
+	if err := o.schema.Check(); err != nil {
 		sub = sub.Invalid(err)
 	}
 	if isNil(o.db) {
@@ -104,14 +105,14 @@ func RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, erro
 
 // RenameInbox is [RenameInbox] for this schema.
 func (s Schema) RenameInbox(ctx context.Context, db Beginner, from, to string) (int64, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return 0, err
 	}
 	exec := db.Exec
 	if pool, ok := db.(*pgxpool.Pool); ok { // a caller's transaction keeps its settings
 		exec = readcommitted.DB{Pool: pool}.Exec
 	}
-	tag, err := exec(ctx, s.sql(`
+	tag, err := exec(ctx, s.SQL(`
 		update {{schema}}.inbox i set subscription = $2 where subscription = $1 and not exists (
 			select from {{schema}}.inbox o where (o.subscription, o.consumer, o.event_type, o.key) = ($2, i.consumer, i.event_type, i.key))`), from, to)
 	if err != nil {
@@ -132,7 +133,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		}
 		noted, done := false, false
 		err = runTx(ctx, o.db, tx, func(tx pgx.Tx) error {
-			tag, err := tx.Exec(ctx, s.sql(note), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
+			tag, err := tx.Exec(ctx, s.SQL(note), subscription, e.Consumer, e.Type, inboxKey(e), e.ID)
 			if err != nil {
 				return fmt.Errorf("outbox: note event %s in the inbox: %w", e.ID, s.explainMissing(err))
 			}
@@ -147,7 +148,7 @@ func (o *onceDB) once(ctx context.Context, subscription string, e *mesh.Event, f
 		switch {
 		case err == nil:
 			return nil
-		case !noted && try < noteTries && sqlState(err) == "40001": // serialization failure
+		case !noted && try < noteTries && store.SQLState(err) == "40001": // serialization failure
 			// A stricter isolation hides the note of a transaction that was waited for; the next sees it.
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", e.ID, err)

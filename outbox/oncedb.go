@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/outbox/internal/store"
 )
 
 // A onceDB is the database of a handler made with [Once]. It implements [sibling.Database].
@@ -27,7 +28,7 @@ type onceDB struct {
 
 func newOnceDB(s Schema, db Beginner) *onceDB {
 	o := &onceDB{db: db, schema: s}
-	o.inbox.Store(new(inboxName(s, "")))
+	o.inbox.Store(new(store.Schema(s).InboxName("")))
 	if isNil(db) {
 		return o
 	}
@@ -147,14 +148,11 @@ func (o *onceDB) identify(ctx context.Context, tx pgx.Tx) {
 	if !known {
 		// In a savepoint: a user who may not call the function can still handle events.
 		_ = pgx.BeginFunc(ctx, tx, func(tx pgx.Tx) error {
-			return tx.QueryRow(ctx, o.schema.sql(`select {{schema}}.home()`)).Scan(&home)
+			return tx.QueryRow(ctx, o.schema.SQL(`select {{schema}}.home()`)).Scan(&home)
 		})
 		data[key] = home
 	}
-	if name := inboxName(o.schema, home); name != o.Inbox() {
+	if name := store.Schema(o.schema).InboxName(home); name != o.Inbox() {
 		o.inbox.Store(new(name))
 	}
 }
-
-// inboxName is a value of [sibling.InboxHeader].
-func inboxName(s Schema, home string) string { return string(s) + "@" + home }

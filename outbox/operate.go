@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // An Operator replays, skips and marks events by hand. Each
@@ -121,7 +122,7 @@ func (o Operator) Dispatch(ctx context.Context, id string, a Action) (Row, error
 
 // do is [Operator.DecideMany] for one event, whose row it returns.
 func (o Operator) do(ctx context.Context, op, id string, a Action) (Row, error) {
-	if err := checkUUID("id", id); err != nil {
+	if err := store.CheckUUID("id", id); err != nil {
 		return Row{}, err
 	}
 	r := &deciding{Replayed: &Replayed{ID: id}, op: op, at: AnyGeneration, single: true}
@@ -189,9 +190,3 @@ func check(op string, row Row, rec *mesh.Record) error {
 	}
 	return &StateError{Op: op, EventID: row.ID, Status: status}
 }
-
-// Values of tracked_status beside the statuses themselves.
-const (
-	trackReplay = "replay" // pending: to be published to its owner alone
-	trackRetry  = "retry"  // failed by hand: to be published so when next_retry_at has come
-)

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // originalRests refuses ids whose outcomes a relay reads.
@@ -51,12 +52,12 @@ func (o Operator) shares(ctx context.Context, id string) error {
 	}
 	var events []string
 	for i := range batch.Outcomes {
-		if id := batch.Outcomes[i].EventID; checkUUID("id", id) == nil {
+		if id := batch.Outcomes[i].EventID; store.CheckUUID("id", id) == nil {
 			events = append(events, id)
 		}
 	}
 	var known bool
-	if err := o.db().QueryRow(ctx, o.schema().sql(`select exists (select from {{schema}}.outbox where id = any($1::uuid[]))`), events).Scan(&known); err != nil {
+	if err := o.db().QueryRow(ctx, o.schema().SQL(`select exists (select from {{schema}}.outbox where id = any($1::uuid[]))`), events).Scan(&known); err != nil {
 		return fmt.Errorf("outbox: look for the events of %s: %w", id, err)
 	}
 	if !known {

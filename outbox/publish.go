@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 // A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
@@ -121,11 +122,11 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 // replays: what was published under an older generation, or needs its owner's outcome alone, goes to the owner
 // alone, and as something new.
 func (it *item) replays() bool {
-	return it.event.Generation > 0 && it.published || it.tracked == trackRedeliver
+	return it.event.Generation > 0 && it.published || it.tracked == store.TrackRedeliver
 }
 
 func (p *publisher) replayID(it *item) string {
-	return replayID(&it.event, p.ownerOf(it))
+	return store.ReplayID(&it.event, p.ownerOf(it))
 }
 
 // ownerOf keeps the last known name while a move replaces the owner's durable.

@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 const (
@@ -77,7 +78,7 @@ held as materialized (
 	select o.seq from {{schema}}.outbox o
 	where o.seq = any(array(select l.seq from looked l, place where l.due and l.seq <= place.seq))
 		and o.status in ('dispatched', 'skipped') and o.settled_at < now() - $3::float8 * interval '1 s' and ` + commandOver + `
-		and not (o.consumer = any($4::text[]) and ` + awaitsOwner + `)
+		and not (o.consumer = any($4::text[]) and ` + store.AwaitsOwner + `)
 	for update skip locked
 ),
 gone as (
@@ -107,7 +108,7 @@ func (p *purger) rows(ctx context.Context) error {
 		if !more {
 			return nil
 		}
-		if err := rest(ctx, time.Since(began)); err != nil {
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return err
 		}
 	}
@@ -119,13 +120,8 @@ func (p *purger) quietly(ctx context.Context, statement string, args []any, dest
 	defer cancel()
 	batch := p.lease.fenced(time.Second)
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-	batch.Queue(p.cfg.Schema.sql(statement), args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
+	batch.Queue(p.cfg.Schema.SQL(statement), args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
 	return p.lease.commit(ctx, batch)
-}
-
-// rest leaves the database to others for as long as it was used.
-func rest(ctx context.Context, took time.Duration) error {
-	return retry.Sleep(ctx, min(max(took, 5*time.Millisecond), 5*time.Second))
 }
 
 // unfinished finds, among events, those that are not settled, or not for long enough: whose records, dead
@@ -136,7 +132,7 @@ where o.id = any($1::uuid[]) and not (o.status in ('dispatched', 'skipped') and 
 
 func (p *purger) unfinished(ctx context.Context, ids []string, kept time.Duration) (map[string]bool, error) {
 	var found []string
-	if err := p.db.QueryRow(ctx, p.cfg.Schema.sql(unfinished), onlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
+	if err := p.db.QueryRow(ctx, p.cfg.Schema.SQL(unfinished), store.OnlyUUIDs(ids), kept.Seconds()).Scan(&found); err != nil {
 		return nil, fmt.Errorf("look for unsettled events: %w", err)
 	}
 	set := make(map[string]bool, len(found))
@@ -150,15 +146,6 @@ const oldNotes = `
 select subscription, consumer, event_type, key, event_id, handled_at from {{schema}}.inbox
 where handled_at >= $1 and handled_at < now() - $2::float8 * interval '1 s' order by handled_at limit $3::int`
 
-const purgeNotes = `
-with gone as (
-	delete from {{schema}}.inbox i
-	using unnest($1::text[], $2::text[], $3::text[], $4::text[]) as u (subscription, consumer, event_type, key)
-	where (i.subscription, i.consumer, i.event_type, i.key) = (u.subscription, u.consumer, u.event_type, u.key)
-	returning 1
-)
-select count(*) from gone`
-
 // notes purges the inbox, but for the notes of events that are not settled where they were handled: such an event may
 // be delivered again at any time.
 func (p *purger) notes(ctx context.Context, open map[string]bool) error {
@@ -169,7 +156,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 			Subscription, Consumer, EventType, Key, EventID string
 			HandledAt                                       time.Time
 		}
-		list, err := queryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.sql(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeMost)
+		list, err := store.QueryAll(ctx, p.db, pgx.RowToStructByPos[old], p.cfg.Schema.SQL(oldNotes), from, p.cfg.InboxRetention.Seconds(), purgeMost)
 		if err != nil {
 			return fmt.Errorf("read old inbox notes: %w", err)
 		}
@@ -191,7 +178,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 		}
 		var gone int64
 		if len(keys) > 0 {
-			if err := p.quietly(ctx, purgeNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
+			if err := p.quietly(ctx, store.DeleteInboxNotes, []any{subscriptions, consumers, types, keys}, &gone); err != nil {
 				return fmt.Errorf("purge notes: %w", err)
 			}
 		}
@@ -203,7 +190,7 @@ func (p *purger) notes(ctx context.Context, open map[string]bool) error {
 		} else if gone == 0 {
 			from = from.Add(time.Microsecond) // a thousand of one instant, all to be kept
 		}
-		if err := rest(ctx, time.Since(began)); err != nil {
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return err
 		}
 	}

@@ -59,7 +59,7 @@ func Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor s
 
 // Find is [Find] for this schema.
 func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor string) (Page, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return Page{}, err
 	}
 	if limit == 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for
@@ -76,10 +77,10 @@ type dueLook struct {
 func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err error) {
 	began := time.Now()
 	for _, c := range []*dueLook{
-		{scan: &r.replays, state: trackReplay, pause: decidedPause},
-		{scan: &r.retries, state: trackRetry, pause: decidedPause},
-		{scan: &r.republish, state: trackRepublish, pause: r.cfg.PollInterval},
-		{scan: &r.redeliver, state: trackRedeliver, pause: r.cfg.PollInterval},
+		{scan: &r.replays, state: store.TrackReplay, pause: decidedPause},
+		{scan: &r.retries, state: store.TrackRetry, pause: decidedPause},
+		{scan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
+		{scan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
 	} {
 		if c.skipped = c.from == 0 && began.Before(c.next); !c.skipped {
 			looks = append(looks, c)
@@ -92,7 +93,7 @@ func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err erro
 	batch := readcommitted.NewBatch()
 	batch.Queue(plannedOnce)
 	for _, c := range looks {
-		batch.Queue(r.cfg.Schema.sql(lookForDue), c.state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
+		batch.Queue(r.cfg.Schema.SQL(lookForDue), c.state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
 	}
 	if err := r.db.Send(ctx, batch); err != nil {
 		return nil, fmt.Errorf("look for rows to be published again: %w", err)

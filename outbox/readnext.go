@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 const (
@@ -31,7 +32,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 		work = work || it.publish
 		r.advance(it.seq)
 	}
-	if got.more && work && got.bytes <= readBytes/2 { // two full reads would take too much memory
+	if got.more && work && got.bytes <= store.MaxReadBytes/2 { // two full reads would take too much memory
 		r.startPrefetch(ctx)
 	} else if got.more && !work {
 		if err := r.skip(ctx); err != nil {
@@ -135,7 +136,7 @@ func (r *reader) skip(ctx context.Context) error {
 	var stops []stop
 	batch := readcommitted.NewBatch()
 	batch.Queue(alongIndexes)
-	batch.Queue(r.cfg.Schema.sql(skipRows), skipReads*r.readMost(), r.cursor, r.numbers, r.passing(), r.readMost()).Query(func(rows pgx.Rows) (err error) {
+	batch.Queue(r.cfg.Schema.SQL(skipRows), skipReads*r.readMost(), r.cursor, r.numbers, r.passing(), r.readMost()).Query(func(rows pgx.Rows) (err error) {
 		stops, err = pgx.CollectRows(rows, pgx.RowToStructByPos[stop])
 		return err
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // Rows that are not to be published are read for their number alone.
@@ -28,9 +29,6 @@ const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id,
 		and {{publishable}}
 	then json_build_object('Published', r.published_at is not null, 'Early', r.next_retry_at > now(), 'StreamSeq', r.stream_seq,
 		'Generation', r.generation, 'Failures', r.retry_count, 'Attempt', r.attempt) end`
-
-// Every read is bounded by rows and by bytes.
-const readBytes = 8 << 20
 
 // readSmall is a query of outbox rows, in the order of seq, without the payload of those with which it could exceed the bound on
 // bytes. Its first parameter is the number of rows.
@@ -69,7 +67,7 @@ type rowsRead struct {
 	items []*item
 	bytes int  // of their payloads
 	more  bool // a bound cut the rows off
-	large bool // a full read of payloads like one of these would exceed readBytes
+	large bool // a full read of payloads like one of these would exceed MaxReadBytes
 }
 
 func (r *reader) newQuery(from string, args ...any) rowQuery {
@@ -90,9 +88,9 @@ func (r *reader) noteSizes(got rowsRead) {
 }
 
 func (q rowQuery) statement() string {
-	text, fits := readSmall, "octet_length(r.payload) <= "+strconv.Itoa(readBytes/q.most)
+	text, fits := readSmall, "octet_length(r.payload) <= "+strconv.Itoa(store.MaxReadBytes/q.most)
 	if q.large {
-		text, fits = strings.ReplaceAll(readLarge, "{{bytes}}", strconv.Itoa(readBytes)), "true"
+		text, fits = strings.ReplaceAll(readLarge, "{{bytes}}", strconv.Itoa(store.MaxReadBytes)), "true"
 	}
 	text = strings.ReplaceAll(text, "{{fits}}", fits)
 	text = strings.ReplaceAll(text, "{{publishable}}", q.publishable)
@@ -104,7 +102,7 @@ func (s *session) statementOf(q rowQuery) string {
 	key := readKind{q.from, q.publishable, q.most, q.large}
 	text, known := s.reads.Load(key)
 	if !known {
-		text = s.cfg.Schema.sql(q.statement())
+		text = s.cfg.Schema.SQL(q.statement())
 		s.reads.Store(key, text)
 	}
 	return text.(string)
@@ -141,7 +139,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		_, err := pgx.ForEachRow(rows, row.targets(), func() error {
 			it, err := row.item(rows.RawValues(), s.sourceID)
 			got.items = append(got.items, it)
-			got.large = got.large || int(row.size.Int32) > readBytes/q.most
+			got.large = got.large || int(row.size.Int32) > store.MaxReadBytes/q.most
 			got.bytes += int(row.size.Int32)
 			return err
 		})
@@ -154,7 +152,7 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 		q.large = true
 		return s.readRows(ctx, q)
 	}
-	got.more = len(got.items) == q.most || got.bytes >= readBytes
+	got.more = len(got.items) == q.most || got.bytes >= store.MaxReadBytes
 	return got, nil
 }
 
@@ -201,9 +199,9 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 		it.published, it.due, it.streamSeq = past.Published, !past.Early, past.StreamSeq
 		e.Generation, e.Failures, e.LastAttempt = past.Generation, past.Failures, past.Attempt
 	}
-	if e.Republished = it.tracked == trackRepublish || it.tracked == trackRedeliver; e.Republished {
+	if e.Republished = it.tracked == store.TrackRepublish || it.tracked == store.TrackRedeliver; e.Republished {
 		it.lost = it.streamSeq
 	}
-	setMaxRetries(e, r.maxRetries)
-	return it, setHeaders(e, r.headers)
+	store.SetMaxRetries(e, r.maxRetries)
+	return it, store.SetHeaders(e, r.headers)
 }

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // The row guarantees delivery, not the stream. A row that was published and is unsettled is published again
@@ -25,12 +26,6 @@ import (
 //   - when its retry was due a claim timeout ago, and its message is gone or answered for.
 //
 // The first kind goes to everybody, the others to the owner alone.
-
-// Values of tracked_status for rows that are to be published again. The status stays as it is.
-const (
-	trackRepublish = "republish" // the message is gone
-	trackRedeliver = "redeliver" // the message was answered for, and the outcome is lost or postponed the event
-)
 
 // reclaimEvery is the time between looks at rows that have waited for long.
 var reclaimEvery = time.Minute
@@ -86,7 +81,7 @@ func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([
 	scan := func(row pgx.CollectableRow) (u unsettled, err error) {
 		return u, row.Scan(&u.seq, &u.id, &u.consumer, &u.streamSeq)
 	}
-	list, err := queryAll(ctx, r.db, scan, r.cfg.Schema.sql(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.marked.Load()}}, args...)...)
+	list, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(unsettledRows+where), append([]any{[]int64{r.low.Load(), r.marked.Load()}}, args...)...)
 	if err != nil {
 		return nil, fmt.Errorf("look for lost messages: %w", err)
 	}
@@ -100,7 +95,7 @@ func (r *reclaimer) unsettled(ctx context.Context, where string, args ...any) ([
 func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamInfo, known *time.Time) error {
 	var marked int64 // the only search through the whole backlog
 	const lastMarked = `select coalesce(max(seq) filter (where status = 'dispatching'), 0) from {{schema}}.outbox where seq >= $1`
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.sql(lastMarked), r.low.Load()).Scan(&marked); err != nil {
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
 		return fmt.Errorf("look for published rows: %w", err)
 	}
 	r.marked.Store(marked)
@@ -112,7 +107,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 		return err
 	}
 	for i := range gone {
-		gone[i].tracked = trackRepublish
+		gone[i].tracked = store.TrackRepublish
 	}
 	below := uint64(0)
 	if renewed {
@@ -133,7 +128,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 			if there == holdsIt {
 				return ""
 			}
-			return trackRepublish
+			return store.TrackRepublish
 		})
 		if err != nil {
 			return err
@@ -150,7 +145,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 		return err
 	}
 	batch := r.lease.fenced(3 * time.Second)
-	batch.Queue(r.cfg.Schema.sql(`update {{schema}}.meta set stream_created = $1 where stream_created is distinct from $1`), created)
+	batch.Queue(r.cfg.Schema.SQL(`update {{schema}}.meta set stream_created = $1 where stream_created is distinct from $1`), created)
 	if err := r.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("record the state of the events stream: %w", err)
 	}
@@ -174,7 +169,7 @@ func (r *reclaimer) trimmed(ctx context.Context, info *jetstream.StreamInfo, bel
 	for i := range list {
 		u := &list[i]
 		if u.tracked = r.gone(u, holdsNone); uint64(u.streamSeq) < below {
-			u.tracked = trackRepublish
+			u.tracked = store.TrackRepublish
 		}
 	}
 	return slices.DeleteFunc(list, unsettled.intact), nil
@@ -239,7 +234,7 @@ func (r *reclaimer) overdue(ctx context.Context) ([]unsettled, error) {
 	}
 	return r.verify(ctx, list, func(u *unsettled, there presence) string {
 		if there == holdsIt && uint64(u.streamSeq) <= r.routes.answered(u.consumer) {
-			return trackRedeliver
+			return store.TrackRedeliver
 		}
 		return r.gone(u, there)
 	})
@@ -251,7 +246,7 @@ func (r *reclaimer) gone(u *unsettled, there presence) string {
 	seq := uint64(u.streamSeq)
 	switch {
 	case there == holdsOther, there == holdsNone && (seq > r.routes.floor(u.consumer) || seq <= r.routes.answered(u.consumer)):
-		return trackRepublish
+		return store.TrackRepublish
 	default:
 		return ""
 	}
@@ -315,7 +310,7 @@ func (r *reclaimer) flag(ctx context.Context, list []unsettled) error {
 			seqs[i], streamSeqs[i], tracked[i] = u.seq, u.streamSeq, u.tracked
 		}
 		batch := r.lease.fenced(3 * time.Second)
-		batch.Queue(r.cfg.Schema.sql(`
+		batch.Queue(r.cfg.Schema.SQL(`
 			update {{schema}}.outbox o set tracked_status = u.tracked, updated_at = now()
 			from unnest($1::bigint[], $2::bigint[], $3::text[]) as u (seq, stream_seq, tracked)
 			where o.seq = u.seq and o.stream_seq = u.stream_seq and (o.status = 'dispatching' or o.status = 'failed' and o.next_retry_at is not null)

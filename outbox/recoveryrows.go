@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // A doubted event was published before the database forgot something, and is not settled in it.
@@ -57,7 +58,7 @@ func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	var generations []int
 	err = r.m.Engine(sibling.Only).EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
-		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && checkUUID("id", rec.EventID) == nil {
+		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
 			ids, generations = append(ids, rec.EventID), append(generations, rec.Generation)
 		}
 	})
@@ -69,7 +70,7 @@ func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
 	}
 	for part := range slices.Chunk(ids, doubtMost) {
 		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
-			where o.id = any($1) and o.status in ('pending', 'dispatching', 'failed')`, uuids(part))
+			where o.id = any($1) and o.status in ('pending', 'dispatching', 'failed')`, store.UUIDs(part))
 		if err != nil {
 			return again, err
 		}
@@ -90,7 +91,7 @@ func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations 
 		return err
 	}
 	rows, err := r.doubted(ctx, doubtColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
-		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, r.memory.unsure(), uuids(ids), generations, streamSeqs)
+		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, r.memory.unsure(), store.UUIDs(ids), generations, streamSeqs)
 	if err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ update {{schema}}.outbox set status = 'dispatching', tracked_status = 'dispatchi
 	next_retry_at = null, settled_at = null, updated_at = now()
 where seq = any(array(
 	select o.seq from unnest($1::uuid[], $2::int[]) u (id, generation), lateral (
-		select o.seq from {{schema}}.outbox o where o.id = u.id and o.generation <= u.generation and ` + awaitsOwner + ` for update skip locked) o))`
+		select o.seq from {{schema}}.outbox o where o.id = u.id and o.generation <= u.generation and ` + store.AwaitsOwner + ` for update skip locked) o))`
 
 // reopenUnowned unsettles the unowned rows among events that their owner has run, so that they are doubted like any other.
 // The database may have lost their handover.
@@ -124,7 +125,7 @@ func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations 
 		to := min(from+settleMost, len(ids))
 		batch := r.lease.fenced(3 * time.Second)
 		batch.Queue(alongIndexes)
-		batch.Queue(r.cfg.Schema.sql(reopenUnownedRows), uuids(ids[from:to]), generations[from:to])
+		batch.Queue(r.cfg.Schema.SQL(reopenUnownedRows), store.UUIDs(ids[from:to]), generations[from:to])
 		if err := r.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("look for events whose handover was lost: %w", err)
 		}
@@ -148,7 +149,7 @@ func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]do
 	scan := func(row pgx.CollectableRow) (d doubted, err error) {
 		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.generation, &d.status, &d.exhausted, &d.streamSeq)
 	}
-	rows, err := queryAll(ctx, r.db, scan, r.cfg.Schema.sql(query), args...)
+	rows, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(query), args...)
 	if err != nil {
 		return nil, fmt.Errorf("look for events whose effect may be lost: %w", err)
 	}
@@ -200,7 +201,7 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int,
 			and (o.status in ('pending', 'dispatching') or o.status = 'failed' and u.next > o.generation)`
 	try := func(and string) error {
 		batch := r.lease.fenced(3 * time.Second)
-		batch.Queue(r.cfg.Schema.sql(update+and), uuids(ids), generations, next, streamSeqs).Exec(func(tag pgconn.CommandTag) error {
+		batch.Queue(r.cfg.Schema.SQL(update+and), store.UUIDs(ids), generations, next, streamSeqs).Exec(func(tag pgconn.CommandTag) error {
 			again += int(tag.RowsAffected())
 			return nil
 		})
@@ -228,7 +229,7 @@ func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (g
 		return -1, false, nil
 	case rec == nil:
 		return max(d.generation, d.succeededIn) + 1, false, nil
-	case succeeded(rec):
+	case store.HandlerSucceeded(rec):
 		// With all its retries: those of before belong to the success that is lost.
 		next := nextRecord(OpReplay, *rec, d.generation, Action{By: "relay", Reason: "the database lost the handler's committed transaction", ResetRetries: true}, r.m.Now())
 		err := r.m.Engine(sibling.Only).Decide(ctx, next, known.Revision)
@@ -261,15 +262,6 @@ func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
 		return nil
 	}
 	return err
-}
-
-// succeeded reports whether a handler closed the record, and not an operator.
-func succeeded(rec *mesh.Record) bool {
-	if rec.Status != mesh.RecordDispatched || len(rec.Attempts) == 0 {
-		return false
-	}
-	last := rec.Attempts[len(rec.Attempts)-1]
-	return last.ErrorCode == "" && last.Generation == rec.Generation
 }
 
 // reconsider calls deliverAgain for a pending row whose message turned out to be in the stream already.

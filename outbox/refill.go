@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // Refilled is the result of [Operator.Refill].
@@ -44,7 +45,7 @@ type RefillOptions struct {
 	CountIgnored bool
 }
 
-// refillBatch bounds the rows that are read, and published, at once; readBytes their payloads.
+// refillBatch bounds the rows that are read, and published, at once; MaxReadBytes their payloads.
 const refillBatch = 200
 
 const refillRows = `
@@ -77,7 +78,7 @@ func (o Operator) Refill(ctx context.Context, subscription, consumer string, fro
 // RefillWith is [Operator.Refill] with options. With a filter it closes no gap.
 func (o Operator) RefillWith(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
 	var done Refilled
-	if err := o.schema().check(); err != nil {
+	if err := o.schema().Check(); err != nil {
 		return done, err
 	}
 	if !from.Before(to) {
@@ -117,7 +118,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		return done, err
 	}
 	for seq := int64(0); ; {
-		batch, err := queryAll(ctx, o.db(), scanRow, o.schema().sql(refillRows), consumer, seq, from, to, refillBatch, readBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
+		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
 		if err != nil {
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
@@ -176,10 +177,10 @@ select created_at from (
 // KeptSince is the time from which on the outbox still has the settled events of a consumer; zero if it has none.
 func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Time, err error) {
 	d := o.database()
-	if err := d.Schema.check(); err != nil {
+	if err := d.Schema.Check(); err != nil {
 		return since, err
 	}
-	if err := d.db().QueryRow(ctx, d.Schema.sql(keptSince), consumer).Scan(&since); err != nil && !errors.Is(err, pgx.ErrNoRows) {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(keptSince), consumer).Scan(&since); err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return since, fmt.Errorf("outbox: look for the oldest event of %s: %w", consumer, err)
 	}
 	return since, nil
@@ -202,7 +203,7 @@ func (o Operator) pastSuccess(ctx context.Context, owner string, batch []Row) ([
 		switch {
 		case rec == nil:
 			r.Generation++
-		case rec.Closed() && !succeeded(rec):
+		case rec.Closed() && !store.HandlerSucceeded(rec):
 			continue
 		default:
 			r.Generation = max(r.Generation, rec.Generation) + 1

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 func (o Operator) floors() *kv.Bucket {
@@ -80,7 +81,7 @@ func (o Operator) atTap(ctx context.Context, tap string, batch []Row, opts Refil
 	for i, r := range records {
 		switch rec := r.Record; {
 		case rec == nil, batch[i].Purged():
-		case opts.ForgetNotes && succeeded(rec):
+		case opts.ForgetNotes && store.HandlerSucceeded(rec):
 			batch[i].Generation = rec.Generation + 1
 		case opts.CountIgnored && (rec.Closed() || rec.Exhausted):
 			recorded++
@@ -92,7 +93,7 @@ func (o Operator) atTap(ctx context.Context, tap string, batch []Row, opts Refil
 // requireNotes refuses an inbox that the tap's handlers do not seem to use: the refill would have no effect.
 func (d Database) requireNotes(ctx context.Context, tap string) error {
 	var found bool
-	err := d.db().QueryRow(ctx, d.Schema.sql(`select exists (select from {{schema}}.inbox where subscription = $1)`), tap).Scan(&found)
+	err := d.db().QueryRow(ctx, d.Schema.SQL(`select exists (select from {{schema}}.inbox where subscription = $1)`), tap).Scan(&found)
 	if err != nil {
 		return fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 	}
@@ -113,8 +114,8 @@ func (d Database) countNotes(ctx context.Context, subscription, consumer string,
 	for i := range events {
 		types[i], keys[i] = events[i].Type, inboxKey(&events[i])
 	}
-	err = d.db().QueryRow(ctx, d.Schema.sql(countNotes), subscription, consumer, types, keys).Scan(&n)
-	if err != nil && sqlState(err) != "42501" { // insufficient_privilege: a refill needs no right on the inbox
+	err = d.db().QueryRow(ctx, d.Schema.SQL(countNotes), subscription, consumer, types, keys).Scan(&n)
+	if err != nil && store.SQLState(err) != "42501" { // insufficient_privilege: a refill needs no right on the inbox
 		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 	}
 	return n, nil

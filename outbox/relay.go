@@ -123,7 +123,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	cfg.StreamRetention = cmp.Or(cfg.StreamRetention, time.Hour)
 	cfg.Retention = cmp.Or(cfg.Retention, defaultRetention)
 	cfg.InboxRetention = cmp.Or(cfg.InboxRetention, defaultInboxRetention)
-	errs := []error{cfg.Schema.check()}
+	errs := []error{cfg.Schema.Check()}
 	check := func(ok bool, field, want string, got any) {
 		if !ok {
 			errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf("must be %s, not %v", want, got)})

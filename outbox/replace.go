@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // OpReplace is the name of [Operator.Replace] in errors, and the DecisionID of the original's failure record.
@@ -38,7 +39,7 @@ type Edit struct {
 // the original exhausted with the error code replacement_lost: repeat the call, or skip the event. As with [Operator.Skip], a handler
 // that is running may finish.
 func (o Operator) Replace(ctx context.Context, id string, edit Edit, a Action) (replacement Row, err error) {
-	if err := checkUUID("id", id); err != nil {
+	if err := store.CheckUUID("id", id); err != nil {
 		return Row{}, err
 	}
 	a.ID = OpReplace
@@ -99,7 +100,7 @@ func (o Operator) commitReplacement(ctx context.Context, r *deciding, e mesh.Eve
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return err
 		}
-		skipped, err := tx.Exec(ctx, o.schema().sql(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount, r.next.ErrorCode, cleanText(r.next.ErrorMessage))
+		skipped, err := tx.Exec(ctx, o.schema().SQL(skipReplaced), r.ID, r.next.Generation, e.ID, r.next.RetryCount, r.next.ErrorCode, store.CleanText(r.next.ErrorMessage))
 		if err != nil {
 			return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
 		}

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // A replay has up to three steps, whoever asks for it: the failure record moves to the next generation (nextRecord),
@@ -71,11 +72,6 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 	return o.Mesh.Engine(sibling.Only).DecideAt(ctx, to, rec, revision)
 }
 
-// replayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one message.
-func replayID(e *mesh.Event, subscription string) string {
-	return fmt.Sprintf("%s#%s#%d", e.ID, subscription, e.Generation)
-}
-
 // publishReplay sends an event to one subscription, in the generation of its record.
 func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
 	e.Generation, e.Failures, e.LastAttempt = rec.Generation, 0, 0
@@ -90,7 +86,7 @@ func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState,
 func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
 	msgs := make([]*nats.Msg, len(events))
 	for i, e := range events {
-		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), replayID(&e, to.Name)
+		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), store.ReplayID(&e, to.Name)
 		if to.Queue != nil {
 			subject = hookstream.Of(o.Mesh.Names).QueueSubject(to.Name)
 		}
@@ -146,19 +142,19 @@ func (s Schema) followAll(ctx context.Context, db readcommitted.DB, lock string,
 		ids[i], generations[i], retries[i] = r.EventID, r.Generation, r.RetryCount
 		statuses[i], tracked[i] = statusOf(r)
 		if r.ErrorCode != "" {
-			codes[i], messages[i] = &r.ErrorCode, new(cleanText(r.ErrorMessage))
+			codes[i], messages[i] = &r.ErrorCode, new(store.CleanText(r.ErrorMessage))
 		}
 		if !r.NextRetryAt.IsZero() {
-			retryIn[i] = new(milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // a span, because the record's times are from another clock
+			retryIn[i] = new(store.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // a span, because the record's times are from another clock
 		}
 	}
 	batch := readcommitted.NewBatch()
-	update := s.sql(strings.Replace(followRows, "{{lock}}", lock, 1))
+	update := s.SQL(strings.Replace(followRows, "{{lock}}", lock, 1))
 	batch.Queue(update, ids, generations, retries, codes, messages, statuses, tracked, retryIn).Query(func(rows pgx.Rows) (err error) {
 		changed, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err
 	})
-	batch.Queue(s.sql(wakeRelay), s.channel())
+	batch.Queue(s.SQL(wakeRelay), s.channel())
 	err = db.Send(ctx, batch)
 	return changed, err
 }
@@ -185,7 +181,7 @@ func (s Schema) follow(ctx context.Context, db readcommitted.DB, op string, r *m
 func statusOf(r *mesh.Record) (status string, tracked *string) {
 	switch r.Status {
 	case mesh.RecordReplaying:
-		return StatusPending, new(trackReplay)
+		return StatusPending, new(store.TrackReplay)
 	case mesh.RecordSkipped:
 		return StatusSkipped, new(StatusSkipped)
 	case mesh.RecordDispatched:
@@ -194,7 +190,7 @@ func statusOf(r *mesh.Record) (status string, tracked *string) {
 		if r.Exhausted {
 			return StatusFailed, new(StatusFailed)
 		}
-		return StatusFailed, new(trackRetry)
+		return StatusFailed, new(store.TrackRetry)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // A Target is an event about which something is to be decided.
@@ -42,9 +43,6 @@ func Refused(err error) bool {
 	return errors.Is(err, ErrNotFound) || errors.As(err, &state) || errors.As(err, &field)
 }
 
-// replayMost bounds the targets of one statement and of one message of decisions.
-const replayMost = 250
-
 // replayAtOnce bounds the parts of one call that are under way: each waits for NATS, then for Postgres, then for NATS.
 const replayAtOnce = 4
 
@@ -63,7 +61,7 @@ func (o Operator) DecideMany(ctx context.Context, op string, targets []Target, a
 	done, todo := prepareTargets(op, targets)
 	var parts errgroup.Group
 	parts.SetLimit(replayAtOnce)
-	for part := range slices.Chunk(todo, replayMost) {
+	for part := range slices.Chunk(todo, store.MaxDecisionBatch) {
 		parts.Go(func() error {
 			o.decidePart(ctx, part, a)
 			return nil
@@ -78,7 +76,7 @@ func prepareTargets(op string, targets []Target) (done []Replayed, todo []*decid
 	done = make([]Replayed, len(targets))
 	seen := make(map[string]bool, len(targets))
 	for i, t := range targets {
-		done[i] = Replayed{ID: t.ID, Err: checkUUID("id", t.ID)}
+		done[i] = Replayed{ID: t.ID, Err: store.CheckUUID("id", t.ID)}
 		if seen[t.ID] {
 			done[i].Err = &mesh.FieldError{Field: "id", Reason: fmt.Sprintf("names event %s twice", t.ID)}
 		} else if done[i].Err == nil {
@@ -367,20 +365,20 @@ func (o Operator) followMany(ctx context.Context, todo []*deciding) (again []*de
 
 // subjects reads the columns that operations need, without payloads.
 func (s Schema) subjects(ctx context.Context, db Querier, ids []string) (map[string]Row, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	scan := func(row pgx.CollectableRow) (r Row, err error) {
 		var maxRetries *int
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
 			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf)
-		setMaxRetries(&r.Event, maxRetries)
+		store.SetMaxRetries(&r.Event, maxRetries)
 		return r, err
 	}
-	rows, err := queryAll(ctx, db, scan, s.sql(`
+	rows, err := store.QueryAll(ctx, db, scan, s.SQL(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
 			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at, coalesce(o.duplicate_of, '')
-		from {{schema}}.outbox o where o.id = any($1::uuid[])`), onlyUUIDs(ids))
+		from {{schema}}.outbox o where o.id = any($1::uuid[])`), store.OnlyUUIDs(ids))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))
 	}

@@ -2,15 +2,14 @@ package outbox
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // The states of a row. They are stored and stand in the API: renaming one breaks both.
@@ -58,24 +57,6 @@ type Attempt struct {
 	ErrorMessage string
 }
 
-// queryAll runs a query and scans its rows.
-func queryAll[T any](ctx context.Context, db Querier, scan pgx.RowToFunc[T], query string, args ...any) ([]T, error) {
-	rows, err := db.Query(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, scan)
-}
-
-// queryOne scans the only row of a query into dest. Without a row the error is [pgx.ErrNoRows].
-func queryOne(ctx context.Context, db Querier, query string, args []any, dest ...any) error {
-	rows, err := queryAll(ctx, db, func(row pgx.CollectableRow) (any, error) { return nil, row.Scan(dest...) }, query, args...)
-	if err == nil && len(rows) == 0 {
-		return pgx.ErrNoRows
-	}
-	return err
-}
-
 const rowColumns = `o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''),
 	o.payload, o.content_type, o.headers, o.trace_id, o.max_retries, o.status, o.generation, o.attempt, o.retry_count, o.next_retry_at,
 	coalesce(o.error_code, ''), coalesce(o.error_message, ''), coalesce(o.locked_by, ''), o.locked_at, o.started_at,
@@ -100,80 +81,8 @@ func scanColumns(scan scanner) (Row, error) {
 		return r, err
 	}
 	r.Duration = time.Duration(durationMS * float64(time.Millisecond))
-	setMaxRetries(&r.Event, maxRetries)
-	return r, setHeaders(&r.Event, headers)
-}
-
-// The column max_retries is null where the event leaves it to its subscription.
-func setMaxRetries(e *mesh.Event, column *int) {
-	switch {
-	case column == nil:
-		e.MaxRetries = 0
-	case *column == 0:
-		e.MaxRetries = mesh.NoRetries
-	default:
-		e.MaxRetries = *column
-	}
-}
-
-func maxRetriesColumn(e *mesh.Event) *int {
-	if e.MaxRetries == 0 {
-		return nil
-	}
-	n := max(e.MaxRetries, 0)
-	return &n
-}
-
-// The column headers holds the event's headers and its W3C trace context.
-const traceParentKey, traceStateKey = "traceparent", "tracestate"
-
-func headersColumn(e *mesh.Event) (string, error) {
-	if len(e.Headers) == 0 && e.TraceParent == "" {
-		return "{}", nil
-	}
-	all := make(map[string]string, len(e.Headers)+2)
-	for k, v := range e.Headers {
-		all[k] = v
-	}
-	if e.TraceParent != "" {
-		all[traceParentKey] = e.TraceParent
-	}
-	if e.TraceState != "" {
-		all[traceStateKey] = e.TraceState
-	}
-	data, err := json.Marshal(all)
-	if err != nil {
-		return "", fmt.Errorf("outbox: encode headers of event %s: %w", e.ID, err)
-	}
-	return string(data), nil
-}
-
-func setHeaders(e *mesh.Event, column []byte) error {
-	if len(column) <= len("{}") {
-		return nil
-	}
-	if json.Unmarshal(column, &e.Headers) != nil {
-		// Written by another program: a value that is not a string is taken as its JSON text.
-		var values map[string]json.RawMessage
-		if err := json.Unmarshal(column, &values); err != nil {
-			return fmt.Errorf("outbox: decode headers of event %s: %w", e.ID, err)
-		}
-		e.Headers = make(map[string]string, len(values))
-		for key, raw := range values {
-			var text string
-			if json.Unmarshal(raw, &text) != nil {
-				text = string(raw)
-			}
-			e.Headers[key] = text
-		}
-	}
-	e.TraceParent, e.TraceState = e.Headers[traceParentKey], e.Headers[traceStateKey]
-	delete(e.Headers, traceParentKey)
-	delete(e.Headers, traceStateKey)
-	if len(e.Headers) == 0 {
-		e.Headers = nil
-	}
-	return nil
+	store.SetMaxRetries(&r.Event, maxRetries)
+	return r, store.SetHeaders(&r.Event, headers)
 }
 
 // ErrNotFound: there is no such event.
@@ -187,21 +96,21 @@ func Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
 
 // Get is [Get] for this schema.
 func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return Row{}, nil, err
 	}
-	if err := checkUUID("id", id); err != nil {
+	if err := store.CheckUUID("id", id); err != nil {
 		return Row{}, nil, err
 	}
 	db = withOwnSettings(db)
-	rows, err := queryAll(ctx, db, scanPortableRow, s.sql(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
+	rows, err := store.QueryAll(ctx, db, scanPortableRow, s.SQL(`select `+portableColumns+` from {{schema}}.outbox o where o.id = $1`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, s.explainMissing(err))
 	}
 	if len(rows) == 0 {
 		return Row{}, nil, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
-	attempts, err := queryAll(ctx, db, scanAttempt, s.sql(`
+	attempts, err := store.QueryAll(ctx, db, scanAttempt, s.SQL(`
 		select generation, attempt, instance, `+portableTimes("started_at")+`, duration_ms, error_code, error_message
 		from {{schema}}.outbox_attempt where event_id = $1 order by generation, attempt`), id)
 	if err != nil {
@@ -215,10 +124,4 @@ func scanAttempt(row pgx.CollectableRow) (a Attempt, err error) {
 	err = portable(row.Scan)(&a.Generation, &a.Attempt, &a.Instance, &a.StartedAt, &ms, &a.ErrorCode, &a.ErrorMessage)
 	a.Duration = time.Duration(ms * float64(time.Millisecond))
 	return a, err
-}
-
-// cleanText makes a handler's error text fit for a text column, which takes no NUL and no
-// broken UTF-8: one such message must not keep a batch of outcomes from being stored.
-func cleanText(s string) string {
-	return strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", "\uFFFD"), "\uFFFD")
 }

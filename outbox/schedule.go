@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // StatusScheduled is the status of an event that waits for its NotBefore. It is not in the outbox yet: [ListScheduled] finds
@@ -53,19 +54,19 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 	if limit = cmp.Or(limit, DefaultLimit); limit < 1 || limit > MaxLimit {
 		return page, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and %d, not %d", MaxLimit, limit)}
 	}
-	if err := checkUUID("id", f.ID); f.ID != "" && err != nil {
+	if err := store.CheckUUID("id", f.ID); f.ID != "" && err != nil {
 		return page, err
 	}
 	micros, id, _ := strings.Cut(cmp.Or(cursor, "-1_"+uuid.Nil.String()), "_")
 	after, err := strconv.ParseInt(micros, 10, 56)
-	if err != nil || checkUUID("", id) != nil {
+	if err != nil || store.CheckUUID("", id) != nil {
 		return page, &mesh.FieldError{Field: "cursor", Reason: "is not from a page of scheduled events"}
 	}
 	where, args := "(not_before, id) > ($2::timestamptz, $3::uuid)", []any{limit + 1, time.UnixMicro(after), id}
 	for _, c := range [][2]string{{"id", f.ID}, {"consumer", f.Consumer}, {"event_type", f.Type}, {"aggregate_type", f.AggregateType},
 		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}, {"trace_id", f.TraceID}} {
 		if c[1] != "" {
-			args = append(args, cleanText(c[1]))
+			args = append(args, store.CleanText(c[1]))
 			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
 		}
 	}
@@ -94,12 +95,12 @@ func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
 // changeScheduled changes one event. If a key equals another event's id, the id counts.
 func (s Schema) changeScheduled(ctx context.Context, db Querier, statement, idOrKey string, args ...any) error {
 	var id *string
-	if checkUUID("", idOrKey) == nil {
+	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
 	changed, err := s.queryScheduled(ctx, db, statement+` where id = coalesce((select id from {{schema}}.scheduled where id = $1),
 		(select id from {{schema}}.scheduled where idempotency_key = $2)) returning 1`,
-		append([]any{id, cleanText(idOrKey)}, args...), func(pgx.CollectableRow) (Row, error) { return Row{}, nil })
+		append([]any{id, store.CleanText(idOrKey)}, args...), func(pgx.CollectableRow) (Row, error) { return Row{}, nil })
 	if err == nil && len(changed) == 0 {
 		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
 	}
@@ -107,10 +108,10 @@ func (s Schema) changeScheduled(ctx context.Context, db Querier, statement, idOr
 }
 
 func (s Schema) queryScheduled(ctx context.Context, db Querier, statement string, args []any, scan pgx.RowToFunc[Row]) ([]Row, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
-	list, err := queryAll(ctx, withOwnSettings(db), scan, s.sql(statement), args...)
+	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(statement), args...)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: scheduled events: %w", s.explainMissing(err))
 	}

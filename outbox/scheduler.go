@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 // scheduleEvery is the pause between looks for due events. A look reads the first entries of two indexes.
@@ -84,8 +85,8 @@ begin
 		part := due[:size];
 		perform set_config('lock_timeout', case try when 1 then '10' else '1' end, true);
 		begin
-			insert into {{schema}}.outbox (` + writtenColumns + `)
-			select ` + writtenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + sameKey + `)
+			insert into {{schema}}.outbox (` + store.WrittenColumns + `)
+			select ` + store.WrittenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + sameKey + `)
 			order by not_before, write_order, id on conflict do nothing;
 			copied := copied || part;
 			due := due[size + 1:];
@@ -132,7 +133,7 @@ type dueBatch struct{ left, blocked int }
 // moveDue handles one batch.
 func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
 	var due, blocked bool
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.sql(anyDue)).Scan(&due, &blocked); err != nil {
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(anyDue)).Scan(&due, &blocked); err != nil {
 		return m, err
 	}
 	if requeue = requeue && blocked; !due && !requeue {
@@ -145,10 +146,10 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
 		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + survive)
 	if requeue {
-		batch.Queue(r.cfg.Schema.sql(requeueBlocked))
+		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
 	}
-	batch.Queue(r.cfg.Schema.sql(copyDue))
-	batch.Queue(r.cfg.Schema.sql(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.left, &m.blocked, &newlyTaken, &example) })
+	batch.Queue(r.cfg.Schema.SQL(copyDue))
+	batch.Queue(r.cfg.Schema.SQL(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.left, &m.blocked, &newlyTaken, &example) })
 	if err := r.db.Send(ctx, batch); err != nil {
 		return dueBatch{}, err
 	}

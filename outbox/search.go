@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // A page looks at scanFirst rows in each part of its search, and at more, up to scanMost, while scanTime lasts: how many
@@ -108,7 +110,7 @@ func (q search) parts(ctx context.Context) (list []part, err error) {
 	}
 	if f.TraceID != "" {
 		var n int
-		err := q.tx.QueryRow(ctx, q.schema.sql(`select count(*) from (select from {{schema}}.outbox o where o.trace_id = $1 limit $2) t`), f.TraceID, traceMost+1).Scan(&n)
+		err := q.tx.QueryRow(ctx, q.schema.SQL(`select count(*) from (select from {{schema}}.outbox o where o.trace_id = $1 limit $2) t`), f.TraceID, traceMost+1).Scan(&n)
 		if err != nil || n <= traceMost {
 			return []part{{equal: []equal{{"trace_id", f.TraceID}}}}, err
 		}
@@ -143,7 +145,7 @@ func (q search) parts(ctx context.Context) (list []part, err error) {
 	}
 	// Those that never left the fast path lie above relay_low.
 	var low int64
-	if err := q.tx.QueryRow(ctx, q.schema.sql(`select relay_low from {{schema}}.meta`)).Scan(&low); err != nil {
+	if err := q.tx.QueryRow(ctx, q.schema.SQL(`select relay_low from {{schema}}.meta`)).Scan(&low); err != nil {
 		return nil, err
 	}
 	for _, e := range within {
@@ -178,11 +180,11 @@ func (q search) tracked() bool {
 func trackedBy(status string) []string {
 	switch status {
 	case StatusPending:
-		return []string{StatusPending, trackReplay, trackRepublish, trackRedeliver}
+		return []string{StatusPending, store.TrackReplay, store.TrackRepublish, store.TrackRedeliver}
 	case StatusDispatching:
-		return []string{StatusDispatching, trackRepublish, trackRedeliver}
+		return []string{StatusDispatching, store.TrackRepublish, store.TrackRedeliver}
 	case StatusFailed:
-		return []string{StatusFailed, trackRetry, trackRepublish, trackRedeliver}
+		return []string{StatusFailed, store.TrackRetry, store.TrackRepublish, store.TrackRedeliver}
 	case StatusSkipped:
 		return []string{StatusSkipped}
 	}
@@ -222,7 +224,7 @@ func (q search) few(ctx context.Context, p part) ([]Row, error) {
 	c.add("o.seq < $%d", q.after.seq)
 	q.rest(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where o.` + p.equal[0].column + ` = $1 offset 0) o where ` + c.where() + ` order by o.seq desc limit $2`
-	return queryAll(ctx, q.tx, scanRow, q.schema.sql(query), c.args...)
+	return store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query), c.args...)
 }
 
 // step looks at a number of rows below a place, for up to limit matches. It returns the seq below which there are
@@ -238,12 +240,12 @@ func (q search) step(ctx context.Context, p part, before int64, limit, most int)
 	last := len(c.args)
 	q.rest(p, &c)
 	query := `select ` + listColumns + ` from (select o.* from {{schema}}.outbox o where ` + inner + ` order by ` + order + ` limit $3) o where ` + c.where()
-	if found, err = queryAll(ctx, q.tx, scanRow, q.schema.sql(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < most {
+	if found, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(query+fmt.Sprintf(" order by %s limit $%d", order, last)), c.args...); err != nil || len(found) == limit || len(c.conditions) == 0 && len(found) < most {
 		return found, 0, err
 	}
 	var n int
 	query = `select count(*), coalesce(min(o.seq), 0) from (select o.seq from {{schema}}.outbox o where ` + inner + ` order by ` + order + ` limit $3) o`
-	if err := q.tx.QueryRow(ctx, q.schema.sql(query), args...).Scan(&n, &low); err != nil || n < most {
+	if err := q.tx.QueryRow(ctx, q.schema.SQL(query), args...).Scan(&n, &low); err != nil || n < most {
 		return found, 0, err
 	}
 	return found, low, nil
@@ -258,5 +260,5 @@ func (q search) rest(p part, c *clauses) {
 
 // always reports whether all rows that are tracked so have a status that is asked for.
 func (q search) always(tracked string) bool {
-	return slices.Contains(q.query.Statuses, tracked) || tracked == trackRetry || tracked == trackReplay
+	return slices.Contains(q.query.Statuses, tracked) || tracked == store.TrackRetry || tracked == store.TrackReplay
 }

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // Choose calls take with every failed or skipped event that matches, oldest first, as they stand at one moment. The filter's
@@ -27,7 +28,7 @@ type Selected struct {
 
 // Select is Choose for any operation, with all filters of [Find]. For all but [OpReplay] a status is pending, dispatching or failed.
 func (o Operator) Select(ctx context.Context, op string, q Query, take func(Selected) error) error {
-	if err := o.schema().check(); err != nil {
+	if err := o.schema().Check(); err != nil {
 		return err
 	}
 	for _, status := range q.Statuses {
@@ -47,7 +48,7 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // it takes longer than the statement
 			return err
 		}
-		rows, err := tx.Query(ctx, o.schema().sql(query+` order by seq`), args...)
+		rows, err := tx.Query(ctx, o.schema().SQL(query+` order by seq`), args...)
 		if err != nil {
 			return err
 		}
@@ -98,7 +99,7 @@ func (o Operator) Targets(ctx context.Context, ids []string) ([]Target, error) {
 // SelectIDs is [Operator.Targets] with each event's position and consumer.
 func (o Operator) SelectIDs(ctx context.Context, ids []string) ([]Selected, error) {
 	var selected []Selected
-	for part := range slices.Chunk(ids, 10*replayMost) {
+	for part := range slices.Chunk(ids, 10*store.MaxDecisionBatch) {
 		rows, err := o.schema().subjects(ctx, o.db(), part)
 		if err != nil {
 			return nil, err
@@ -121,7 +122,7 @@ func (o Operator) Refusals(ctx context.Context, targets []Target) ([]error, erro
 func (o Operator) RefusalsOf(ctx context.Context, op string, targets []Target) ([]error, error) {
 	done, todo := prepareTargets(op, targets)
 	claims := map[string]error{}
-	for part := range slices.Chunk(todo, replayMost) {
+	for part := range slices.Chunk(todo, store.MaxDecisionBatch) {
 		if err := o.lookUp(ctx, part); err != nil {
 			return nil, err
 		}

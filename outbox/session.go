@@ -137,7 +137,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	}
 	var low int64
 	var stream *time.Time
-	err := s.db.QueryRow(ctx, s.cfg.Schema.sql(`
+	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
 		update {{schema}}.meta set max_payload = $1, relay_asleep = false, home = {{schema}}.home(),
 			source_id = case when home = {{schema}}.home() then source_id else gen_random_uuid() end
 		where lease_epoch = $2

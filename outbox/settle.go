@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // settleRows applies the last outcome of each event. Of two runs of one attempt the success wins. An outcome of
@@ -41,7 +42,7 @@ from (
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
 		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
-	or ` + awaitsOwner + ` and u.generation >= o.generation)`
+	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)`
 
 // settleFresh is settleRows for the usual case, at less cost to Postgres: first attempts that succeeded, of rows that are
 // not marked yet. It finds them by seq, whose index the read has just used. The case hides the other conditions from the planner,
@@ -144,7 +145,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	var commands commandColumns
 	total := 0
 	for _, a := range got {
-		instance := cleanText(a.batch.Instance)
+		instance := store.CleanText(a.batch.Instance)
 		for i := range a.batch.Outcomes {
 			o := &a.batch.Outcomes[i]
 			if why := checkOutcome(o); why != nil {
@@ -195,18 +196,18 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	}
 	if seqs != nil {
 		batch.Queue(alongIndexes)
-		batch.Queue(s.cfg.Schema.sql(settleFresh), rows.freshArgs(seqs)...).Exec(count)
+		batch.Queue(s.cfg.Schema.SQL(settleFresh), rows.freshArgs(seqs)...).Exec(count)
 	} else {
-		batch.Queue(s.cfg.Schema.sql(update), rows.args()...).Exec(count)
+		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 	}
 	if len(failed.ids) > 0 {
-		batch.Queue(s.cfg.Schema.sql(logAttempts), failed.args()...)
+		batch.Queue(s.cfg.Schema.SQL(logAttempts), failed.args()...)
 	}
 	if len(working.ids) > 0 {
-		batch.Queue(s.cfg.Schema.sql(showWorking), working.args()...)
+		batch.Queue(s.cfg.Schema.SQL(showWorking), working.args()...)
 	}
 	if len(commands.ids) > 0 {
-		batch.Queue(s.cfg.Schema.sql(noteCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
+		batch.Queue(s.cfg.Schema.SQL(noteCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
 	}
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("settle rows: %w", err)
@@ -215,10 +216,10 @@ func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update strin
 	if first := settledRows; int(first) < len(rows.ids) {
 		batch := s.lease.fenced(3 * time.Second)
 		if seqs != nil { // some rows were not fresh
-			batch.Queue(s.cfg.Schema.sql(update), rows.args()...).Exec(count)
+			batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 		}
 		// Among those that changed nothing may be successes that an operator had overtaken.
-		batch.Queue(s.cfg.Schema.sql(logLate), rows.lateArgs()...)
+		batch.Queue(s.cfg.Schema.SQL(logLate), rows.lateArgs()...)
 		if err := s.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("settle rows that have changed meanwhile: %w", err)
 		}

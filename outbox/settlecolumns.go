@@ -6,10 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5/pgtype"
-
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // checkOutcome refuses numbers that no column takes.
@@ -28,16 +26,7 @@ func checkOutcome(o *mesh.Outcome) error {
 	if o.StreamSeq > math.MaxInt64 {
 		return fmt.Errorf("stream sequence %d is out of range", o.StreamSeq)
 	}
-	return checkUUID("id", o.EventID)
-}
-
-// uuids are ids that were checked, in the form in which pgx and Postgres write and parse no text.
-func uuids(ids []string) []pgtype.UUID {
-	list := make([]pgtype.UUID, len(ids))
-	for i, id := range ids {
-		list[i] = pgtype.UUID{Bytes: uuid.MustParse(id), Valid: true}
-	}
-	return list
+	return store.CheckUUID("id", o.EventID)
 }
 
 // settleColumns are the arguments of settleRows.
@@ -82,10 +71,10 @@ func (c *settleColumns) set(at int, o *mesh.Outcome, instance string) {
 	c.ids[at], c.generations[at], c.attempts[at] = o.EventID, o.Generation, o.Attempt
 	c.retryIn[at], c.codes[at], c.messages[at] = nil, nil, nil
 	if !o.Succeeded() {
-		code, message := cleanText(o.Code), cleanText(o.Message)
+		code, message := store.CleanText(o.Code), store.CleanText(o.Message)
 		c.codes[at], c.messages[at] = &code, &message
 		if !o.Exhausted {
-			ms := milliseconds(o.RetryIn)
+			ms := store.Milliseconds(o.RetryIn)
 			c.retryIn[at] = &ms
 		}
 	}
@@ -95,7 +84,7 @@ func (c *settleColumns) set(at int, o *mesh.Outcome, instance string) {
 		known = len(c.instances)
 		c.instances = append(c.instances, instance)
 	}
-	c.instance[at], c.started[at], c.durations[at] = known+1, o.StartedAt, milliseconds(o.Duration)
+	c.instance[at], c.started[at], c.durations[at] = known+1, o.StartedAt, store.Milliseconds(o.Duration)
 	c.streamSeqs[at], c.published[at], c.postponed[at] = int64(o.StreamSeq), o.PublishedAt, o.Postponed
 }
 
@@ -130,7 +119,7 @@ func (c *settleColumns) args() []any {
 	if !slices.Contains(postponed, true) {
 		postponed = nil
 	}
-	return []any{uuids(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed}
+	return []any{store.UUIDs(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed}
 }
 
 // firstSuccesses reports whether every event succeeded at its first attempt.
@@ -149,12 +138,12 @@ func (c *settleColumns) freshArgs(seqs []int64) []any {
 	if len(c.instances) == 1 {
 		instance = nil
 	}
-	return []any{seqs, uuids(c.ids), c.started, c.durations, c.streamSeqs, c.published, instance, c.instances}
+	return []any{seqs, store.UUIDs(c.ids), c.started, c.durations, c.streamSeqs, c.published, instance, c.instances}
 }
 
 // lateArgs are those of logLate.
 func (c *settleColumns) lateArgs() []any {
-	return []any{uuids(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
+	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
 }
 
 // attemptColumns are the arguments of logAttempts: failures, and successes with a note.
@@ -171,8 +160,8 @@ func (c *attemptColumns) add(o *mesh.Outcome, instance string) {
 	c.ids = append(c.ids, o.EventID)
 	c.generations, c.attempts = append(c.generations, o.Generation), append(c.attempts, o.Attempt)
 	c.instances = append(c.instances, instance)
-	c.started, c.durations = append(c.started, o.StartedAt), append(c.durations, milliseconds(o.Duration))
-	c.codes, c.messages = append(c.codes, cleanText(o.Code)), append(c.messages, cleanText(o.Message))
+	c.started, c.durations = append(c.started, o.StartedAt), append(c.durations, store.Milliseconds(o.Duration))
+	c.codes, c.messages = append(c.codes, store.CleanText(o.Code)), append(c.messages, store.CleanText(o.Message))
 }
 
 // earlier adds a failure that a later outcome tells of.
@@ -180,11 +169,9 @@ func (c *attemptColumns) earlier(eventID string, a *mesh.Attempt) {
 	c.add(&mesh.Outcome{
 		EventID: eventID, Generation: a.Generation, Attempt: a.Number, Code: a.ErrorCode, Message: a.ErrorMessage,
 		StartedAt: a.StartedAt, Duration: a.Duration,
-	}, cleanText(a.Instance))
+	}, store.CleanText(a.Instance))
 }
 
 func (c *attemptColumns) args() []any {
-	return []any{uuids(c.ids), c.generations, c.attempts, c.instances, c.started, c.durations, c.codes, c.messages}
+	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.instances, c.started, c.durations, c.codes, c.messages}
 }
-
-func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // Sources are the ids that name an outbox in messages.
@@ -22,7 +24,7 @@ func (s Sources) Owns(source string) bool {
 
 // Sources reads them from table meta, and needs the right to select from it.
 func (s Schema) Sources(ctx context.Context, db Querier) (Sources, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return Sources{}, err
 	}
 	m, err := s.identity(ctx, db)
@@ -42,7 +44,7 @@ type identity struct {
 }
 
 func (s Schema) identity(ctx context.Context, db Querier) (m identity, err error) {
-	err = queryOne(ctx, withOwnSettings(db), s.sql(`
+	err = store.QueryOne(ctx, withOwnSettings(db), s.SQL(`
 		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`),
 		nil, &m.source, &m.former, &m.original, &m.home, &m.moved, &m.epoch)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // WriteSQL is [Write] in a transaction of database/sql, for those who have no pgx: with the same
@@ -36,7 +37,7 @@ func (s Schema) WriteSQL(ctx context.Context, tx *sql.Tx, event mesh.Event) (Wri
 
 // WriteManySQL is [WriteManySQL] for this schema.
 func (s Schema) WriteManySQL(ctx context.Context, tx *sql.Tx, events []mesh.Event) ([]Written, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	if len(events) == 0 {
@@ -92,7 +93,7 @@ func (d sqlTx) input(in *input) (string, []any, error) {
 		e := &in.events[i]
 		rows[i] = jsonRow{
 			e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey, e.Payload, e.ContentType,
-			json.RawMessage(in.headers[i]), e.TraceID, maxRetriesColumn(e), timeText(e.Time),
+			json.RawMessage(in.headers[i]), e.TraceID, store.MaxRetriesColumn(e), timeText(e.Time),
 		}
 	}
 	data, err := json.Marshal(rows)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // A State describes an outbox's identity and its relay.
@@ -19,12 +21,12 @@ type State struct {
 
 // State reads the one row of table meta, and needs the right to select from it.
 func (s Schema) State(ctx context.Context, db Querier) (State, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return State{}, err
 	}
 	var st State
 	var left float64
-	err := queryOne(ctx, withOwnSettings(db), s.sql(`
+	err := store.QueryOne(ctx, withOwnSettings(db), s.SQL(`
 		select source_id::text, home <> {{schema}}.home(), coalesce(lease_holder, ''), lease_epoch,
 			coalesce(extract(epoch from lease_until - clock_timestamp()), 0)::float8, relay_asleep
 		from {{schema}}.meta`), nil, &st.Source, &st.Copied, &st.Lease.Holder, &st.Lease.Epoch, &left, &st.Asleep)
@@ -37,15 +39,15 @@ func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 
 // Void reports whether the lease ends too far in the future to be one: the database's clock was set back. A relay that
 // waits takes it.
-func (l LeaseState) Void() bool { return l.Left > 2*leaseTime }
+func (l LeaseState) Void() bool { return l.Left > 2*store.LeaseTime }
 
 // Failed counts the events whose last attempt failed, each at most 100,000: those that are tried again, and those that are
 // exhausted, which wait for an operator.
 func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int64, err error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return 0, 0, err
 	}
-	if err := queryOne(ctx, withOwnSettings(db), s.sql(failedQuery), []any{trackedMost}, &retrying, &exhausted); err != nil {
+	if err := store.QueryOne(ctx, withOwnSettings(db), s.SQL(failedQuery), []any{trackedMost}, &retrying, &exhausted); err != nil {
 		return 0, 0, fmt.Errorf("outbox: count failed events: %w", err)
 	}
 	return retrying, exhausted, nil
@@ -65,7 +67,7 @@ type WaitingConsumer struct {
 
 // WaitingConsumers lists them by name, at most 100.
 func (s Schema) WaitingConsumers(ctx context.Context, db Querier) ([]WaitingConsumer, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	return s.waitingConsumers(ctx, db, trackedMost)
@@ -79,7 +81,7 @@ func (s Schema) waitingConsumers(ctx context.Context, db Querier, most int) ([]W
 		w.Oldest = seconds(oldest)
 		return w, err
 	}
-	list, err := queryAll(ctx, withOwnSettings(db), scan, s.sql(waitingQuery), most)
+	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(waitingQuery), most)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for consumers that wait: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
 )
 
 // Rows are read by their numbers, so a relay relies on numbers that grow. They are reset by `truncate …
@@ -60,7 +61,7 @@ func (s *strandedSearch) openNumbers(ctx context.Context, low int64) error {
 // before then, 0 if it did nothing.
 func (s *strandedSearch) setNumbers(ctx context.Context) (drawn int64, err error) {
 	var set int64
-	err = s.db.QueryRow(ctx, s.cfg.Schema.sql(`
+	err = s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
 		select s.last_value, setval('{{schema}}.outbox_seq_seq', p.place + $1)
 		from (
 			select greatest((select max(seq) from {{schema}}.outbox), (select relay_low - 1 from {{schema}}.meta)) as place
@@ -82,7 +83,7 @@ func (s *strandedSearch) checkNumbers(ctx context.Context) error {
 	progress := s.progress.Load() // from before the look at the sequence: both go on meanwhile
 	var last, highest int64
 	var numbers uint32
-	err := s.db.QueryRow(ctx, s.cfg.Schema.sql(`
+	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
 		select s.last_value, o.highest, pg_relation_filenode('{{schema}}.outbox_seq_seq')
 		from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s`)).Scan(&last, &highest, &numbers)
 	if err != nil {
@@ -135,7 +136,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 		var consumers []string
 		batch := s.lease.fenced(time.Second)
 		batch.Queue(`select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`)
-		batch.Queue(s.cfg.Schema.sql(trackStranded), next, strandedMost).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &n, &consumers) })
+		batch.Queue(s.cfg.Schema.SQL(trackStranded), next, strandedMost).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &n, &consumers) })
 		if err := s.lease.commit(ctx, batch); err != nil {
 			return next, found, fmt.Errorf("look for stranded rows: %w", err)
 		}
@@ -149,7 +150,7 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 		if next == 0 {
 			return next, found, nil
 		}
-		if err := rest(ctx, time.Since(began)); err != nil {
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
 			return next, found, err
 		}
 	}

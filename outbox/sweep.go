@@ -73,7 +73,7 @@ func (w *sweep) advance(ctx context.Context) error {
 	low := w.low.Load()
 	if low < w.upTo {
 		batch, scale := w.quickly(), int64(w.toPostgres.scale())
-		batch.Queue(w.cfg.Schema.sql(trackRows), low, min(low+trackReads*scale, w.upTo), trackMost*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
+		batch.Queue(w.cfg.Schema.SQL(trackRows), low, min(low+trackReads*scale, w.upTo), trackMost*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
 		if err := w.lease.commit(ctx, batch); lockTimeout(err) {
 			w.log.Warn().Err(err).Msg("outbox rows are locked; a relay takeover would take longer")
 			w.upTo = low
@@ -91,7 +91,7 @@ func (w *sweep) advance(ctx context.Context) error {
 		return nil
 	}
 	batch := w.quickly()
-	batch.Queue(w.cfg.Schema.sql(`update {{schema}}.meta set relay_low = $1 where relay_low < $1`), low)
+	batch.Queue(w.cfg.Schema.SQL(`update {{schema}}.meta set relay_low = $1 where relay_low < $1`), low)
 	if err := w.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("note progress: %w", err)
 	}
@@ -117,7 +117,7 @@ func (w *sweep) trackAside(ctx context.Context) error {
 		return nil
 	}
 	batch := w.quickly()
-	batch.Queue(w.cfg.Schema.sql(`
+	batch.Queue(w.cfg.Schema.SQL(`
 		update {{schema}}.outbox o set tracked_status = o.status
 		where o.status = 'pending' and o.tracked_status is null and o.seq = any(array(select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked))`), seqs)
 	if err := w.lease.commit(ctx, batch); err != nil {

@@ -1,8 +1,9 @@
 package outbox
 
 import (
-	"errors"
 	"fmt"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // migrateCommand is the command that brings this schema up to date.
@@ -13,18 +14,9 @@ func (s Schema) migrateCommand() string {
 	return "`jetmesh migrate up --schema " + string(s) + "`"
 }
 
-// sqlState is the code of an error from Postgres, and "" for any other error.
-func sqlState(err error) string {
-	var pg interface{ SQLState() string } // of pgx and of lib/pq
-	if !errors.As(err, &pg) {
-		return ""
-	}
-	return pg.SQLState()
-}
-
 // explainMissing adds the remedy to an error about a part of the schema that does not exist. Other errors pass unchanged.
 func (s Schema) explainMissing(err error) error {
-	switch sqlState(err) {
+	switch store.SQLState(err) {
 	case "3F000", "42P01", "42703", "42883": // no such schema, table, column, function
 		return &unmigratedError{err, &SchemaError{fmt.Sprintf("schema %s lacks migrations: run %s", string(s), s.migrateCommand())}}
 	}

@@ -7,16 +7,10 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
-
-	"jetmesh/mesh"
 )
 
 // An event is unowned if only taps took its consumer when it was published. Its message says so in a header, its row is dispatched
 // with the column unowned set, and meta.unowned_from says where a consumer's unowned rows begin. See handover.go for their way to an owner.
-
-// awaitsOwner holds for a row o that an owner is still to get. A row without its payload is left alone, see [Row.Purged].
-const awaitsOwner = `(o.unowned is true and o.status = 'dispatched' and o.content_type <> '` + mesh.ErasedContentType + `'
-	and (octet_length(o.payload) > 0 or trim(split_part(o.content_type, ';', 1)) not like '%json'))`
 
 // unownedColumn is [Row].Unowned. Where the row o lacks the column, the name refers to the outer null: scheduled events lack it,
 // and so does a schema that a service writes to before it is migrated.
@@ -45,7 +39,7 @@ func (s *session) loadUnowned(ctx context.Context, t *routes) error {
 	var consumers []string
 	batch := s.lease.fenced(settleTimeout)
 	batch.Queue(alongIndexes)
-	batch.Queue(s.cfg.Schema.sql(loadUnowned)).QueryRow(func(row pgx.Row) error { return row.Scan(&consumers) })
+	batch.Queue(s.cfg.Schema.SQL(loadUnowned)).QueryRow(func(row pgx.Row) error { return row.Scan(&consumers) })
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("look for events without an owner: %w", err)
 	}
@@ -82,7 +76,7 @@ func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inF
 		u := &s.publisher.routes.unowned
 		u.rows.Lock()
 		defer u.rows.Unlock()
-		batch.Queue(s.cfg.Schema.sql(lowerUnownedFrom), consumers, seqs)
+		batch.Queue(s.cfg.Schema.SQL(lowerUnownedFrom), consumers, seqs)
 	}
 	return s.lease.commit(ctx, batch)
 }

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // verifyLoop looks at the message that a publish was a duplicate of. JetStream deduplicates by
@@ -65,7 +66,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		return again(p.replayID(it))
 	case parseErr == nil && other.ID == it.event.ID && raw.Header.Get(sibling.HeaderUnowned) != "" && !it.unowned && p.ownerOf(it) != "":
 		// An earlier relay published the event for taps and did not mark its row. The owner skips that message.
-		it.tracked = trackRedeliver
+		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)
 		return again(own)
 	case parseErr == nil && other.ID == it.event.ID:
@@ -115,7 +116,7 @@ func sameAction(a, b *mesh.Event) bool {
 // skipDuplicate settles a row whose action another outbox has published.
 func (p *publisher) skipDuplicate(ctx context.Context, it *item, of string) error {
 	batch := p.s.lease.fenced(3 * time.Second)
-	batch.Queue(p.s.cfg.Schema.sql(`
+	batch.Queue(p.s.cfg.Schema.SQL(`
 		update {{schema}}.outbox set status = 'skipped', tracked_status = 'skipped', duplicate_of = $2, next_retry_at = null, updated_at = now(), settled_at = now()
 		where id = $1 and generation = $3 and (status = 'pending' or tracked_status = 'retry')`), it.event.ID, of, it.event.Generation)
 	if err := p.s.lease.commit(ctx, batch); err != nil {

@@ -202,7 +202,7 @@ func (r *reader) setAside(ctx context.Context, seqs []int64) error {
 		return nil
 	}
 	batch := r.lease.fenced(30 * time.Second)
-	batch.Queue(r.cfg.Schema.sql(`update {{schema}}.outbox set tracked_status = status where seq = any($1) and status = 'pending' and tracked_status is null`), seqs)
+	batch.Queue(r.cfg.Schema.SQL(`update {{schema}}.outbox set tracked_status = status where seq = any($1) and status = 'pending' and tracked_status is null`), seqs)
 	if err := r.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("set rows aside: %w", err)
 	}

@@ -135,7 +135,7 @@ func (w *waker) announce(ctx context.Context, asleep bool) error {
 	w.asleep = w.asleep || asleep // even if the answer never comes
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-	batch.Queue(w.relay.cfg.Schema.sql(`update {{schema}}.meta set relay_asleep = $1`), asleep)
+	batch.Queue(w.relay.cfg.Schema.SQL(`update {{schema}}.meta set relay_asleep = $1`), asleep)
 	if err := w.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("announce: %w", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // showWorking says in the rows who works on events whose handler runs for long. A row that is locked or settled goes without.
@@ -27,5 +28,5 @@ func (c *workingColumns) add(o *mesh.Outcome, instance string) {
 }
 
 func (c *workingColumns) args() []any {
-	return []any{uuids(c.ids), c.generations, c.attempts, c.instances, c.started}
+	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.instances, c.started}
 }

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // Written is the result of [Write] for one event.
@@ -75,7 +76,7 @@ func only(written []Written) Written {
 
 // WriteMany is [WriteMany] for this schema.
 func (s Schema) WriteMany(ctx context.Context, tx pgx.Tx, events []mesh.Event) ([]Written, error) {
-	if err := s.check(); err != nil {
+	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	if len(events) == 0 {
@@ -144,7 +145,7 @@ func prepare(ctx context.Context, events []mesh.Event) (*input, error) {
 		if e.ContentType == "" {
 			e.ContentType = mesh.DefaultContentType
 		}
-		if in.headers[i], err = headersColumn(e); err != nil {
+		if in.headers[i], err = store.HeadersColumn(e); err != nil {
 			return nil, err
 		}
 		if e.Payload == nil {

@@ -1,0 +1,92 @@
+package store
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"jetmesh/mesh"
+)
+
+const WrittenColumns = `id, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, max_retries, occurred_at`
+
+// The column max_retries is null where the event leaves it to its subscription.
+func SetMaxRetries(e *mesh.Event, column *int) {
+	switch {
+	case column == nil:
+		e.MaxRetries = 0
+	case *column == 0:
+		e.MaxRetries = mesh.NoRetries
+	default:
+		e.MaxRetries = *column
+	}
+}
+
+func MaxRetriesColumn(e *mesh.Event) *int {
+	if e.MaxRetries == 0 {
+		return nil
+	}
+	n := max(e.MaxRetries, 0)
+	return &n
+}
+
+// The column headers holds the event's headers and its W3C trace context.
+const traceParentKey, traceStateKey = "traceparent", "tracestate"
+
+func HeadersColumn(e *mesh.Event) (string, error) {
+	if len(e.Headers) == 0 && e.TraceParent == "" {
+		return "{}", nil
+	}
+	all := make(map[string]string, len(e.Headers)+2)
+	for k, v := range e.Headers {
+		all[k] = v
+	}
+	if e.TraceParent != "" {
+		all[traceParentKey] = e.TraceParent
+	}
+	if e.TraceState != "" {
+		all[traceStateKey] = e.TraceState
+	}
+	data, err := json.Marshal(all)
+	if err != nil {
+		return "", fmt.Errorf("outbox: encode headers of event %s: %w", e.ID, err)
+	}
+	return string(data), nil
+}
+
+func SetHeaders(e *mesh.Event, column []byte) error {
+	if len(column) <= len("{}") {
+		return nil
+	}
+	if json.Unmarshal(column, &e.Headers) != nil {
+		// Written by another program: a value that is not a string is taken as its JSON text.
+		var values map[string]json.RawMessage
+		if err := json.Unmarshal(column, &values); err != nil {
+			return fmt.Errorf("outbox: decode headers of event %s: %w", e.ID, err)
+		}
+		e.Headers = make(map[string]string, len(values))
+		for key, raw := range values {
+			var text string
+			if json.Unmarshal(raw, &text) != nil {
+				text = string(raw)
+			}
+			e.Headers[key] = text
+		}
+	}
+	e.TraceParent, e.TraceState = e.Headers[traceParentKey], e.Headers[traceStateKey]
+	delete(e.Headers, traceParentKey)
+	delete(e.Headers, traceStateKey)
+	if len(e.Headers) == 0 {
+		e.Headers = nil
+	}
+	return nil
+}
+
+// CleanText makes a handler's error text fit for a text column, which takes no NUL and no
+// broken UTF-8: one such message must not keep a batch of outcomes from being stored.
+func CleanText(s string) string {
+	return strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", "\uFFFD"), "\uFFFD")
+}
+
+func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

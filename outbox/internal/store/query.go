@@ -1,0 +1,48 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/retry"
+)
+
+// A Querier is a pool, a connection or a transaction.
+type Querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+// QueryAll runs a query and scans its rows.
+func QueryAll[T any](ctx context.Context, db Querier, scan pgx.RowToFunc[T], query string, args ...any) ([]T, error) {
+	rows, err := db.Query(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.CollectRows(rows, scan)
+}
+
+// QueryOne scans the only row of a query into dest. Without a row the error is [pgx.ErrNoRows].
+func QueryOne(ctx context.Context, db Querier, query string, args []any, dest ...any) error {
+	rows, err := QueryAll(ctx, db, func(row pgx.CollectableRow) (any, error) { return nil, row.Scan(dest...) }, query, args...)
+	if err == nil && len(rows) == 0 {
+		return pgx.ErrNoRows
+	}
+	return err
+}
+
+// SQLState is the code of an error from Postgres, and "" for any other error.
+func SQLState(err error) string {
+	var pg interface{ SQLState() string } // of pgx and of lib/pq
+	if !errors.As(err, &pg) {
+		return ""
+	}
+	return pg.SQLState()
+}
+
+// Throttle leaves the database to others for as long as it was used.
+func Throttle(ctx context.Context, took time.Duration) error {
+	return retry.Sleep(ctx, min(max(took, 5*time.Millisecond), 5*time.Second))
+}
