@@ -24,11 +24,10 @@ const (
 // each of them while none does. The relay that works also exports the state of the mesh: of its subscriptions, which it lists
 // anyway, and of its streams, for which a scrape asks at most every 15 s, for at most 2 s.
 func (r *Relay) Collector() prometheus.Collector {
-	desc := r.cfg.Schema.describe
+	desc := r.engine.NewDesc
 	return &collector{
 		relay:  r,
-		meters: r.meters(),
-		mesh:   r.meshCollector(),
+		engine: r.engine.Collector(),
 		up: desc("jetmesh_outbox_up",
 			"1 if the latest query of the outbox table succeeded (at most 5 seconds ago). If 0, the metrics read from the table are missing."),
 		pending: desc("jetmesh_outbox_pending_events",
@@ -49,9 +48,9 @@ func (r *Relay) Collector() prometheus.Collector {
 }
 
 type collector struct {
-	relay                                                                                *Relay
-	meters                                                                               []meter
-	mesh                                                                                 *meshCollector
+	relay  *Relay
+	engine prometheus.Collector // the metrics that need no query of the table
+
 	up, pending, oldestPending, oldestUnsettled, oldest, tracked, exhausted, transaction *prometheus.Desc
 
 	mu     sync.Mutex // a scrape that comes while another one looks waits for what it finds
@@ -74,26 +73,24 @@ type sample struct {
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, m := range c.meters {
-		ch <- m.desc
-	}
+	c.engine.Describe(ch)
 	for _, d := range []*prometheus.Desc{c.up, c.pending, c.oldestPending, c.oldestUnsettled, c.oldest, c.tracked, c.exhausted, c.transaction} {
 		ch <- d
 	}
-	c.mesh.Describe(ch)
 }
 
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	for _, m := range c.meters {
-		ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(), m.label...)
-	}
+	c.engine.Collect(ch)
 	gauge := func(d *prometheus.Desc, value float64, label ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
 	}
-	c.mesh.Collect(ch)
 	b, tells, err := c.look()
-	gauge(c.up, oneIf(err == nil))
-	if err != nil || !tells {
+	if err != nil {
+		gauge(c.up, 0)
+		return
+	}
+	gauge(c.up, 1)
+	if !tells {
 		return
 	}
 	gauge(c.pending, float64(b.Pending))
@@ -116,11 +113,11 @@ func (c *collector) look() (s sample, tells bool, err error) {
 	if time.Since(c.at) >= sampleEvery {
 		ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
 		c.sample = sample{}
-		c.err = c.relay.cfg.Schema.survey(ctx, c.relay.db.Pool, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
+		c.err = c.relay.schema.survey(ctx, c.relay.db, func(tx pgx.Tx, low int64) error { return c.measure(ctx, tx, low) }, &c.sample.Backlog)
 		cancel()
 		c.at = time.Now()
 		if c.err != nil {
-			c.relay.log.Debug().Err(c.err).Msg("cannot query the outbox for metrics")
+			c.relay.engine.Logger().Debug().Err(c.err).Msg("cannot query the outbox for metrics")
 		}
 	}
 	return c.sample, c.tells, c.err
@@ -128,14 +125,14 @@ func (c *collector) look() (s sample, tells bool, err error) {
 
 // measure looks at the rows as this relay knows them, if it works, or from where the last look ended, if none does.
 func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err error) {
-	b, schema := &c.sample.Backlog, c.relay.cfg.Schema
+	b, schema := &c.sample.Backlog, c.relay.schema
 	if b.Lease.Epoch != c.epoch {
 		c.from, c.epoch = 0, b.Lease.Epoch
 	}
-	s := c.relay.working.Load()
-	switch c.tells = s != nil || !b.Lease.Held(); {
-	case s != nil:
-		_, err = b.measure(ctx, schema, tx, s.reader.low.Load(), s.reader.progress.Load()+1)
+	readerLow, unread, active := c.relay.engine.Position()
+	switch c.tells = active || !b.Lease.Held(); {
+	case active:
+		_, err = b.measure(ctx, schema, tx, readerLow, unread)
 	case c.tells:
 		c.from, err = b.measure(ctx, schema, tx, max(low, c.from), 0)
 	default:

@@ -3,104 +3,64 @@ package outbox
 import (
 	"context"
 	"io/fs"
-	"sync"
 	"testing"
 	"testing/fstest"
 	"time"
 
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
 )
 
-// SetTrackInterval shortens what takes too long for a test; call it before relays run.
-func SetTrackInterval(d time.Duration) { trackInterval = d }
+// The relay's test hooks, for the tests of this package.
+var (
+	SetTrackInterval  = relay.SetTrackInterval
+	SetReclaimEvery   = relay.SetReclaimEvery
+	SetTrimEvery      = relay.SetTrimEvery
+	SetLeaseTime      = relay.SetLeaseTime
+	SetSettleTimeout  = relay.SetSettleTimeout
+	SetNATSAway       = relay.SetNATSAway
+	SetListEvery      = relay.SetListEvery
+	SetTrimSlice      = relay.SetTrimSlice
+	SetDecisionSweep  = relay.SetDecisionSweep
+	SetDeadSweep      = relay.SetDeadSweep
+	SetCommandsLate   = relay.SetCommandsLate
+	SetPurgeIntervals = relay.SetPurgeIntervals
+)
 
-// SetReclaimEvery shortens the time between looks for lost messages, SetTrimEvery that between rounds of trimming.
-func SetReclaimEvery(d time.Duration) { reclaimEvery = d }
-func SetTrimEvery(d time.Duration)    { trimEvery = d }
+type Purger = relay.Purger
 
-// SetLeaseTime lengthens leases for a machine that is busy.
-func SetLeaseTime(d time.Duration) { store.LeaseTime = d }
-
-// SetSettleTimeout lengthens what a statement of a working relay may wait.
-func SetSettleTimeout(d time.Duration) { settleTimeout = d }
-
-// SetPollInterval has a relay that is not running yet poll less often than its settings allow.
-func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }
-
-// SetReadTimeout shortens the wait for new rows of a relay that is not running yet.
-func SetReadTimeout(r *Relay, d time.Duration) { r.readTimeout = d }
-
-// SetNATSAway shortens what a relay that works waits for NATS.
-func SetNATSAway(d time.Duration) { natsAway = d }
-
-// SetListEvery has relays list all durables more or less often.
-func SetListEvery(d time.Duration) { listEvery = d }
-
-// SetClockBack has a relay believe that the database's clock was ahead.
-// The jump happened at the given time, even if the relay has read the clock since.
-func SetClockBack(r *Relay, by time.Duration, at time.Time) {
-	r.clock.mu.Lock()
-	defer r.clock.mu.Unlock()
-	r.clock.said, r.clock.at = r.clock.said.Add(at.Sub(r.clock.at)+by), at
-}
-
-// SetTrimSlice lets few messages be many.
-func SetTrimSlice(n uint64) { trimSlice = n }
-
-// SetDecisionSweep shortens the time between looks at operators' decisions.
-func SetDecisionSweep(d time.Duration) { decisionSweep = d }
-
-// SetDeadSweep sets the time between sweeps for dead letters of settled events.
-func SetDeadSweep(d time.Duration) { deadSweepEvery = d }
-
-// SetCommandsLate shortens what the bridge may take to tell of commands that were lost.
-func SetCommandsLate(d time.Duration) { commandsLate = d }
-
-// SetPurgeIntervals shortens the time between passes over rows, and over records and notes.
-func SetPurgeIntervals(rows, ledger time.Duration) { purgeInterval, ledgerInterval = rows, ledger }
-
-// A Purger is what a relay purges with, at hand and with any retention.
-type Purger struct{ p *purger }
+func SetPollInterval(r *Relay, d time.Duration)             { relay.SetPollInterval(r.engine, d) }
+func SetReadTimeout(r *Relay, d time.Duration)              { relay.SetReadTimeout(r.engine, d) }
+func SetClockBack(r *Relay, by time.Duration, at time.Time) { relay.SetClockBack(r.engine, by, at) }
+func PublishByBatches(r *Relay)                             { relay.PublishByBatches(r.engine) }
 
 func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger {
-	r.cfg.Retention, r.cfg.InboxRetention = retention, inbox
-	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r}, sourceID: source}, handingOver: new(routes).handingOver}}
+	return relay.NewPurger(r.engine, source, retention, inbox)
 }
 
-// join acts in the name of whoever holds the lease.
-func (p *Purger) join(ctx context.Context) error {
-	here := new(position)
-	p.p.lease.position.Store(here)
-	return p.p.db.QueryRow(ctx, p.p.cfg.Schema.SQL(`select lease_epoch, `+herePosition+` from {{schema}}.meta`)).Scan(&p.p.lease.epoch, &here.Timeline, &here.WAL)
+func PlannedOnce() (settings, next, due string) {
+	return relay.PlannedOnce(store.Schema(DefaultSchema))
 }
 
-// Rows is one pass: how many rows it deleted, and how many it looked at.
-func (p *Purger) Rows(ctx context.Context) (gone, looked int64, err error) {
-	if err := p.join(ctx); err != nil {
-		return 0, 0, err
+func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
+	return relay.LeaseBefore(ctx, r.engine)
+}
+
+func OpenReadConn(ctx context.Context, leasing, reading *Relay) error {
+	return relay.OpenReadConn(ctx, leasing.engine, reading.engine)
+}
+
+func Succeed(ctx context.Context, r *Relay, events, inFlight []Written, processes ...string) error {
+	eventsOf := func(written []Written) (events []mesh.Event) {
+		for _, w := range written {
+			w.Row.Sequence = w.Row.Seq
+			events = append(events, w.Row.Event)
+		}
+		return events
 	}
-	gone, looked = p.p.stats.purged.Load(), p.p.stats.looked.Load()
-	err = p.p.rows(ctx)
-	return p.p.stats.purged.Load() - gone, p.p.stats.looked.Load() - looked, err
+	return relay.Succeed(ctx, r.engine, eventsOf(events), eventsOf(inFlight), processes...)
 }
-
-// Walk begins again at the bottom, as once a day.
-func (p *Purger) Walk() { p.p.walked = time.Time{} }
-
-func (p *Purger) Ledger(ctx context.Context) error {
-	if err := p.join(ctx); err != nil {
-		return err
-	}
-	if err := p.p.openSources(ctx); err != nil {
-		return err
-	}
-	p.p.ledgered = time.Time{}
-	return p.p.ledger(ctx)
-}
-
-// PublishByBatches has a relay that is not running yet publish every backlog by atomic batches.
-func PublishByBatches(r *Relay) { r.pace.fixed, r.pace.batches = true, true }
 
 // StateQueries are the statements of Failed and WaitingConsumers; each takes a bound.
 func StateQueries() []string {
@@ -114,12 +74,6 @@ func BacklogStatements(s Schema, low int64) map[string][]any {
 		s.SQL(untrackedWindow): {low, backlogWindow},
 		s.SQL(highestSeq):      nil,
 	}
-}
-
-// PlannedOnce returns the statements whose plans are kept, and their settings.
-func PlannedOnce() (settings, next, due string) {
-	q := rowQuery{from: nextRows, publishable: publishableNow, most: 1000}
-	return plannedOnce, DefaultSchema.SQL(q.statement()), DefaultSchema.SQL(lookForDue)
 }
 
 // BacklogMost bounds the rows that one scan of a Backlog's statement reads.
@@ -160,54 +114,4 @@ func AddMigrations(t *testing.T, files map[string]string) (undo func()) {
 	undo = func() { migrationFiles = embedded }
 	t.Cleanup(undo)
 	return undo
-}
-
-// LeaseBefore takes the lease and gives it back, as a relay does that cannot begin, and returns when the one before was to end.
-func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
-	l, err := r.takeLease(ctx)
-	if err != nil {
-		return nil, err
-	}
-	l.release()
-	return l.before, nil
-}
-
-// Succeed applies a success to each event as a relay does, and does nothing else of its work. The relay has just published inFlight.
-// The given processes take turns at handling.
-func Succeed(ctx context.Context, r *Relay, events, inFlight []Written, processes ...string) error {
-	l, err := r.takeLease(ctx)
-	if err != nil {
-		return err
-	}
-	defer l.release()
-	if len(processes) == 0 {
-		processes = []string{r.m.Instance()}
-	}
-	got, now := make([]arrived, len(processes)), time.Now()
-	for i, w := range events {
-		batch := &got[i%len(got)].batch
-		batch.Instance = processes[i%len(got)]
-		batch.Outcomes = append(batch.Outcomes, mesh.Outcome{EventID: w.Row.ID, Attempt: 1, StreamSeq: uint64(i + 1), StartedAt: now, PublishedAt: now})
-	}
-	s := &session{Relay: r, lease: l}
-	p := &publisher{s: s, byID: map[string]*inFlightRow{}}
-	p.room = sync.NewCond(&p.mu)
-	for _, w := range inFlight {
-		p.track(&item{seq: w.Row.Seq, event: w.Row.Event})
-	}
-	return (&settler{session: s, publisher: p, recovery: &recovery{session: s}}).applyOutcomes(ctx, got, settleRows)
-}
-
-// OpenReadConn takes the lease in one relay's database, and opens the read connection in the other's.
-func OpenReadConn(ctx context.Context, leasing, reading *Relay) error {
-	l, err := leasing.takeLease(ctx)
-	if err != nil {
-		return err
-	}
-	l.relay = reading
-	conn, err := l.openReadConn(ctx)
-	if conn != nil {
-		closeConn(conn)
-	}
-	return err
 }

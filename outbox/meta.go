@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -118,8 +118,7 @@ func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (s
 		if err != nil {
 			return "", fmt.Errorf("outbox: look up the durable of %s: %w", r.Source, err)
 		}
-		var noted memory
-		if json.Unmarshal([]byte(durable.CachedInfo().Config.Metadata[metaMemory]), &noted) == nil && noted.Home == home {
+		if recorded, ok := relay.RecordedHome(durable.CachedInfo().Config.Metadata); ok && recorded == home {
 			found = append(found, r.Source)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -169,7 +170,7 @@ func (s *moveStore) awaitOutcomes(ctx context.Context, source string, d Database
 	}
 	waiting, cancel := context.WithTimeout(ctx, s.move.Wait)
 	defer cancel()
-	switch err := awaitOutcomes(waiting, s.op.Mesh, source); {
+	switch err := relay.AwaitOutcomes(waiting, s.op.Mesh, source); {
 	case err == nil:
 		s.current[source] = true
 		return nil

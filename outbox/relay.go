@@ -5,17 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/obs/logging"
-	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/relay"
+	"jetmesh/outbox/internal/store"
 )
 
 // RelayConfig of a [Relay]. The zero value means the documented defaults.
@@ -54,39 +52,20 @@ type RelayConfig struct {
 }
 
 const (
-	ackTimeout    = 10 * time.Second // how long the relay waits for an answer from NATS
-	bytesInFlight = 8 << 20
+	defaultRetention      = 7 * 24 * time.Hour
+	defaultInboxRetention = 30 * 24 * time.Hour
+	minRetention          = time.Minute
+	maxRetention          = 10 * 365 * 24 * time.Hour
 )
 
-// A Relay publishes an outbox's committed events, and settles its rows by the outcomes that come back.
-// Any number of processes may run one for the same outbox: one works, by a lease of 5 s; when it is
-// stopped the next one begins within a second, when it is killed within seven.
+// A Relay publishes an outbox's committed events and settles their rows from the handlers' outcomes.
+//
+// Any number of processes may run a relay for the same outbox. One is active and holds a 5 s lease; the others are
+// standbys. A standby takes over within 1 s after the active relay stops, and within 7 s after it is killed.
 type Relay struct {
-	db    readcommitted.DB
-	m     *mesh.Mesh
-	cfg   RelayConfig
-	log   zerolog.Logger
-	stats relayStats
-
-	readTimeout   time.Duration
-	growReads     bool                   // BatchSize is the default
-	working       atomic.Pointer[loops]  // nil: none
-	denial        atomic.Pointer[denial] // that ended the latest session
-	validated     bool                   // the streams have existed, so a missing one was lost and is waited for
-	durables      map[string]*owner      // as the last session knew them; how far they were outlives it
-	subscriptions subscriptions          // for metrics
-	pace          pace                   // the publisher's; what was measured outlives the session
-	clock         dbClock
-	searched      int64 // up to here the search for stranded rows has come; strandedLoop's own
-
-	unstored unstored
-}
-
-type relayStats struct {
-	published, duplicates, settled, ignored, parked, retried atomic.Int64
-	republished, stranded, purged, looked                    atomic.Int64
-	active                                                   atomic.Bool
-	meters
+	engine *relay.Relay
+	db     *pgxpool.Pool
+	schema Schema
 }
 
 // RelayStats counts since the relay was made.
@@ -115,7 +94,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
 	growReads := cfg.BatchSize == 0
 	cfg.BatchSize = cmp.Or(cfg.BatchSize, 1000)
-	cfg.Grace = cmp.Or(cfg.Grace, ackTimeout)
+	cfg.Grace = cmp.Or(cfg.Grace, 10*time.Second)
 	cfg.MaxAttempts = cmp.Or(cfg.MaxAttempts, 1)
 	cfg.MaxInFlight = cmp.Or(cfg.MaxInFlight, 4096)
 	cfg.MaxLag = cmp.Or(cfg.MaxLag, 100_000)
@@ -144,74 +123,35 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	return &Relay{db: readcommitted.DB{Pool: db}, m: m, cfg: cfg, readTimeout: readTimeout, growReads: growReads, log: cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()}, nil
-}
-
-// Stats may be called at any time.
-func (r *Relay) Stats() RelayStats {
-	return RelayStats{
-		Active: r.stats.active.Load(), Published: r.stats.published.Load(), Duplicates: r.stats.duplicates.Load(),
-		Settled: r.stats.settled.Load(), Ignored: r.stats.ignored.Load(), Parked: r.stats.parked.Load(), Retried: r.stats.retried.Load(),
-		Republished: r.stats.republished.Load(),
-		Stranded:    r.stats.stranded.Load(),
-		Purged:      r.stats.purged.Load(),
-	}
+	host := relayHost{Operator{DB: db, Mesh: m, Schema: cfg.Schema}}
+	engine := relay.New(db, m, host, relay.Config{
+		Schema:          store.Schema(cfg.Schema),
+		PollInterval:    cfg.PollInterval,
+		BatchSize:       cfg.BatchSize,
+		GrowBatchSize:   growReads,
+		Grace:           cfg.Grace,
+		MaxAttempts:     cfg.MaxAttempts,
+		MaxInFlight:     cfg.MaxInFlight,
+		MaxLag:          cfg.MaxLag,
+		ClaimTimeout:    cfg.ClaimTimeout,
+		StreamRetention: cfg.StreamRetention,
+		Retention:       cfg.Retention,
+		InboxRetention:  cfg.InboxRetention,
+		Logger:          cfg.Logger,
+	})
+	return &Relay{engine: engine, db: db, schema: cfg.Schema}, nil
 }
 
 // Run relays until ctx ends; then it waits for outstanding publish acks and returns nil.
 // It waits out faults of Postgres and NATS, and returns an error for faults that need an operator: a schema of
 // another version, [ErrCopy], a topology that differs, a closed connection. If its NATS user lacks a permission,
 // it logs an error and retries, without counting an attempt against any row.
-func (r *Relay) Run(ctx context.Context) error {
-	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
-		err := r.session(ctx)
-		r.stats.active.Store(false)
-		r.working.Store(nil)
-		if ctx.Err() != nil {
-			return nil
-		}
-		r.noteDenial(err)
-		if fatal := (*fatalError)(nil); errors.As(err, &fatal) {
-			return fatal.error
-		}
-		if errors.Is(err, nats.ErrConnectionClosed) {
-			return fmt.Errorf("outbox: the relay's NATS connection was closed: %w", err)
-		}
-		b.ResetAfter(10 * time.Second)
-		if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-			b.Pause = 2 * time.Second
-			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
-		} else {
-			logging.Retry(r.log, err).Dur("pause", b.Pause).Msg("relay restarting")
-		}
-	}
-	return nil
-}
+func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
-// fatalError ends Run instead of being waited out.
-type fatalError struct{ error }
+// Ready returns an error while all publishes of the relay fail, as they do once the disk of NATS was full. It is meant for
+// readiness probes, and asks no server. A relay that stands by, or waits for room in a full stream, is ready.
+// It also names a right whose lack has restarted the relay within the last 5 s.
+func (r *Relay) Ready() error { return r.engine.Ready() }
 
-// validate refuses to work on a schema of another version, or a topology that differs.
-func (r *Relay) validate(ctx context.Context) error {
-	conn, err := r.db.Pool.Acquire(ctx)
-	if err != nil {
-		return fmt.Errorf("connect to Postgres: %w", err)
-	}
-	defer conn.Release()
-	if err := conn.Ping(ctx); err != nil {
-		return fmt.Errorf("connect to Postgres: %w", err)
-	}
-	err = r.cfg.Schema.ValidateMigrations(ctx, conn.Conn())
-	if wrong := (*SchemaError)(nil); errors.As(err, &wrong) {
-		return &fatalError{err}
-	}
-	if err != nil {
-		return err
-	}
-	err = r.m.EnsureTopology(ctx)
-	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.validated && differs.Missing) {
-		return &fatalError{err}
-	}
-	r.validated = r.validated || err == nil
-	return err
-}
+// Stats returns the relay's counters. It is safe for concurrent use.
+func (r *Relay) Stats() RelayStats { return RelayStats(r.engine.Stats()) }

@@ -125,3 +125,7 @@ func scanAttempt(row pgx.CollectableRow) (a Attempt, err error) {
 	a.Duration = time.Duration(ms * float64(time.Millisecond))
 	return a, err
 }
+
+// unownedColumn is [Row].Unowned. Where the row o lacks the column, the name refers to the outer null: scheduled events lack it,
+// and so does a schema that a service writes to before it is migrated.
+const unownedColumn = `(select (select unowned is true and status = 'dispatched' from (select o.*) r) from (select null::boolean as unowned) absent)`

@@ -63,18 +63,3 @@ func (m identity) sources() Sources {
 		return Sources{}
 	}
 }
-
-// openSources reads the former ids before open may change the present one. An adoption in between ends the lease.
-func (s *session) openSources(ctx context.Context) error {
-	ids, err := s.cfg.Schema.Sources(ctx, s.db)
-	s.former = ids.Former
-	return err
-}
-
-// sources are the ids whose outcomes this session reads, the present one first.
-func (s *session) sources() []string { return append([]string{s.sourceID}, s.former...) }
-
-// owns reports whether an event, record or dead letter of a source is one of this outbox.
-func (s *session) owns(source string) bool {
-	return source == s.sourceID || slices.Contains(s.former, source)
-}

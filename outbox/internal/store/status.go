@@ -2,6 +2,12 @@ package store
 
 import "jetmesh/mesh"
 
+// The values of column status that the relay's Go code needs. Package outbox documents all of them.
+const (
+	StatusPending = "pending"
+	StatusFailed  = "failed"
+)
+
 // Values of tracked_status beside the statuses themselves.
 const (
 	TrackReplay = "replay" // pending: to be published to its owner alone

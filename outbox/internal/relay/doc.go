@@ -1,0 +1,64 @@
+// Package relay publishes an outbox's committed rows to JetStream and settles them from the handlers' outcomes.
+// outbox.Relay is its public face; the [Host] interface lists everything that the relay needs from package outbox.
+//
+// # Sessions and loops
+//
+// A [Relay] runs one session at a time. A session takes the lease, starts its loops, and ends at the first failure. The
+// next session rebuilds its state from the table. The loops call one another and share the session, so they are one
+// package. A file's prefix names its loop:
+//
+//	session_   the lease, wake-ups by NOTIFY, clock jumps, readiness
+//	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
+//	route_     tracks the durables and their publish credit; hands unowned events to a new owner
+//	publish_   the publish pipeline: acks, atomic batches, order, retries, duplicates
+//	settle_    writes to the rows: outcomes, dispatching marks, the relay_low watermark
+//	repair_    republishes after NATS or Postgres lost data, or the sequence was reset
+//	maintain_  trims the stream, purges old data, finishes operators' decisions, moves scheduled events
+//	metrics_   Prometheus collectors
+//
+// # Finding rows
+//
+// The relay reads in seq order from a cursor. Transactions do not commit in the order in which they took their seqs, so
+// a seq that is missing behind the cursor may still appear. The relay remembers these gaps and checks them at every
+// wake-up. It forgets a gap once every transaction that was open when the gap was seen has ended. A transaction that
+// stays open for hours keeps gaps in memory, but delays no other event.
+//
+// During a backlog the relay also reads ahead for each consumer that had no row in the latest batch. So a flood for one
+// consumer delays the others by at most one batch.
+//
+// A row is tracked when its column tracked_status is set, which puts it in a partial index. The relay tracks the rows
+// that it leaves behind: rows whose consumer has no durable, rows that stay unsettled for long, and failed rows. Every
+// row below the watermark meta.relay_low is settled or tracked, so a new relay starts reading there. A reset of the
+// sequence, as by a truncate, breaks that rule: the relay then advances the sequence past all rows, and searches for
+// unsettled rows below the watermark.
+//
+// # Settling rows
+//
+// Marking a row as dispatching is lazy. The relay marks a row only if it is still unsettled after twice the current
+// time to settle: 200 ms to 5 s, and always 5 s under load. So most rows go from pending to dispatched in one update.
+// An outcome applies only if its generation and attempt are higher than the row's.
+//
+// # One relay
+//
+// The active relay holds the lease in table meta, for 5 s at a time by the database's clock. Each holder has an epoch,
+// and every write of a relay checks the epoch first. A relay stops publishing when its lease may have expired by its
+// own clock. So a relay that was frozen and resumes does no harm.
+//
+// # Lost messages
+//
+// The row guarantees delivery. If the events stream was recreated, lost its latest messages, or no longer holds a
+// message, the relay republishes the unsettled rows. It checks once a minute and at the start of each session; a lost
+// connection ends the session. If a message was acked a claim timeout ago and no outcome arrived, the relay sends it to
+// its owner again. A republished message is flagged and carries the event's attempt and failure counts, so the counts
+// continue.
+//
+// A compensation command is stored in a JetStream bucket, which can be lost after the command's row was dispatched. So
+// the row records whether the command has ended. If the bucket is lost first, the relay republishes the row's event.
+//
+// # Backpressure
+//
+// Rows wait in the table, not in the stream, if their consumer has no durable, or if its owner has more than MaxLag
+// unacked messages or more than its share of a quarter of the stream. The relay reads past these rows and tracks them
+// in the background. It trims the stream up to the first message that is still needed or is younger than
+// StreamRetention. When the stream is over 80% full, it trims further and republishes the unacked events from their rows.
+package relay

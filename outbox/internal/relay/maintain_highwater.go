@@ -1,0 +1,95 @@
+package relay
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
+)
+
+// aboveHighWater reports that the stream is filled so far that it keeps less for late taps.
+func aboveHighWater(info *jetstream.StreamInfo) bool {
+	most := info.Config.MaxBytes
+	return most > 0 && info.State.Bytes > uint64(most)/5*4
+}
+
+// excess is the sequence below which messages must go to bring the stream from above its high-water mark down to 60%.
+// stay counts the older messages that will remain.
+func excess(info *jetstream.StreamInfo, stay uint64) uint64 {
+	if !aboveHighWater(info) {
+		return 0
+	}
+	// By the newest ones: at the beginning, where something is kept, others may be missing.
+	keep := uint64(float64(info.Config.MaxBytes) * 3 / 5 / float64(info.State.Bytes) * float64(info.State.Msgs))
+	return info.State.LastSeq + 1 - (keep - min(keep, stay))
+}
+
+// unanswered is how many messages would come back if all were removed: those that owners have yet to answer for, and what was
+// replayed to taps.
+func (t *trimmer) unanswered(info *jetstream.StreamInfo) (owners, replays uint64) {
+	list, _ := t.routes.list()
+	for _, o := range list {
+		owners += o.Lag()
+	}
+	for _, tap := range t.routes.taps() {
+		stored := uint64(0)
+		for subject, n := range info.State.Subjects {
+			if matches(t.s.m.Names.ReplayFilter(tap.Subscription), subject) {
+				stored += n
+			}
+		}
+		replays += min(stored, tap.Lag())
+	}
+	return owners, replays
+}
+
+// cut removes all messages below a sequence, and has the unacked ones published again. It returns the first remaining
+// sequence, which is that of a replay if the stream has no room to move the replay.
+func (t *trimmer) cut(ctx context.Context, first, below uint64) (left uint64, err error) {
+	replays, until := map[string]uint64{}, below
+	for _, tap := range t.routes.taps() { // no row knows of what was replayed to them
+		replay, err := t.next(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
+		if err != nil {
+			return first, err
+		}
+		if replay < below {
+			replays[tap.Subscription], until = replay, min(until, replay)
+		}
+	}
+	if err := t.lose(ctx, first, until); err != nil || until == below {
+		return until, err
+	}
+	for tap, replay := range replays {
+		switch err := t.s.m.Engine(sibling.Only).MoveReplays(ctx, tap, replay, below); {
+		case natsconn.StreamFull(err):
+			return until, nil
+		case err != nil:
+			return until, err
+		}
+	}
+	return below, t.lose(ctx, until, below)
+}
+
+// lose removes messages, and has this outbox's unacked events among them republished at once. Other outboxes, and this one
+// after an error, notice the loss later: see withoutOutcome.
+func (t *trimmer) lose(ctx context.Context, first, below uint64) error {
+	lost, err := t.reclaimer.unsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
+	if err != nil {
+		return err
+	}
+	for i := range lost {
+		lost[i].tracked = t.reclaimer.gone(&lost[i], holdsNone)
+	}
+	lost = slices.DeleteFunc(lost, unsettled.intact)
+	if err := t.trim(ctx, first, below); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case t.reclaimer.lost <- lost:
+	}
+	return nil
+}

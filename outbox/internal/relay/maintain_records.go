@@ -1,0 +1,158 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+const (
+	ledgerMost = 50_000  // records that one pass forgets; the rest waits for the next
+	openMost   = 200_000 // open records that a pass keeps in mind; with more of them, notes are not purged
+	ledgerStep = 500     // records or dead letters whose rows are looked up at once
+)
+
+func recordKey(subscription, eventID string) string { return subscription + "." + eventID }
+
+// A closedRecord may be forgotten once its event is.
+type closedRecord struct {
+	subscription, eventID, consumer, eventType string
+	revision                                   uint64
+	updatedAt                                  time.Time
+}
+
+// recordsKept is how long records of settled events are kept: for the retention, or less while their bucket is nearly full.
+func (p *purger) recordsKept(ctx context.Context) (time.Duration, error) {
+	stream, err := p.m.JetStream().Stream(ctx, "KV_"+p.m.Names.FailuresBucket())
+	if err != nil {
+		return 0, fmt.Errorf("read the size of the failure bucket: %w", err)
+	}
+	if aboveHighWater(stream.CachedInfo()) {
+		return min(p.cfg.Retention, scarce), nil
+	}
+	return p.cfg.Retention, nil
+}
+
+// ledger purges failure records, dead letters and notes of events of this outbox; other outboxes purge their
+// own. The times of records are those of other machines: a retention is long against their differences. Where there is room for
+// records, a pass soon after the last one does nothing.
+func (p *purger) ledger(ctx context.Context) error {
+	kept, err := p.recordsKept(ctx)
+	if err != nil || kept == p.cfg.Retention && time.Since(p.ledgered) < ledgerInterval {
+		return err
+	}
+	now := p.m.Now()
+	open := map[string]bool{}
+	var closed []closedRecord
+	err = p.m.Engine(sibling.Only).EachRecord(ctx, func(r *mesh.Record, revision uint64) {
+		switch {
+		case !r.Closed():
+			if len(open) <= openMost {
+				open[recordKey(r.Subscription, r.EventID)] = true
+			}
+		case p.owns(r.Source) && r.UpdatedAt.Before(now.Add(-kept)) && len(closed) < ledgerMost:
+			closed = append(closed, closedRecord{r.Subscription, r.EventID, r.Consumer, r.EventType, revision, r.UpdatedAt})
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := p.records(ctx, closed, kept); err != nil {
+		return err
+	}
+	if len(open) > openMost {
+		p.log.Warn().Msg("too many failed events to purge dead letters and the inbox: replay or skip the events")
+	} else {
+		if err := p.deadLetters(ctx, now.Add(-p.cfg.Retention), open); err != nil {
+			return err
+		}
+		if err := p.notes(ctx, open); err != nil {
+			return err
+		}
+	}
+	p.ledgered = time.Now()
+	return nil
+}
+
+// records forgets closed records. A message that was published before its record was closed, and was never acked,
+// would be handled without it: such a record stays.
+func (p *purger) records(ctx context.Context, closed []closedRecord, kept time.Duration) error {
+	outstanding := map[[3]string]time.Time{}
+	for step := range slices.Chunk(closed, ledgerStep) {
+		began := time.Now()
+		ids := make([]string, len(step))
+		for i, r := range step {
+			ids[i] = r.eventID
+		}
+		keep, err := p.unfinished(ctx, ids, kept)
+		if err != nil {
+			return err
+		}
+		for _, r := range step {
+			if keep[r.eventID] {
+				continue
+			}
+			key := [3]string{r.subscription, r.consumer, r.eventType}
+			oldest, known := outstanding[key]
+			if !known {
+				if oldest, err = p.m.Engine(sibling.Only).Outstanding(ctx, r.subscription, r.consumer, r.eventType); err != nil {
+					return err
+				}
+				outstanding[key] = oldest
+			}
+			if !oldest.IsZero() && oldest.Before(r.updatedAt) {
+				continue
+			}
+			if err := p.m.Engine(sibling.Only).ForgetRecord(ctx, r.subscription, r.eventID, r.revision); err != nil {
+				return err
+			}
+		}
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deadLetters purges those of events that have been settled for the retention, or are gone, and that their
+// own subscription, which may be a tap, does not count as failed.
+func (p *purger) deadLetters(ctx context.Context, cutoff time.Time, open map[string]bool) error {
+	for seq := uint64(1); seq != 0; {
+		began := time.Now()
+		letters, next, err := p.m.Engine(sibling.Only).DeadLettersFrom(ctx, seq)
+		if err != nil {
+			return err
+		}
+		var ids []string
+		for _, d := range letters {
+			ids = append(ids, d.ID)
+		}
+		keep, err := p.unfinished(ctx, ids, p.cfg.Retention)
+		if err != nil {
+			return err
+		}
+		for _, d := range letters {
+			if d.DiedAt.After(cutoff) {
+				return nil // and so did all that follow
+			}
+			if !p.owns(d.Source) || keep[d.ID] || open[recordKey(d.Subscription, d.ID)] {
+				continue
+			}
+			if err := p.m.DiscardDeadLetter(ctx, d.Seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
+				return fmt.Errorf("purge dead letters: %w", err)
+			}
+		}
+		if seq = next; seq != 0 {
+			if err := store.Throttle(ctx, time.Since(began)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

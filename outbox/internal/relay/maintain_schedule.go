@@ -1,0 +1,160 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
+)
+
+// scheduleEvery is the pause between looks for due events. A look reads the first entries of two indexes.
+const scheduleEvery = 500 * time.Millisecond
+
+// scheduleLoop moves due events into the outbox. It writes like any service, so it needs no fence.
+//
+// The queue is the scheduled events without a retry_at. An event whose key is not free leaves the queue, so it keeps its time and
+// still holds up nobody. Blocked events return in small portions: one for each scheduleEvery, or more while they get through.
+func (s *session) scheduleLoop(ctx context.Context) error {
+	var nextRequeue time.Time
+	for {
+		pause := scheduleEvery
+		requeue := time.Now().After(nextRequeue)
+		switch m, err := s.moveDue(ctx, requeue); {
+		case err != nil && ctx.Err() == nil:
+			s.fault(zerolog.WarnLevel, err).Msg("scheduled events cannot be moved to the outbox, trying again")
+			pause = 2 * time.Second
+		case m.left+m.blocked > 0:
+			if m.left > 0 {
+				s.wake.signal()
+			}
+			if requeue && m.blocked > 0 {
+				nextRequeue = time.Now().Add(scheduleEvery)
+			}
+			pause = 10 * time.Millisecond
+		}
+		if retry.Sleep(ctx, pause) != nil {
+			return nil
+		}
+	}
+}
+
+// anyDue tells whether the queue has a due event, and whether a blocked event is to be tried again.
+const anyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
+	exists (select from unnest(array['key', 'transaction']) reason
+		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now())`
+
+// requeueBlocked takes a portion for each reason: many taken keys must not delay an event whose transaction has ended.
+const requeueBlocked = `
+update {{schema}}.scheduled set retry_at = null where id = any(array(
+	select b.id from unnest(array['key', 'transaction']) reason, lateral (
+		select id from {{schema}}.scheduled where blocked_by = reason and retry_at <= now()
+		order by retry_at, write_order limit 100 for update skip locked) b))`
+
+// sameKey finds the outbox rows that keep the scheduled event s out. The offset keeps outer conditions from choosing another
+// index: planned for a small outbox, they would read all events of the consumer.
+const sameKey = `select from (
+	select consumer, event_type from {{schema}}.outbox where id = s.id union all
+	select consumer, event_type from {{schema}}.outbox where idempotency_key = s.idempotency_key offset 0) o`
+
+// copyDue copies the head of the queue into the outbox. It leaves the ids that it is done with in the setting jetmesh.copied, and
+// those whose keys an open transaction has written in jetmesh.held.
+//
+// Only an insert that waits reveals an uncommitted key. So after a lock timeout it goes on with one event, and doubles the number
+// with each success. A held key costs about 1 ms. The tries stay below the 64 subtransactions that Postgres tracks cheaply.
+//
+// Locking the rows gives the transaction its id before a row draws its number, as in [insert].
+const copyDue = `
+do $$
+declare
+	tries constant integer := 60;
+	due uuid[] := array(select id from {{schema}}.scheduled where retry_at is null and not_before <= now()
+		order by not_before, write_order, id limit 500 for update skip locked);
+	size integer := cardinality(due);
+	part uuid[];
+	copied uuid[] := '{}';
+	held uuid[] := '{}';
+	context text;
+begin
+	for try in 1..tries loop
+		exit when due = '{}';
+		part := due[:size];
+		perform set_config('lock_timeout', case try when 1 then '10' else '1' end, true);
+		begin
+			insert into {{schema}}.outbox (` + store.WrittenColumns + `)
+			select ` + store.WrittenColumns + ` from {{schema}}.scheduled s where id = any(part) and not exists (` + sameKey + `)
+			order by not_before, write_order, id on conflict do nothing;
+			copied := copied || part;
+			due := due[size + 1:];
+			size := least(2 * size, 500);
+		exception when lock_not_available then
+			-- Only a wait for another transaction's row names a tuple. After any other wait the event keeps its place.
+			get stacked diagnostics context = pg_exception_context;
+			if size = 1 and context ~ '[(][0-9]+, ?[0-9]+[)]' then
+				held := held || part;
+				due := due[2:];
+			elsif try = tries and copied || held = '{}' then
+				raise;
+			end if;
+			size := 1;
+		end;
+	end loop;
+	perform set_config('lock_timeout', '250', true), set_config('jetmesh.copied', copied::text, true), set_config('jetmesh.held', held::text, true);
+end $$`
+
+// finishDue deletes an event only if the outbox has it now, or has the same action under its key. An event that is neither deleted
+// nor blocked stays in the queue: its number collided after a reset of the sequence.
+const finishDue = `
+with copied as materialized (
+	select id, blocked_by, exists (` + sameKey + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived
+	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])
+),
+deleted as (
+	delete from {{schema}}.scheduled where id = any(array(select id from copied where arrived)) returning id
+),
+taken as (
+	update {{schema}}.scheduled s set blocked_by = 'key', retry_at = now() + interval '5 seconds'
+	where id = any(array(select id from copied where not arrived)) and exists (` + sameKey + `) returning id
+),
+held as (
+	update {{schema}}.scheduled set blocked_by = 'transaction', retry_at = now() + interval '400 milliseconds'
+	where id = any(current_setting('jetmesh.held')::uuid[]) returning id
+)
+select (select count(*) from deleted), (select count(*) from taken) + (select count(*) from held), count(*), coalesce(min(id::text), '')
+from copied where blocked_by is distinct from 'key' and id in (select id from taken)`
+
+// A dueBatch counts the events that left the schedule, and those that left the queue because they are blocked.
+type dueBatch struct{ left, blocked int }
+
+// moveDue handles one batch.
+func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
+	var due, blocked bool
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(anyDue)).Scan(&due, &blocked); err != nil {
+		return m, err
+	}
+	if requeue = requeue && blocked; !due && !requeue {
+		return m, nil
+	}
+	var newlyTaken int
+	var example string
+	batch := readcommitted.NewBatch()
+	// The statistics of a queue are often wrong; no statement may read a whole table.
+	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
+		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + readcommitted.Durable)
+	if requeue {
+		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
+	}
+	batch.Queue(r.cfg.Schema.SQL(copyDue))
+	batch.Queue(r.cfg.Schema.SQL(finishDue)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.left, &m.blocked, &newlyTaken, &example) })
+	if err := r.db.Send(ctx, batch); err != nil {
+		return dueBatch{}, err
+	}
+	if newlyTaken > 0 {
+		r.log.Warn().Int("events", newlyTaken).Str("event_id", example).Msg("scheduled events are blocked: other events have their keys")
+	}
+	return m, nil
+}

@@ -1,0 +1,264 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/retry"
+)
+
+// trimEvery is the time between rounds of trimming: a stream above its high-water mark must not be full before the next one.
+var trimEvery = 10 * time.Second
+
+// The server takes no message during a purge: it goes in slices of so many sequences, and at most for a tenth of the time.
+var trimSlice uint64 = 20_000
+
+const (
+	trimRound    = 500 // slices of one round
+	purgeTimeout = 30 * time.Second
+)
+
+// A trimmer removes messages from the events stream that their owner has acked and that are no longer needed. The stream has
+// no age limit: a message that waits for its retry would vanish with its age, and the durable's floor would
+// move over it.
+//
+// It loses its beginning, up to the first message that is still needed. When that leaves too little room it loses more: one event
+// that waits for its retry must not stop all others. Unacked events there are republished from their rows.
+//
+// Only a message that an ordered owner needs must stay, since younger messages would overtake it, and for a while a replay to a tap, see cut.
+// Then other owners' acked messages go by subject, the oldest first, for which the server reads
+// the whole stream and takes no message meanwhile: seconds at some GiB.
+type trimmer struct {
+	s         *session
+	routes    *routes
+	lookout   *lookout
+	reclaimer *reclaimer
+	full      <-chan struct{} // from the publisher
+
+	stream jetstream.Stream
+}
+
+// A share is the part of the stream for one route: messages below a sequence are acked.
+type share struct {
+	filter   string
+	consumer string // "" for replays, which taps of the consumer do not get
+	answered uint64
+	ordered  bool
+	durable  string // "": nobody's
+}
+
+// trimLoop trims now and then. Relays of several outboxes may do so for the same stream, without harm.
+func (t *trimmer) trimLoop(ctx context.Context) error {
+	tick := time.NewTicker(trimEvery)
+	defer tick.Stop()
+	var last time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		case <-t.full: // told at every refusal
+			if time.Since(last) < time.Second {
+				continue
+			}
+		}
+		last = time.Now()
+		if err := t.round(ctx); err != nil && ctx.Err() == nil {
+			t.s.fault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
+		}
+	}
+}
+
+func (t *trimmer) round(ctx context.Context) (err error) {
+	name := t.s.m.Names.EventsStream()
+	if t.stream, err = t.s.m.JetStream().Stream(ctx, name); err != nil {
+		return fmt.Errorf("open stream %s: %w", name, err)
+	}
+	info, err := t.stream.Info(ctx, jetstream.WithSubjectFilter(">"))
+	if err != nil {
+		return fmt.Errorf("look into stream %s: %w", name, err)
+	}
+	if info.State.Msgs == 0 {
+		return nil
+	}
+	// By the server's clock, like the times of the messages.
+	below, err := t.before(ctx, info, info.TimeStamp.Add(-t.s.cfg.StreamRetention))
+	if err != nil {
+		return err
+	}
+	below = max(below, excess(info, 0))
+	if below <= info.State.FirstSeq {
+		return nil
+	}
+	if aboveHighWater(info) {
+		if err := t.lookout.lookAnew(ctx); err != nil {
+			return err
+		}
+	}
+	shares, needed, held, by, err := t.needed(ctx, info, below)
+	if err == nil && len(by) > 0 { // as far as is known: they may have gone on
+		if err = t.lookout.askFor(ctx, info, by); err == nil {
+			shares, needed, held, _, err = t.needed(ctx, info, below)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	owners, replays := t.unanswered(info)
+	if needed == below || !aboveHighWater(info) || replays > info.State.Msgs/2 {
+		return t.trim(ctx, info.State.FirstSeq, needed)
+	}
+	left, err := t.cut(ctx, info.State.FirstSeq, held)
+	if err != nil || left == below {
+		return err
+	}
+	below = max(below, excess(info, owners+replays))
+	for _, s := range shares {
+		until := min(s.answered, below)
+		if until <= left {
+			continue
+		}
+		if s.consumer != "" {
+			if err := t.s.m.Engine(sibling.Only).NoteTrim(ctx, until, s.consumer); err != nil {
+				return err
+			}
+		}
+		if err := t.purge(ctx, until, jetstream.WithPurgeSubject(s.filter)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// needed finds the first message below a sequence that is still needed, the first one
+// that an ordered owner needs, and the durables that need any.
+func (t *trimmer) needed(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []share, needed, held uint64, by []string, err error) {
+	shares = t.shares(info, below)
+	needed, held = below, below
+	for _, s := range shares {
+		from := max(s.answered, info.State.FirstSeq)
+		if from >= below {
+			continue
+		}
+		seq, err := t.next(ctx, s.filter, from)
+		if err != nil {
+			return nil, 0, 0, nil, err
+		}
+		if seq < below && s.durable != "" && !slices.Contains(by, s.durable) {
+			by = append(by, s.durable)
+		}
+		if needed = min(needed, seq); s.ordered {
+			held = min(held, seq)
+		}
+	}
+	return shares, needed, held, by, nil
+}
+
+// shares lists how far each route has acked, and the subjects without a route. All messages of a consumer that has only taps may go.
+func (t *trimmer) shares(info *jetstream.StreamInfo, below uint64) (all []share) {
+	names := t.s.m.Names
+	owners, tapped := t.routes.list()
+	for _, o := range owners {
+		if !aboveHighWater(info) && t.routes.idle(o, below) {
+			o.AckFloor = max(o.AckFloor, below-1)
+		}
+		all = append(all, share{names.ReplayFilter(o.Subscription), "", o.AckFloor + 1, o.Ordered, o.Name})
+		for _, consumer := range o.Consumers {
+			all = append(all, share{names.ConsumerFilter(consumer), consumer, o.AckFloor + 1, o.Ordered, o.Name})
+		}
+	}
+	for _, tap := range t.routes.taps() { // only what was replayed to it alone
+		all = append(all, share{names.ReplayFilter(tap.Subscription), "", tap.AckFloor + 1, false, tap.Name})
+	}
+	for _, consumer := range tapped {
+		all = append(all, share{names.ConsumerFilter(consumer), consumer, info.State.LastSeq + 1, false, ""})
+	}
+	taken := len(all)
+	for subject := range info.State.Subjects {
+		if !slices.ContainsFunc(all[:taken], func(s share) bool { return matches(s.filter, subject) }) {
+			all = append(all, share{filter: subject})
+		}
+	}
+	return all
+}
+
+// matches is for filters that end in ">".
+func matches(filter, subject string) bool {
+	return strings.HasPrefix(subject, strings.TrimSuffix(filter, ">"))
+}
+
+// before finds the first sequence whose message is not older than a time.
+func (t *trimmer) before(ctx context.Context, info *jetstream.StreamInfo, at time.Time) (uint64, error) {
+	low, high := info.State.FirstSeq, info.State.LastSeq+1 // the answer is in between
+	if !info.State.FirstTime.Before(at) {
+		return low, nil // each read of the search may load a block of the stream
+	}
+	for low < high {
+		middle := low + (high-low)/2
+		msg, err := t.stream.GetMsg(ctx, middle, jetstream.WithGetMsgSubject(">")) // that one, or the next there is
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			high = middle
+			continue
+		}
+		if err != nil {
+			return 0, fmt.Errorf("read message %d of the events stream: %w", middle, err)
+		}
+		if msg.Time.Before(at) {
+			low = msg.Sequence + 1
+		} else {
+			high = middle
+		}
+	}
+	return low, nil
+}
+
+// next is the first message of a filter from a sequence on.
+func (t *trimmer) next(ctx context.Context, filter string, from uint64) (uint64, error) {
+	msg, err := t.stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(filter))
+	if errors.Is(err, jetstream.ErrMsgNotFound) {
+		return math.MaxUint64, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("read the first message of %s from %d on: %w", filter, from, err)
+	}
+	return msg.Sequence, nil
+}
+
+// trim removes all messages below a sequence.
+func (t *trimmer) trim(ctx context.Context, first, below uint64) error {
+	for range trimRound {
+		if first >= below {
+			return nil
+		}
+		first = min(first+trimSlice, below)
+		if err := t.s.m.Engine(sibling.Only).NoteTrim(ctx, first, t.routes.withTaps()...); err != nil {
+			return err
+		}
+		began := time.Now()
+		if err := t.purge(ctx, first); err != nil {
+			return err
+		}
+		if err := retry.Sleep(ctx, 9*time.Since(began)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *trimmer) purge(ctx context.Context, below uint64, what ...jetstream.StreamPurgeOpt) error {
+	ctx, cancel := context.WithTimeout(ctx, purgeTimeout)
+	defer cancel()
+	if err := t.stream.Purge(ctx, append(what, jetstream.WithPurgeSequence(below))...); err != nil {
+		return fmt.Errorf("purge the events stream below %d: %w", below, err)
+	}
+	return nil
+}

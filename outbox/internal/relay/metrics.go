@@ -1,0 +1,109 @@
+package relay
+
+import (
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/mesh"
+)
+
+// meters are a relay's metrics beside [RelayStats].
+type meters struct {
+	publishErrors, epoch, handedOver                                               atomic.Int64
+	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64
+	succeeded, failed, exhausted                                                   atomic.Int64
+}
+
+// outcome counts an outcome that came back, whether it changes its row or not.
+func (m *meters) outcome(o *mesh.Outcome) {
+	switch {
+	case o.Postponed: // no attempt
+	case o.Succeeded():
+		m.succeeded.Add(1)
+	case o.Exhausted:
+		m.exhausted.Add(1)
+	default:
+		m.failed.Add(1)
+	}
+}
+
+// A meter is a metric whose value the relay holds in memory.
+type meter struct {
+	desc  *prometheus.Desc
+	kind  prometheus.ValueType
+	value func() float64
+	label []string // its value, of a desc that has one
+}
+
+// NewDesc describes a metric with the constant label schema.
+func (r *Relay) NewDesc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, labels, prometheus.Labels{"schema": string(r.cfg.Schema)})
+}
+
+// Collector exports the relay's counters and, while the relay is active, the state of the mesh.
+func (r *Relay) Collector() prometheus.Collector { return &collector{r.meters(), r.meshCollector()} }
+
+type collector struct {
+	meters []meter
+	mesh   *meshCollector
+}
+
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, m := range c.meters {
+		ch <- m.desc
+	}
+	c.mesh.Describe(ch)
+}
+
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	for _, m := range c.meters {
+		ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(), m.label...)
+	}
+	c.mesh.Collect(ch)
+}
+
+func (r *Relay) meters() (list []meter) {
+	st := &r.stats
+	count := func(d *prometheus.Desc, field *atomic.Int64, label ...string) {
+		list = append(list, meter{d, prometheus.CounterValue, func() float64 { return float64(field.Load()) }, label})
+	}
+	gauge := func(d *prometheus.Desc, value func() float64) {
+		list = append(list, meter{d, prometheus.GaugeValue, value, nil})
+	}
+	desc := r.NewDesc
+
+	gauge(desc("jetmesh_outbox_lease_held", "1 if this relay is active, 0 if it is a standby or cannot run."), func() float64 {
+		return oneIf(st.active.Load())
+	})
+	gauge(desc("jetmesh_outbox_lease_epoch", "Epoch of this relay's current or last lease; 0 if it never held the lease."), func() float64 {
+		return float64(st.epoch.Load())
+	})
+	count(desc("jetmesh_outbox_published_total", "Messages stored in the events stream for the first time."), &st.published)
+	count(desc("jetmesh_outbox_publish_errors_total", "Publishes that the stream refused or did not answer; they are repeated, or their event is parked."), &st.publishErrors)
+	duplicates := desc("jetmesh_outbox_duplicates_total", "Publishes that the stream had already, verified: own (an ack was lost), former (an earlier event of this outbox had the key, its row is gone; published under an id of its own), foreign (another outbox wrote the same action, this row is skipped), other (another action under the same key, published under a longer id), gone (the message exists no more, published again).", "kind")
+	count(duplicates, &st.duplicateOwn, "own")
+	count(duplicates, &st.duplicateFormer, "former")
+	count(duplicates, &st.duplicateForeign, "foreign")
+	count(duplicates, &st.duplicateOther, "other")
+	count(duplicates, &st.duplicateGone, "gone")
+	count(desc("jetmesh_outbox_parked_total", "Events that can never be published and were parked as failed."), &st.parked)
+	outcomes := desc("jetmesh_outbox_outcomes_total", "Handler outcomes received, by result: dispatched, failed (will be retried), exhausted.", "outcome")
+	count(outcomes, &st.succeeded, "dispatched")
+	count(outcomes, &st.failed, "failed")
+	count(outcomes, &st.exhausted, "exhausted")
+	count(desc("jetmesh_outbox_settled_rows_total", "Rows that an outcome changed."), &st.settled)
+	count(desc("jetmesh_outbox_ignored_outcomes_total", "Outcomes that changed no row: duplicate, superseded, or for a purged row."), &st.ignored)
+	count(desc("jetmesh_outbox_republished_total", "Events published again because their message or its outcome was lost."), &st.republished)
+	count(desc("jetmesh_outbox_handed_over_total", "Events that only taps had received, and that went to an owner which started later."), &st.handedOver)
+	count(desc("jetmesh_outbox_stranded_total", "Events stranded by a reset of the outbox's sequence, which the relay found and publishes."), &st.stranded)
+	count(desc("jetmesh_outbox_purged_rows_total", "Rows deleted past their retention."), &st.purged)
+	return list
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}

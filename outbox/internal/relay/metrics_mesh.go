@@ -1,0 +1,134 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/mesh"
+)
+
+// The streams' state is asked for when a scrape wants it, at most so often and for at most so long.
+const (
+	streamsEvery = 15 * time.Second
+	streamsTime  = 2 * time.Second
+)
+
+// A meshCollector exports the active relay's view of the mesh. It covers subscriptions
+// without a running process, which export no metrics themselves.
+type meshCollector struct {
+	relay                                 *Relay
+	pending, ackPending, idle, dead       *prometheus.Desc
+	streamMessages, streamBytes, fillings *prometheus.Desc
+
+	mu      sync.Mutex // a scrape that comes while another one asks waits for its answer
+	at      time.Time
+	streams []*jetstream.StreamInfo
+	letters map[string]uint64 // by subscription; nil: not known
+}
+
+func (r *Relay) meshCollector() *meshCollector {
+	desc := r.NewDesc
+	return &meshCollector{
+		relay: r,
+		pending: desc("jetmesh_durable_pending_messages",
+			"Messages in the stream not yet delivered to any process of the subscription. Covers every subscription of the mesh.", "subscription", "kind"),
+		ackPending: desc("jetmesh_durable_ack_pending_messages",
+			"Delivered but unacked messages of the subscription: being handled, or waiting for a retry.", "subscription", "kind"),
+		idle: desc("jetmesh_durable_idle_seconds",
+			"Time since a process of the subscription last pulled or acked a message, in seconds.", "subscription", "kind"),
+		dead: desc("jetmesh_durable_dead_letters",
+			"Stored dead letters of the subscription. Each waits for an operator.", "subscription", "kind"),
+		streamMessages: desc("jetmesh_stream_messages", "Messages that a stream of the mesh holds.", "stream"),
+		streamBytes:    desc("jetmesh_stream_bytes", "Bytes that a stream of the mesh holds.", "stream"),
+		fillings: desc("jetmesh_stream_fill_ratio",
+			"Share of its limit that a stream holds, 0 to 1; missing where it has none. When it is full, the stream refuses messages (discard new) or drops its oldest ones (discard old).",
+			"stream", "discard"),
+	}
+}
+
+func (c *meshCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{c.pending, c.ackPending, c.idle, c.dead, c.streamMessages, c.streamBytes, c.fillings} {
+		ch <- d
+	}
+}
+
+func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
+	if c.relay.working.Load() == nil {
+		return
+	}
+	gauge := func(d *prometheus.Desc, value float64, label ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, label...)
+	}
+	streams, letters := c.look()
+	var queued uint64 // dead letters of webhook endpoints that have no durable: there may be thousands of these
+	for name, n := range letters {
+		if strings.HasPrefix(name, hookstream.QueuePrefix) {
+			queued += n
+		}
+	}
+	for _, d := range c.relay.subscriptions.all() {
+		gauge(c.pending, float64(d.Pending), d.Subscription, d.Kind)
+		gauge(c.ackPending, float64(d.AckPending), d.Subscription, d.Kind)
+		gauge(c.idle, time.Since(d.active).Seconds(), d.Subscription, d.Kind)
+		if strings.HasPrefix(d.Subscription, hookstream.QueuePrefix) {
+			queued -= letters[d.Subscription]
+		}
+		if letters != nil {
+			gauge(c.dead, float64(letters[d.Subscription]), d.Subscription, d.Kind)
+		}
+	}
+	if queued > 0 {
+		gauge(c.dead, float64(queued), "(queues)", mesh.KindTap)
+	}
+	for _, s := range streams {
+		gauge(c.streamMessages, float64(s.State.Msgs), s.Config.Name)
+		gauge(c.streamBytes, float64(s.State.Bytes), s.Config.Name)
+		if share, limited := filled(s); limited {
+			discard := "new"
+			if s.Config.Discard == jetstream.DiscardOld {
+				discard = "old"
+			}
+			gauge(c.fillings, share, s.Config.Name, discard)
+		}
+	}
+}
+
+// look asks for streams and dead letters, unless that was done a moment ago. Metrics whose lookup fails are left out.
+func (c *meshCollector) look() ([]*jetstream.StreamInfo, map[string]uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.at) >= streamsEvery {
+		ctx, cancel := context.WithTimeout(context.Background(), streamsTime)
+		defer cancel()
+		var streamsErr, lettersErr error
+		c.streams, streamsErr = c.relay.m.Streams(ctx)
+		c.letters, lettersErr = c.relay.m.DeadLetterDepths(ctx)
+		var durablesErr error
+		if s := c.relay.working.Load(); s != nil {
+			durablesErr = s.lookout.lookAnew(ctx)
+		}
+		if err := errors.Join(streamsErr, lettersErr, durablesErr); err != nil {
+			c.relay.log.Debug().Err(err).Msg("cannot read all streams for metrics")
+		}
+		c.at = time.Now()
+	}
+	return c.streams, c.letters
+}
+
+// filled is the share of its limits, in bytes or messages, that a stream holds.
+func filled(s *jetstream.StreamInfo) (share float64, limited bool) {
+	if most := s.Config.MaxBytes; most > 0 {
+		share, limited = float64(s.State.Bytes)/float64(most), true
+	}
+	if most := s.Config.MaxMsgs; most > 0 {
+		share, limited = max(share, float64(s.State.Msgs)/float64(most)), true
+	}
+	return share, limited
+}

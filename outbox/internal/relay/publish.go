@@ -1,0 +1,375 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
+)
+
+// A publisher keeps a pipeline of messages to the events stream full. Of a publish that was
+// not acked nothing is known: it is repeated under the same message id.
+type publisher struct {
+	s          *session
+	routes     *routes
+	recovery   *recovery
+	streamFull chan struct{} // told when the stream refused a message for want of room
+	acks       *acks
+	stream     jetstream.Stream
+	dedupe     time.Duration // the stream's window
+	verify     chan *item
+	writing    chan struct{} // slots of the verifications that use Postgres
+	done       sync.WaitGroup
+	ctx        context.Context // of the verifications
+	stop       context.CancelFunc
+
+	mu           sync.Mutex
+	room         *sync.Cond
+	byMsg        map[*nats.Msg]*item      // published, no answer yet
+	batches      map[*nats.Msg][]outgoing // the same of atomic batches, by their last message
+	batched      int                      // events in them
+	byID         map[string]*inFlightRow  // those, those to be repeated, and those not yet marked
+	gate         gate
+	bytes        int
+	inFlightRows []*inFlightRow // in the order of their acks
+	marking      int            // were among them, and are being marked
+	repeats      []*item
+	parked       []refused
+	closed       bool
+	ended        error         // why sendReady sends nothing more: the session is to end
+	checking     int           // duplicates being verified
+	settling     time.Duration // from publish to settlement, of late
+	outcomes     eventRate
+	warnedAt     time.Time
+	spans        publishSpans
+
+	open []outgoing // not published yet; only the reader changes it
+}
+
+type refused struct {
+	it  *item
+	why error
+}
+
+func newPublisher(ctx context.Context, s *session, routes *routes, recovery *recovery) (*publisher, error) {
+	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.EventsStream())
+	if err != nil {
+		return nil, fmt.Errorf("open stream %s: %w", s.m.Names.EventsStream(), err)
+	}
+	p := &publisher{s: s, routes: routes, recovery: recovery, streamFull: make(chan struct{}, 1), stream: stream,
+		dedupe: stream.CachedInfo().Config.Duplicates, writing: make(chan struct{}, 4),
+		verify: make(chan *item, s.cfg.MaxInFlight), byMsg: map[*nats.Msg]*item{}, batches: map[*nats.Msg][]outgoing{}, byID: map[string]*inFlightRow{}, gate: newGate()}
+	p.room = sync.NewCond(&p.mu)
+	p.ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
+	p.acks, err = newAcks(s.m.Conn(), s.m.Names.EventsStream(), s.cfg.Grace,
+		func(msg *nats.Msg, ack *jetstream.PubAck) { p.spans.stored(msg, p.acked(msg, ack), ack) }, p.fails)
+	if err != nil {
+		return nil, err
+	}
+	p.done.Go(p.acks.watch)
+	// After a relay was killed, each event that it had in flight is a duplicate, and takes a round trip to verify.
+	scale := s.toNATS.scale()
+	for range 4 * scale * scale {
+		p.done.Go(p.verifyLoop)
+	}
+	p.done.Go(p.sendReady)
+	return p, nil
+}
+
+// knows reports whether an event is on its way, or published and not yet marked.
+func (p *publisher) knows(id string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, known := p.byID[id]
+	return known
+}
+
+// knowsEarlier is knows for an earlier generation of the event.
+func (p *publisher) knowsEarlier(it *item) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	known := p.byID[it.event.ID]
+	return known != nil && known.generation < it.event.Generation
+}
+
+// publish sends an item, waiting for room in the pipeline.
+func (p *publisher) publish(ctx context.Context, it *item) error {
+	it.ordered = p.routes.inOrder(it.event.Consumer)
+	p.noteUnowned(it)
+	switch {
+	case it.replays() && it.event.Generation > 0:
+		it.msgID = p.replayID(it)
+	case it.event.Republished:
+		it.msgID = it.event.ID
+	default:
+		it.msgID = it.event.MsgID()
+	}
+	if it.event.Republished {
+		it.msgID += fmt.Sprintf("~%d", it.streamSeq) // in place of that message
+	}
+	return p.send(ctx, it)
+}
+
+// replays: what was published under an older generation, or needs its owner's outcome alone, goes to the owner
+// alone, and as something new.
+func (it *item) replays() bool {
+	return it.event.Generation > 0 && it.published || it.tracked == store.TrackRedeliver
+}
+
+func (p *publisher) replayID(it *item) string {
+	return store.ReplayID(&it.event, p.ownerOf(it))
+}
+
+// ownerOf keeps the last known name while a move replaces the owner's durable.
+func (p *publisher) ownerOf(it *item) string {
+	it.owner = cmp.Or(p.routes.subscription(it.event.Consumer), it.owner)
+	return it.owner
+}
+
+func (p *publisher) subject(it *item) string {
+	names := p.s.m.Names
+	if it.replays() {
+		return names.ReplaySubject(p.ownerOf(it), it.event.Consumer, it.event.Type)
+	}
+	return names.EventSubject(it.event.Consumer, it.event.Type)
+}
+
+func (p *publisher) send(ctx context.Context, it *item) error {
+	if held, err := p.holdBack(ctx, it); held || err != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	msg := p.message(it)
+	p.mu.Lock()
+	if p.full(it) {
+		if err := p.flushLocked(); err != nil {
+			p.mu.Unlock()
+			return err
+		}
+		stop := p.wakeAtEnd(ctx)
+		for ctx.Err() == nil && p.ended == nil && (p.full(it) || p.inFlightMessages() > p.lowWater()) {
+			p.room.Wait()
+		}
+		stop()
+	}
+	if ctx.Err() != nil {
+		p.mu.Unlock()
+		return ctx.Err()
+	}
+	if err := cmp.Or(p.ended, p.s.mayPublish()); err != nil {
+		p.mu.Unlock()
+		return err
+	}
+	p.track(it)
+	if it.size == 0 {
+		it.size = len(msg.Data) + 1024
+		p.bytes += it.size
+	}
+	if it.tries > 0 {
+		p.byMsg[msg] = it
+		p.mu.Unlock()
+		return p.startAll([]outgoing{{it, msg}}, false)
+	}
+	p.open = append(p.open, outgoing{it, msg})
+	p.mu.Unlock()
+	if len(p.open) >= batchMost {
+		return p.flush()
+	}
+	return nil
+}
+
+// message is an item's message without its headers, which startAll adds.
+func (p *publisher) message(it *item) *nats.Msg {
+	return &nats.Msg{Subject: p.subject(it), Data: it.event.Payload}
+}
+
+func (p *publisher) window() int { return p.s.pace.window(p.s.cfg.MaxInFlight, p.s.toNATS.roundTrip()) }
+
+func (p *publisher) awaitsMarks() bool { return len(p.inFlightRows)+p.marking >= awaitedMost }
+
+// full: a batch is not begun before there is room for all of it, since each costs the server a flush, of whatever size it is.
+func (p *publisher) full(it *item) bool {
+	if p.awaitsMarks() {
+		return true
+	}
+	n, most := p.inFlightMessages(), p.window()
+	if p.s.pace.batches && len(p.open) == 0 && most >= batchLeast {
+		most -= min(batchMost, most) - 1
+	}
+	return n > 0 && (n >= most || it.size == 0 && p.bytes+len(it.event.Payload) > bytesInFlight)
+}
+
+func (p *publisher) inFlightMessages() int {
+	return len(p.byMsg) + p.batched + len(p.open) + p.checking + len(p.gate.ready)
+}
+
+// lowWater is the level that a reader waits for after filling the pipeline: it goes on with many messages, not with each ack.
+func (p *publisher) lowWater() int { return p.window() * 7 / 8 }
+
+// tellRoom wakes the reader, if it would go on.
+func (p *publisher) tellRoom() {
+	if p.gate.queued > 0 || p.inFlightMessages() <= p.lowWater() {
+		p.room.Signal()
+	}
+}
+
+// wakeAtEnd wakes the goroutines waiting for room when ctx ends.
+func (p *publisher) wakeAtEnd(ctx context.Context) (stop func() bool) {
+	return context.AfterFunc(ctx, func() {
+		p.mu.Lock() // or it could fall between a check and its wait
+		defer p.mu.Unlock()
+		p.room.Broadcast()
+	})
+}
+
+// take removes a message from the pipeline.
+func (p *publisher) take(msg *nats.Msg) (*item, bool) {
+	it, ok := p.byMsg[msg]
+	if ok {
+		delete(p.byMsg, msg)
+		p.tellRoom()
+	}
+	return it, ok
+}
+
+// release frees the item's share of the memory budget.
+func (p *publisher) release(it *item) {
+	p.passed(it)
+	p.bytes -= it.size
+	it.size = 0
+	it.event.Payload, it.event.Headers = nil, nil
+	p.tellRoom()
+}
+
+// drop forgets an item that needs no mark.
+func (p *publisher) drop(it *item) {
+	p.release(it)
+	delete(p.byID, it.event.ID)
+}
+
+// acked notes an answer of the stream; it returns the batch that it was for, if it was for one.
+func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoing) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.s.unstored.acked()
+	if batch := p.takeBatch(msg); batch != nil {
+		p.storedBatch(batch, ack.Sequence)
+		return batch
+	}
+	it, ok := p.take(msg)
+	if !ok {
+		return nil // given up as unknown before, and repeated
+	}
+	p.paced(func(now time.Time) { p.s.pace.acked(false, 1, now) })
+	it.streamSeq = ack.Sequence
+	if ack.Duplicate {
+		p.s.stats.duplicates.Add(1)
+		p.checking++
+		p.verify <- it // as large as the pipeline: never blocks
+		return nil
+	}
+	p.s.stats.published.Add(1)
+	p.stored(it)
+	return nil
+}
+
+// stored notes that the stream holds the event.
+func (p *publisher) stored(it *item) {
+	if it.row.settled {
+		p.drop(it)
+		return
+	}
+	it.row.streamSeq, it.row.publishedAt = it.streamSeq, time.Now()
+	p.release(it)
+	p.inFlightRows = append(p.inFlightRows, it.row)
+}
+
+// fails notes that a message was not acked, or the last one of a batch.
+func (p *publisher) fails(msg *nats.Msg, err error) {
+	p.spans.failed(msg, p.failed(msg, err), err)
+}
+
+func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoing) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.s.unstored.failed(err, p.s.cfg.Grace)
+	if batch := p.takeBatch(msg); batch != nil {
+		p.failedBatch(batch, err)
+		return batch
+	}
+	it, ok := p.take(msg)
+	if !ok {
+		return nil
+	}
+	it.tries++
+	p.s.stats.publishErrors.Add(1)
+	if refusedItself(err) {
+		if it.refusals++; it.refusals >= p.s.cfg.MaxAttempts {
+			p.parked = append(p.parked, refused{it, err})
+			p.drop(it)
+			p.s.wake.signal()
+			return nil
+		}
+	}
+	if natsconn.StreamFull(err) {
+		select {
+		case p.streamFull <- struct{}{}:
+		default:
+		}
+	}
+	p.s.stats.retried.Add(1)
+	if now := time.Now(); now.Sub(p.warnedAt) > 10*time.Second {
+		p.warnedAt = now
+		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be published, trying again")
+	}
+	p.again(it, retry.Delay(it.tries, 50*time.Millisecond, 2*time.Second))
+	return nil
+}
+
+// mayGoOn is mayPublish, and stays an error once events of ordered consumers were held back by one.
+func (p *publisher) mayGoOn() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return cmp.Or(p.ended, p.s.mayPublish())
+}
+
+// drain waits for outstanding publish acks, up to the ack timeout.
+func (p *publisher) drain() {
+	ctx, cancel := context.WithTimeout(context.Background(), ackTimeout)
+	defer cancel()
+	p.closeGate()
+	p.awaitAnswers(ctx)
+	p.mu.Lock()
+	p.stop()                                                               // what is not verified by now the next session publishes again
+	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoing{} // late answers find nothing
+	closed := p.closed
+	p.closed = true
+	p.mu.Unlock()
+	if !closed {
+		close(p.verify)
+	}
+	if err := p.acks.close(); err != nil {
+		p.s.log.Debug().Err(err).Msg("cannot close the publisher")
+	}
+	p.done.Wait()
+	p.spans.end()
+}
+
+// awaitAnswers waits, when reader and gate publish nothing more, until everything that was published is answered.
+func (p *publisher) awaitAnswers(ctx context.Context) {
+	defer p.wakeAtEnd(ctx)()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.open, p.gate.ready = nil, nil // what takes room and will not be answered
+	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.checking > 0) {
+		p.room.Wait()
+	}
+}

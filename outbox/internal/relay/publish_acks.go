@@ -1,0 +1,186 @@
+package relay
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// acks publishes messages and receives their acks. The client's own asynchronous publish makes a timer, a future, a
+// copy and a JSON decoder for each message, which was an eighth of all that the relay does for an event.
+//
+// Each message gets one answer: stored or failed is called, on another goroutine, unless publish returned an error.
+type acks struct {
+	nc      *nats.Conn
+	timeout time.Duration // then a message counts as failed, unless the server is still answering earlier ones
+	stored  func(*nats.Msg, *jetstream.PubAck)
+	failed  func(*nats.Msg, error)
+
+	prefix string // of the subjects of answers
+	known  []byte // how a plain answer begins
+	sub    *nats.Subscription
+	status chan nats.Status // of what breaks the connection
+	closed chan struct{}
+
+	mu      sync.Mutex
+	last    uint64 // number of the last message
+	oldest  uint64 // none below waits
+	waiting map[uint64]unanswered
+
+	reached   uint64 // the highest number that was acked
+	reachedAt time.Time
+}
+
+type unanswered struct {
+	msg *nats.Msg
+	at  time.Time
+}
+
+func newAcks(nc *nats.Conn, stream string, timeout time.Duration, stored func(*nats.Msg, *jetstream.PubAck), failed func(*nats.Msg, error)) (*acks, error) {
+	a := &acks{nc: nc, timeout: timeout, stored: stored, failed: failed, prefix: nc.NewInbox() + ".", known: fmt.Appendf(nil, `{"stream":%q,`, stream),
+		closed: make(chan struct{}), oldest: 1, waiting: map[uint64]unanswered{}}
+	a.status = nc.StatusChanged(nats.RECONNECTING, nats.CLOSED)
+	var err error
+	if a.sub, err = nc.Subscribe(a.prefix+"*", a.answered); err != nil {
+		nc.RemoveStatusListener(a.status)
+		return nil, fmt.Errorf("subscribe to acks: %w", err)
+	}
+	return a, nil
+}
+
+// publish hands a message to the connection.
+func (a *acks) publish(msg *nats.Msg) error {
+	a.mu.Lock()
+	a.last++
+	n := a.last
+	a.waiting[n] = unanswered{msg, time.Now()}
+	a.mu.Unlock()
+	msg.Reply = a.prefix + strconv.FormatUint(n, 10)
+	err := a.nc.PublishMsg(msg)
+	if err != nil {
+		if _, waited := a.take(n); !waited {
+			return nil // told already, with the connection
+		}
+	}
+	return err
+}
+
+func (a *acks) take(n uint64) (*nats.Msg, bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	u, ok := a.waiting[n]
+	delete(a.waiting, n)
+	return u.msg, ok
+}
+
+func (a *acks) answered(answer *nats.Msg) {
+	n, err := strconv.ParseUint(answer.Subject[len(a.prefix):], 10, 64)
+	if err != nil {
+		return
+	}
+	ack, err := a.parse(answer)
+	if err == nil {
+		a.reach(n, time.Now())
+	}
+	switch msg, waits := a.take(n); {
+	case !waits: // given up before
+	case err != nil:
+		a.failed(msg, err)
+	default:
+		a.stored(msg, ack)
+	}
+}
+
+// reach notes how far the server has come. It stores in the order of the publishes; only refusals overtake.
+func (a *acks) reach(n uint64, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if n > a.reached {
+		a.reached, a.reachedAt = n, now
+	}
+}
+
+// parse reads an answer; the usual one, {"stream":"MESH_EVENTS", "seq":7}, without a decoder.
+func (a *acks) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
+	if data, seq := answer.Data, []byte(`"seq":`); bytes.HasPrefix(data, a.known) && data[len(data)-1] == '}' {
+		if at := bytes.LastIndex(data, seq); at > 0 {
+			if n, err := strconv.ParseUint(string(data[at+len(seq):len(data)-1]), 10, 64); err == nil {
+				return &jetstream.PubAck{Sequence: n}, nil
+			}
+		}
+	}
+	if len(answer.Data) == 0 && answer.Header.Get("Status") == "503" {
+		return nil, jetstream.ErrNoStreamResponse
+	}
+	var got struct {
+		Error *jetstream.APIError `json:"error"`
+		*jetstream.PubAck
+	}
+	switch err := json.Unmarshal(answer.Data, &got); {
+	case err != nil || got.Error == nil && (got.PubAck == nil || got.Stream == ""):
+		return nil, jetstream.ErrInvalidJSAck
+	case got.Error != nil:
+		return nil, fmt.Errorf("publish: %w", got.Error)
+	}
+	return got.PubAck, nil
+}
+
+// watch fails publishes whose ack is overdue, until close is called.
+func (a *acks) watch() {
+	tick := time.NewTicker(a.timeout / 10)
+	defer tick.Stop()
+	status := a.status
+	for {
+		select {
+		case <-a.closed:
+			return
+		case now := <-tick.C:
+			a.fail(now.Add(-a.timeout), jetstream.ErrAsyncPublishTimeout)
+		case _, open := <-status:
+			a.fail(time.Time{}, nats.ErrDisconnected)
+			if !open {
+				status = nil
+			}
+		}
+	}
+}
+
+// fail gives up the publishes made before a time, or all if the time is zero. It spares those that queue behind a recent
+// answer: a slow server would get each of them twice, and fall further behind.
+func (a *acks) fail(before time.Time, why error) {
+	var lost []*nats.Msg
+	a.mu.Lock()
+	for ; a.oldest <= a.last; a.oldest++ {
+		u, waits := a.waiting[a.oldest]
+		if !waits {
+			continue
+		}
+		queued := a.oldest > a.reached && a.reachedAt.After(before)
+		if !before.IsZero() && (queued || !u.at.Before(before)) {
+			break
+		}
+		delete(a.waiting, a.oldest)
+		lost = append(lost, u.msg)
+	}
+	a.mu.Unlock()
+	for _, msg := range lost {
+		a.failed(msg, why)
+	}
+}
+
+// close stops receiving acks: outstanding publishes get none.
+func (a *acks) close() error {
+	close(a.closed)
+	a.nc.RemoveStatusListener(a.status)
+	if err := a.sub.Unsubscribe(); err != nil && !errors.Is(err, nats.ErrConnectionClosed) && !errors.Is(err, nats.ErrBadSubscription) {
+		return fmt.Errorf("unsubscribe from acks: %w", err)
+	}
+	return nil
+}

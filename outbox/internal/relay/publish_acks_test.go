@@ -1,0 +1,160 @@
+package relay
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/testkit/natstest"
+)
+
+// answer is what became of a message.
+type answer struct {
+	msg *nats.Msg
+	ack *jetstream.PubAck
+	err error
+}
+
+func TestEachPublishIsAnsweredOnce(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EVENTS", Subjects: []string{"events.>"}, MaxMsgSize: 64}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := nc.Subscribe("deaf", func(*nats.Msg) {}); err != nil {
+		t.Fatal(err)
+	}
+	if err := nc.FlushTimeout(time.Minute); err != nil { // the publishes use another connection
+		t.Fatal(err)
+	}
+	own, err := nats.Connect(server.URL(), nats.ReconnectBufSize(-1), nats.MaxReconnects(-1), nats.Timeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer own.Close()
+	answers := make(chan answer, 10)
+	start := func(timeout time.Duration) *acks {
+		a, err := newAcks(own, "EVENTS", timeout,
+			func(msg *nats.Msg, ack *jetstream.PubAck) { answers <- answer{msg, ack, nil} },
+			func(msg *nats.Msg, err error) { answers <- answer{msg, nil, err} })
+		if err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan struct{})
+		go func() { defer close(ended); a.watch() }()
+		t.Cleanup(func() {
+			if err := a.close(); err != nil {
+				t.Error(err)
+			}
+			<-ended
+		})
+		return a
+	}
+	patient, hasty := start(2*time.Minute), start(200*time.Millisecond)
+	publish := func(a *acks, subject, id string, size int) answer {
+		t.Helper()
+		msg := &nats.Msg{Subject: subject, Header: nats.Header{nats.MsgIdHdr: []string{id}}, Data: make([]byte, size)}
+		if err := a.publish(msg); err != nil {
+			t.Fatal(err)
+		}
+		got := <-answers
+		if got.msg != msg {
+			t.Errorf("%s: it was another message", subject)
+		}
+		return got
+	}
+	if got := publish(patient, "events.a", "1", 1); got.err != nil || got.ack.Sequence != 1 || got.ack.Duplicate {
+		t.Errorf("stored: %+v", got)
+	}
+	if got := publish(patient, "events.b", "2", 1); got.err != nil || got.ack.Sequence != 2 || got.ack.Duplicate {
+		t.Errorf("stored: %+v", got)
+	}
+	if got := publish(patient, "events.a", "1", 1); got.err != nil || got.ack.Sequence != 1 || !got.ack.Duplicate {
+		t.Errorf("a duplicate: %+v", got)
+	}
+	if got := publish(patient, "events.a", "3", 65); !refusedItself(got.err) {
+		t.Errorf("too large: %v", got.err)
+	}
+	if got := publish(patient, "nowhere", "4", 1); !errors.Is(got.err, jetstream.ErrNoStreamResponse) {
+		t.Errorf("no stream: %v", got.err)
+	}
+	if got := publish(hasty, "deaf", "5", 1); !errors.Is(got.err, jetstream.ErrAsyncPublishTimeout) {
+		t.Errorf("no answer: %v", got.err)
+	}
+	msg := &nats.Msg{Subject: "deaf", Data: []byte("x")}
+	if err := patient.publish(msg); err != nil {
+		t.Fatal(err)
+	}
+	if err := own.FlushTimeout(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if err := own.ForceReconnect(); err != nil {
+		t.Fatal(err)
+	}
+	if got := <-answers; got.msg != msg || !errors.Is(got.err, nats.ErrDisconnected) {
+		t.Errorf("disconnected: %+v", got)
+	}
+	select {
+	case got := <-answers:
+		t.Errorf("answered again: %+v", got)
+	default:
+	}
+	if len(patient.waiting)+len(hasty.waiting) > 0 {
+		t.Errorf("%v and %v wait on", patient.waiting, hasty.waiting)
+	}
+}
+
+func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
+	t.Parallel()
+	var failed []string
+	a := &acks{oldest: 1, last: 5, waiting: map[uint64]unanswered{}, stored: func(*nats.Msg, *jetstream.PubAck) {},
+		failed: func(msg *nats.Msg, _ error) { failed = append(failed, msg.Subject) }}
+	for i, subject := range []string{"lost", "stored", "queued", "refused", "last"} {
+		a.waiting[uint64(i+1)] = unanswered{&nats.Msg{Subject: subject}, time.Now().Add(-time.Hour)}
+	}
+	a.answered(&nats.Msg{Subject: "2", Data: []byte(`{"stream":"EVENTS","seq":1}`)})
+	a.answered(&nats.Msg{Subject: "4", Data: []byte(`{"error":{"code":429,"err_code":10167},"stream":"EVENTS"}`)})
+	if a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost"}) {
+		t.Errorf("while the server answers, %v failed", failed)
+	}
+	if a.fail(time.Now().Add(time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost", "queued", "last"}) {
+		t.Errorf("after its silence, %v failed", failed)
+	}
+}
+
+func TestAnswersOfServersAreUnderstood(t *testing.T) {
+	a := &acks{known: []byte(`{"stream":"EVENTS",`)}
+	for data, want := range map[string]*jetstream.PubAck{
+		`{"stream":"EVENTS","seq":7}`:                               {Sequence: 7},
+		`{"stream":"EVENTS", "seq":18446744073709551615}`:           {Sequence: 1<<64 - 1},
+		`{"stream":"EVENTS","domain":"hub","seq":8}`:                {Sequence: 8},
+		`{"stream":"EVENTS","seq":9,"duplicate":true}`:              {Stream: "EVENTS", Sequence: 9, Duplicate: true},
+		`{"stream":"EVENTS","seq":10,"batch":"b","count":2}`:        {Stream: "EVENTS", Sequence: 10},
+		`{"stream":"EVENTS","seq":11,"val":"\"seq\":12}"}`:          {Stream: "EVENTS", Sequence: 11, Value: `"seq":12}`},
+		`{"stream":"OTHER","seq":13}`:                               {Stream: "OTHER", Sequence: 13},
+		`{"error":{"code":503,"err_code":10077},"stream":"EVENTS"}`: nil,
+		`{"stream":""}`: nil,
+		`{}`:            nil,
+		`[`:             nil,
+		``:              nil,
+	} {
+		got, err := a.parse(&nats.Msg{Data: []byte(data)})
+		switch {
+		case want == nil:
+			if err == nil || natsconn.StreamFull(err) != (data[:min(len(data), 8)] == `{"error"`) {
+				t.Errorf("%s: %+v, %v", data, got, err)
+			}
+		case err != nil || *got != *want:
+			t.Errorf("%s: %+v, want %+v (%v)", data, got, want, err)
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+)
+
+// Events of a consumer whose owner is ordered are stored in the stream in the order of their
+// commits, aggregate by aggregate, as far as the writer serialises the aggregate: by a lock on its
+// row, or a check of its version, so that of two transactions the second draws its number after
+// the first has committed. Then the order of the numbers is that of the commits, and it is kept:
+//
+//   - Of an aggregate one event, or one atomic batch, is on its way at a time. Until the stream is known to hold it the
+//     next ones queue here, whatever becomes of its publish: an ack that is lost, a stream that is
+//     full, a duplicate that has to be verified. What can never be published is parked as failed, and
+//     the next ones go on.
+//   - A row with a higher number is published only after a look into the gaps, since one with a lower
+//     number may have been committed before it and after the last look.
+//   - While rows wait that were written before the consumer had an owner, later ones wait behind them; of
+//     those, too, none is read before a look into the gaps.
+//
+// Replays, and what an operator fails by hand, are published when the operator says.
+
+// An aggregate is the unit of ordering.
+type aggregate struct{ consumer, aggregateType, aggregateID string }
+
+func (it *item) aggregate() aggregate {
+	return aggregate{it.event.Consumer, it.event.AggregateType, it.event.AggregateID}
+}
+
+// A gate lets one event of an aggregate through at a time. The publisher's mutex guards it.
+type gate struct {
+	through map[aggregate]*item   // on its way, or to be repeated; of a batch the last one
+	queues  map[aggregate][]*item // the next ones, in order
+	queued  int
+	ready   []*item // have become the one that goes through
+	more    chan struct{}
+	closed  bool
+
+	refusedAt time.Time // when a batch of an aggregate last failed
+}
+
+func newGate() gate {
+	return gate{through: map[aggregate]*item{}, queues: map[aggregate][]*item{}, more: make(chan struct{}, 1)}
+}
+
+// holdBack queues an item of an ordered consumer behind an earlier one of its aggregate. While too
+// much is queued it waits; but not while something is to be repeated, which its caller does.
+func (p *publisher) holdBack(ctx context.Context, it *item) (held bool, err error) {
+	if !it.ordered {
+		return false, nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	key := it.aggregate()
+	if p.gate.through[key] == it {
+		return false, nil
+	}
+	if p.gate.through[key] == nil {
+		p.gate.through[key] = it
+		return false, nil
+	}
+	crowded := func() bool {
+		return p.ended == nil && len(p.repeats) == 0 && len(p.parked) == 0 &&
+			(p.gate.queued >= p.s.cfg.MaxInFlight || p.awaitsMarks() || p.bytes+len(it.event.Payload) > bytesInFlight)
+	}
+	if crowded() {
+		if err := p.flushLocked(); err != nil {
+			return false, err
+		}
+		stop := p.wakeAtEnd(ctx)
+		for ctx.Err() == nil && crowded() && p.gate.through[key] != nil {
+			p.room.Wait()
+		}
+		stop()
+	}
+	if p.gate.through[key] == nil {
+		p.gate.through[key] = it
+		return false, nil
+	}
+	p.track(it)
+	it.size = len(it.event.Payload) + 1024
+	p.bytes += it.size
+	p.gate.queues[key] = append(p.gate.queues[key], it)
+	p.gate.queued++
+	return true, nil
+}
+
+// passed lets the next event of an aggregate through, once an item's publish has a result.
+func (p *publisher) passed(it *item) {
+	if !it.ordered {
+		return
+	}
+	key := it.aggregate()
+	if p.gate.through[key] != it {
+		return
+	}
+	delete(p.gate.through, key)
+	queue := p.gate.queues[key]
+	if len(queue) == 0 || p.gate.closed {
+		return
+	}
+	next := queue[0]
+	if queue = queue[1:]; len(queue) > 0 {
+		p.gate.queues[key] = queue
+	} else {
+		delete(p.gate.queues, key)
+	}
+	p.gate.queued--
+	p.gate.through[key] = next
+	p.gate.ready = append(p.gate.ready, next)
+	select {
+	case p.gate.more <- struct{}{}:
+	default:
+	}
+}
+
+// closeGate lets nothing more through; the next session finds the queued events in the table.
+func (p *publisher) closeGate() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.gate.closed {
+		p.gate.closed = true
+		close(p.gate.more)
+	}
+}
+
+// sendReady sends the events that are now first in their aggregates.
+func (p *publisher) sendReady() {
+	for range p.gate.more {
+		for {
+			p.mu.Lock()
+			if p.gate.closed || len(p.gate.ready) == 0 {
+				p.mu.Unlock()
+				break
+			}
+			it := p.gate.ready[0]
+			p.gate.ready = p.gate.ready[1:]
+			if it.row.settled {
+				p.drop(it)
+				p.mu.Unlock()
+				continue
+			}
+			if err := p.s.mayPublish(); err != nil {
+				p.ended = err
+				p.room.Broadcast() // the reader, who may wait for what is not sent any more
+				p.mu.Unlock()
+				p.s.wake.signal()
+				return // the session ends, and the next one finds it in the table
+			}
+			list := []outgoing{{it, p.message(it)}}
+			for _, next := range p.takeFollowers(it) {
+				list = append(list, outgoing{next, p.message(next)})
+			}
+			p.expect(list, len(list) > 1)
+			p.mu.Unlock()
+			if err := p.startAll(list, len(list) > 1); err != nil {
+				p.s.log.Debug().Err(err).Msg("publish failed")
+			}
+		}
+	}
+}
+
+// publishInPlace publishes rows that were read next, each at its place among those that have come into the gaps meanwhile, if
+// one of them is of an ordered consumer: a row in a gap may have been committed before them, and between two of them.
+func (r *reader) publishInPlace(ctx context.Context, items []*item) error {
+	ordered := slices.ContainsFunc(items, func(it *item) bool { return it.publish && r.routes.inOrder(it.event.Consumer) })
+	for more := ordered; more && !r.seqGaps.empty(); {
+		late, left, err := r.lookIntoGaps(ctx)
+		if err != nil {
+			return err
+		}
+		n := len(items)
+		if more = left; more { // what lies above the last one waits for the rest of them
+			n, _ = slices.BinarySearchFunc(items, late[len(late)-1].seq, func(it *item, seq int64) int { return cmp.Compare(it.seq, seq) })
+		}
+		portion := append(late, items[:n]...)
+		items = items[n:]
+		slices.SortFunc(portion, func(a, b *item) int { return cmp.Compare(a.seq, b.seq) })
+		if err := r.publish(ctx, portion); err != nil {
+			return err
+		}
+	}
+	return r.publish(ctx, items)
+}
+
+// lookForWaiting sets aside the rows that appeared in the gaps before waiting rows of an ordered consumer are read.
+func (r *reader) lookForWaiting(ctx context.Context, consumers []string) error {
+	for more := slices.ContainsFunc(consumers, r.routes.inOrder); more && !r.seqGaps.empty(); {
+		var err error
+		if _, more, err = r.readGaps(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

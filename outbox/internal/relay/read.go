@@ -1,0 +1,221 @@
+package relay
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/retry"
+)
+
+// A frontier says how far the table has been read. The reader advances it, and the sweep follows.
+type frontier struct {
+	progress atomic.Int64 // up to here the rows that were read are with the publisher, or done
+	low      atomic.Int64 // every row below is settled, tracked, or in a gap
+	marked   atomic.Int64 // no untracked row above is dispatching
+	seqGaps  seqGaps
+	sweeping sync.Mutex // a look into the gaps and a sweep exclude each other
+	aside    chan int64 // rows that the reader passed, for the sweep to track early
+	numbers  uint32     // the sequence's file, another one after each restart
+}
+
+// A reader finds the rows to publish.
+type reader struct {
+	*session
+	*frontier
+	routes     *routes
+	publisher  *publisher
+	maxPayload int
+
+	cursor   int64 // every seq up to here was read, or is a gap
+	large    bool  // the latest rows had large payloads, so the next read counts bytes
+	highest  int64 // seq handed to the publisher
+	scanned  int64 // up to here a skip has looked, and stopped earlier
+	prefetch *prefetch
+
+	waiting map[string]int64 // by consumer: how far its waiting rows were read; see waiting.go
+	passed  map[string]int64 // by consumer: the first row that was passed
+	ahead   map[string]int64 // by consumer: how far it was read beyond the cursor; see ahead.go
+	served  map[string]bool  // consumers of the latest batch
+	aheads  pacer
+
+	replays, retries, republish, redeliver scan // one for each tracked status that is published again
+}
+
+// read finds rows and publishes them until ctx ends. Each round takes a share of everything
+// there is to do, so that no backlog starves a late row or another consumer's.
+func (r *reader) read(ctx context.Context) error {
+	defer r.endPrefetch()
+	looks := pacer{most: r.cfg.PollInterval}
+	for ctx.Err() == nil {
+		if err := r.publisher.repeat(ctx); err != nil {
+			return err
+		}
+		if err := r.publisher.mayGoOn(); err != nil {
+			return err
+		}
+		// Waiting rows go first: younger rows of their consumer wait behind them.
+		waiting, err := r.readAllWaiting(ctx)
+		if err != nil {
+			return err
+		}
+		arrived, more, err := r.readNext(ctx)
+		if err != nil {
+			return err
+		}
+		if !more {
+			clear(r.ahead)
+		} else if err := r.readAhead(ctx); err != nil {
+			return err
+		}
+		more = more || waiting
+		if arrived > 0 {
+			looks.hurry()
+		}
+		if !r.seqGaps.empty() && looks.due() {
+			began := time.Now()
+			found, cut, err := r.readGaps(ctx)
+			if err != nil {
+				return err
+			}
+			looks.done(time.Since(began), found > 0)
+			if cut { // there is more, and it is not searched for in vain
+				looks.hurry()
+				more = true
+			}
+		}
+		decided, err := r.readDecided(ctx)
+		if err != nil {
+			return err
+		}
+		if err := r.wake.arrived(ctx, arrived); err != nil {
+			return err
+		}
+		if more || decided {
+			continue
+		}
+		most := r.cfg.PollInterval
+		if !r.seqGaps.empty() {
+			most = looks.wait()
+		}
+		if at, waiting := r.publisher.nextRepeat(); waiting {
+			most = min(most, max(time.Until(at), time.Millisecond))
+		}
+		if r.replays.skipped { // what woke it may be one of them
+			most = min(most, max(time.Until(r.replays.next), time.Millisecond))
+		}
+		if err := r.wake.wait(ctx, most); err != nil {
+			return err
+		}
+		r.publisher.idle()
+	}
+	return nil
+}
+
+// A pacer spaces looks into the gaps: soon after rows arrived, at doubling pauses while nothing is
+// found, and never more than a tenth of the time.
+type pacer struct {
+	most, pause time.Duration
+	last        time.Time
+}
+
+const minLook = 10 * time.Millisecond
+
+func (p *pacer) hurry()    { p.pause = minLook }
+func (p *pacer) due() bool { return time.Since(p.last) >= p.pause }
+func (p *pacer) wait() time.Duration {
+	return max(p.pause-time.Since(p.last), time.Millisecond)
+}
+
+func (p *pacer) done(took time.Duration, found bool) {
+	p.last = time.Now()
+	p.pause = retry.Next(p.pause, 2*minLook, p.most)
+	if found {
+		p.pause = minLook
+	}
+	p.pause = max(p.pause, 10*took)
+}
+
+// readGaps looks whether rows have come where none was.
+func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error) {
+	items, more, err := r.lookIntoGaps(ctx)
+	if err != nil {
+		return 0, false, err
+	}
+	return len(items), more, r.publish(ctx, items)
+}
+
+// lookIntoGaps is a look, during which no sweep may pass by the rows it finds before the gaps know of it.
+func (r *reader) lookIntoGaps(ctx context.Context) (items []*item, more bool, err error) {
+	r.sweeping.Lock()
+	defer r.sweeping.Unlock()
+	from, to := r.seqGaps.ranges()
+	// In order and limited, each gap is looked up in the index. Postgres, which finds next to no row pending, would rather read the
+	// whole table once.
+	q := r.newQuery(`unnest($2::bigint[], $3::bigint[]) as gap (a, b)
+		cross join lateral (select * from {{schema}}.outbox r where r.seq between gap.a and gap.b and r.status = 'pending' order by r.seq limit $1) r`, from, to)
+	// An older snapshot than that of the look: what it calls ended has ended for the look too.
+	// A snapshot's xmax will not do as the next id: transactions with higher ids than that may be open.
+	var oldest, next int64
+	q.first = func(batch *pgx.Batch) {
+		batch.Queue(`select pg_snapshot_xmin(s)::text::bigint, case when $1 then pg_current_xact_id()::text::bigint else 0 end from pg_current_snapshot() s`,
+			r.seqGaps.fresh()).QueryRow(func(row pgx.Row) error { return row.Scan(&oldest, &next) })
+	}
+	got, err := r.readRows(ctx, q)
+	if err != nil {
+		return nil, false, err
+	}
+	r.noteSizes(got)
+	items, more = got.items, got.more
+	upTo := int64(math.MaxInt64)
+	if more {
+		upTo = items[len(items)-1].seq
+	}
+	var found, below []int64
+	for _, it := range items {
+		found = append(found, it.seq)
+		if it.seq < r.low.Load() {
+			below = append(below, it.seq)
+		}
+	}
+	// No sweep comes by here again.
+	if err := r.setAside(ctx, below); err != nil {
+		return nil, false, err
+	}
+	r.seqGaps.looked(found, upTo, uint64(oldest), uint64(next))
+	return items, more, nil
+}
+
+// publish hands rows to the publisher, and passes those that no durable takes now or whose consumer has older rows waiting.
+func (r *reader) publish(ctx context.Context, items []*item) error { return r.hand(ctx, items, true) }
+
+// send hands rows to the publisher whose turn has come.
+func (r *reader) send(ctx context.Context, items []*item) error { return r.hand(ctx, items, false) }
+
+// hand parks the rows that can never be published.
+func (r *reader) hand(ctx context.Context, items []*item, mayWait bool) error {
+	for _, it := range items {
+		if !it.publish || mayWait && r.waitsForRetry(it) || r.unowned(it) || r.publisher.knows(it.event.ID) {
+			continue
+		}
+		_, behind := r.waiting[it.event.Consumer]
+		switch why := it.event.CheckWire(r.maxPayload); {
+		case why != nil:
+			if err := r.publisher.park(ctx, it, why); err != nil {
+				return err
+			}
+		case mayWait && (behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload))):
+			r.pass(it)
+		default:
+			r.highest = max(r.highest, it.seq)
+			if err := r.publisher.publish(ctx, it); err != nil {
+				return err
+			}
+		}
+	}
+	return r.publisher.flush()
+}

@@ -1,0 +1,134 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
+)
+
+// readDecided publishes rows that an operator replayed, manually failed rows that are due, and rows marked for
+// republishing. Those rows keep their mark until the publish is acked, so they are read again after a crash.
+func (r *reader) readDecided(ctx context.Context) (any bool, err error) {
+	looks, err := r.lookForDecided(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, look := range looks {
+		items, more, err := r.readDue(ctx, look)
+		if err != nil {
+			return false, err
+		}
+		var due []*item
+		for _, it := range items {
+			again := it.event.Republished && r.routes.inOrder(it.event.Consumer) // see readWaiting
+			if !again && !r.waitsForRetry(it) && r.routes.takes(it.event.Consumer) && !r.unowned(it) && !r.publisher.knows(it.event.ID) {
+				due = append(due, it)
+			}
+		}
+		if err := r.send(ctx, due); err != nil {
+			return false, err
+		}
+		any = any || more || len(due) > 0
+	}
+	return any, nil
+}
+
+const decidedPause = 50 * time.Millisecond
+
+// A scan goes through the rows of one tracked state. They stay what they are until they are marked, and there may be very many that cannot go
+// yet. So it looks at a portion each time, remembers how far it is, and begins anew after a pause; while it finds nothing it takes a tenth of the time at most.
+type scan struct {
+	from    int64         // seq up to which it has read; 0: it begins
+	took    time.Duration // since it began
+	found   bool          // something, since it began
+	next    time.Time     // when it may begin
+	skipped bool          // it was asked for before that
+}
+
+const scanPortion = 5000
+
+// lookForDue finds among the next rows of a state those that can go now. A replay needs an owner. The lists are
+// subqueries so that Postgres hashes them: in a kept plan it would search an array for each row.
+const lookForDue = `
+with looked as materialized (
+	select r.seq, coalesce(r.next_retry_at <= now(), true) and (r.consumer in (select unnest($4::text[]))
+		or r.consumer in (select unnest($5::text[])) and not (r.generation > 0 and r.published_at is not null)) as due
+	from {{schema}}.outbox r where (r.tracked_status, r.seq) > ($1, $2) and r.tracked_status <= $1 order by r.tracked_status, r.seq limit $3
+)
+select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (where due), '{}') from looked`
+
+// A dueLook is one step of a scan.
+type dueLook struct {
+	*scan
+	state string
+	pause time.Duration
+
+	last int64 // seq looked at
+	more bool
+	due  []int64
+}
+
+// lookForDecided takes a step in each scan whose pause is over, in one round trip.
+func (r *reader) lookForDecided(ctx context.Context) (looks []*dueLook, err error) {
+	began := time.Now()
+	for _, c := range []*dueLook{
+		{scan: &r.replays, state: store.TrackReplay, pause: decidedPause},
+		{scan: &r.retries, state: store.TrackRetry, pause: decidedPause},
+		{scan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
+		{scan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
+	} {
+		if c.skipped = c.from == 0 && began.Before(c.next); !c.skipped {
+			looks = append(looks, c)
+		}
+	}
+	if len(looks) == 0 {
+		return nil, nil
+	}
+	owned, tapped := r.routes.open()
+	batch := readcommitted.NewBatch()
+	batch.Queue(plannedOnce)
+	for _, c := range looks {
+		batch.Queue(r.cfg.Schema.SQL(lookForDue), c.state, c.from, scanPortion, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
+	}
+	if err := r.db.Send(ctx, batch); err != nil {
+		return nil, fmt.Errorf("look for rows to be published again: %w", err)
+	}
+	took := time.Since(began)
+	for _, c := range looks {
+		c.took += took
+	}
+	return looks, nil
+}
+
+// readDue reads the rows that a step has found, and moves its scan on.
+func (r *reader) readDue(ctx context.Context, c *dueLook) (items []*item, more bool, err error) {
+	began := time.Now()
+	last, more, due := c.last, c.more, c.due
+	if len(due) > 0 {
+		var cut bool
+		items, cut, err = r.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
+		if err != nil {
+			return nil, false, err
+		}
+		if cut {
+			last, more = items[len(items)-1].seq, true
+		}
+	}
+	c.took += time.Since(began)
+	c.found = c.found || len(items) > 0
+	if more {
+		c.from = last
+		return items, true, nil
+	}
+	rest := c.took
+	if !c.found {
+		rest *= 9
+	}
+	*c.scan = scan{next: time.Now().Add(max(c.pause, rest))}
+	return items, false, nil
+}

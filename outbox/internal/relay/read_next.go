@@ -1,0 +1,155 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
+)
+
+const (
+	// nextRows follow the cursor, while the numbers are those that the session knows: see stranded.go.
+	nextRows = `{{schema}}.outbox r where r.seq > $2 and pg_relation_filenode('{{schema}}.outbox_seq_seq') = $3`
+	// For consumers whose rows are being passed, the numbers will do.
+	publishableNow = publishable + ` and r.consumer <> all($4::text[])`
+)
+
+// readNext publishes the rows after the cursor.
+func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err error) {
+	got, err := r.takeNext(ctx)
+	if err != nil {
+		return 0, false, err
+	}
+	r.noteSizes(got)
+	clear(r.served)
+	work := false
+	for _, it := range got.items {
+		r.served[it.event.Consumer] = true
+		work = work || it.publish
+		r.advance(it.seq)
+	}
+	if got.more && work && got.bytes <= store.MaxReadBytes/2 { // two full reads would take too much memory
+		r.startPrefetch(ctx)
+	} else if got.more && !work {
+		if err := r.skip(ctx); err != nil {
+			return 0, false, err
+		}
+	}
+	if err := r.publishInPlace(ctx, got.items); err != nil {
+		return 0, false, err
+	}
+	r.progress.Store(r.cursor)
+	return len(got.items), got.more, nil
+}
+
+// advance moves the cursor to the next row.
+func (r *reader) advance(seq int64) {
+	if seq > r.cursor+1 {
+		r.seqGaps.add(r.cursor+1, seq-1)
+	}
+	r.cursor = seq
+}
+
+func (r *reader) nextQuery(passing []string) rowQuery {
+	q := r.newQuery(nextRows, r.cursor, r.numbers, passing)
+	q.publishable, q.settings, q.conn = publishableNow, plannedOnce, r.readConn
+	return q
+}
+
+func (r *reader) readInTime(ctx context.Context, q rowQuery) (rowsRead, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.readTimeout)
+	defer cancel()
+	return r.readRows(ctx, q)
+}
+
+// A prefetch reads the next rows of a backlog while the reader publishes the previous ones.
+type prefetch struct {
+	began time.Time
+	done  chan struct{}
+	got   rowsRead
+	err   error
+}
+
+// prefetchKept limits the age of prefetched rows: while the stream refuses events, an operator may skip or erase some.
+const prefetchKept = time.Second
+
+// mayPrefetch reports whether rows beyond the cursor can be read early. They cannot while waiting rows are read, which changes the
+// rows to publish, nor when some were published ahead: those could be settled meanwhile, and would be published twice.
+func (r *reader) mayPrefetch() bool { return len(r.waiting) == 0 && r.highest <= r.cursor }
+
+func (r *reader) startPrefetch(ctx context.Context) {
+	if !r.mayPrefetch() {
+		return
+	}
+	p, q := &prefetch{began: time.Now(), done: make(chan struct{})}, r.nextQuery(r.passing())
+	r.prefetch = p
+	go func() {
+		defer close(p.done)
+		p.got, p.err = r.readInTime(ctx, q)
+	}()
+}
+
+// endPrefetch waits for the prefetch and removes it. It returns nil if there is none.
+func (r *reader) endPrefetch() *prefetch {
+	p := r.prefetch
+	if p != nil {
+		<-p.done
+		r.prefetch = nil
+	}
+	return p
+}
+
+func (r *reader) takeNext(ctx context.Context) (rowsRead, error) {
+	now := time.Now()
+	if p := r.endPrefetch(); p != nil && r.mayPrefetch() && now.Sub(p.began) < prefetchKept {
+		return p.got, p.err
+	}
+	return r.readInTime(ctx, r.nextQuery(r.passing()))
+}
+
+// skipRows returns, of the next $1 rows, those after a gap, those to publish, and the last one.
+const skipRows = `
+select previous, seq, publish from (
+	select lag(r.seq, 1, $2::bigint) over w as previous, r.seq, r.publish, lead(r.seq) over w is null as last
+	from (select r.seq, ` + publishableNow + ` as publish from ` + nextRows + ` order by r.seq limit $1) r
+	window w as (order by r.seq)
+) r where publish or last or seq > previous + 1 order by seq limit $5`
+
+// skipReads is how many reads one skip replaces.
+const skipReads = 20
+
+// skip moves the cursor over rows that need no publish without transferring them: the rows that a killed relay had settled,
+// or a flood for an absent consumer. It scans up to skipReads batches and may stop at the first row, so it runs only after
+// a whole batch without work, and not again within the rows it has scanned.
+func (r *reader) skip(ctx context.Context) error {
+	if r.cursor < r.scanned {
+		return nil
+	}
+	type stop struct {
+		Previous, Seq int64
+		Publish       bool
+	}
+	var stops []stop
+	batch := readcommitted.NewBatch()
+	batch.Queue(alongIndexes)
+	batch.Queue(r.cfg.Schema.SQL(skipRows), skipReads*r.readMost(), r.cursor, r.numbers, r.passing(), r.readMost()).Query(func(rows pgx.Rows) (err error) {
+		stops, err = pgx.CollectRows(rows, pgx.RowToStructByPos[stop])
+		return err
+	})
+	if err := r.db.Send(ctx, batch); err != nil {
+		return fmt.Errorf("skip rows: %w", err)
+	}
+	for _, s := range stops {
+		r.cursor = s.Previous
+		if s.Publish {
+			r.scanned = stops[len(stops)-1].Seq
+			break
+		}
+		r.advance(s.Seq)
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+const (
+	ackTimeout    = 10 * time.Second // how long the relay waits for an answer from NATS
+	bytesInFlight = 8 << 20
+)
+
+// Config is outbox.RelayConfig with its defaults applied and its values checked. The fields are documented there.
+type Config struct {
+	Schema          store.Schema
+	PollInterval    time.Duration
+	BatchSize       int
+	GrowBatchSize   bool // BatchSize is the default, so reads grow with the round trip to Postgres
+	Grace           time.Duration
+	MaxAttempts     int
+	MaxInFlight     int
+	MaxLag          int
+	ClaimTimeout    time.Duration
+	StreamRetention time.Duration
+	Retention       time.Duration
+	InboxRetention  time.Duration
+	Logger          zerolog.Logger
+}
+
+// A Relay runs sessions one after another, and holds the state that outlives them.
+type Relay struct {
+	db    readcommitted.DB
+	m     *mesh.Mesh
+	host  Host
+	cfg   Config
+	log   zerolog.Logger
+	stats relayStats
+
+	readTimeout   time.Duration
+	working       atomic.Pointer[loops]  // nil: none
+	denial        atomic.Pointer[denial] // that ended the latest session
+	validated     bool                   // the streams have existed, so a missing one was lost and is waited for
+	durables      map[string]*owner      // as the last session knew them; how far they were outlives it
+	subscriptions subscriptions          // for metrics
+	pace          pace                   // the publisher's; what was measured outlives the session
+	clock         dbClock
+	searched      int64 // up to here the search for stranded rows has come; strandedLoop's own
+
+	unstored unstored
+}
+
+type relayStats struct {
+	published, duplicates, settled, ignored, parked, retried atomic.Int64
+	republished, stranded, purged, looked                    atomic.Int64
+	active                                                   atomic.Bool
+	meters
+}
+
+// New returns a relay. It starts no goroutine.
+func New(db *pgxpool.Pool, m *mesh.Mesh, host Host, cfg Config) *Relay {
+	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
+	return &Relay{db: readcommitted.DB{Pool: db}, m: m, host: host, cfg: cfg, log: log, readTimeout: readTimeout}
+}
+
+// Stats converts to outbox.RelayStats, which documents the fields.
+type Stats struct {
+	Active                                                                                  bool
+	Published, Duplicates, Settled, Ignored, Parked, Retried, Republished, Stranded, Purged int64
+}
+
+// Stats returns the relay's counters. It is safe for concurrent use.
+func (r *Relay) Stats() Stats {
+	return Stats{
+		Active: r.stats.active.Load(), Published: r.stats.published.Load(), Duplicates: r.stats.duplicates.Load(),
+		Settled: r.stats.settled.Load(), Ignored: r.stats.ignored.Load(), Parked: r.stats.parked.Load(), Retried: r.stats.retried.Load(),
+		Republished: r.stats.republished.Load(),
+		Stranded:    r.stats.stranded.Load(),
+		Purged:      r.stats.purged.Load(),
+	}
+}
+
+// Position reports how far the reader is: rows below low are settled or tracked, and rows from unread on have not been
+// read. active is false unless this relay has a running session.
+func (r *Relay) Position() (low, unread int64, active bool) {
+	s := r.working.Load()
+	if s == nil {
+		return 0, 0, false
+	}
+	return s.reader.low.Load(), s.reader.progress.Load() + 1, true
+}
+
+// Logger returns the relay's logger, which has the field schema.
+func (r *Relay) Logger() *zerolog.Logger { return &r.log }
+
+// Run starts a new session after each failure, with backoff, until ctx ends or an error needs an operator.
+func (r *Relay) Run(ctx context.Context) error {
+	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
+		err := r.session(ctx)
+		r.stats.active.Store(false)
+		r.working.Store(nil)
+		if ctx.Err() != nil {
+			return nil
+		}
+		r.noteDenial(err)
+		if fatal := (*fatalError)(nil); errors.As(err, &fatal) {
+			return fatal.error
+		}
+		if errors.Is(err, nats.ErrConnectionClosed) {
+			return fmt.Errorf("outbox: the relay's NATS connection was closed: %w", err)
+		}
+		b.ResetAfter(10 * time.Second)
+		if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+			b.Pause = 2 * time.Second
+			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
+		} else {
+			logging.Retry(r.log, err).Dur("pause", b.Pause).Msg("relay restarting")
+		}
+	}
+	return nil
+}
+
+// validate refuses to work on a schema of another version, or a topology that differs.
+func (r *Relay) validate(ctx context.Context) error {
+	conn, err := r.db.Pool.Acquire(ctx)
+	if err != nil {
+		return fmt.Errorf("connect to Postgres: %w", err)
+	}
+	defer conn.Release()
+	if err := conn.Ping(ctx); err != nil {
+		return fmt.Errorf("connect to Postgres: %w", err)
+	}
+	if err := r.host.ValidateSchema(ctx, conn.Conn()); err != nil {
+		return err
+	}
+	err = r.m.EnsureTopology(ctx)
+	if differs := (*mesh.TopologyError)(nil); errors.As(err, &differs) && !(r.validated && differs.Missing) {
+		return &fatalError{err}
+	}
+	r.validated = r.validated || err == nil
+	return err
+}

@@ -1,0 +1,182 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// commandOver says that a row waits for the end of no command. That of a command whose end nobody told of goes after a year.
+const commandOver = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
+
+// noteCommands writes only changes: several processes report each command's end.
+const noteCommands = `
+update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false)
+from unnest($1::uuid[], $2::bool[]) as u (id, ended)
+where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)`
+
+// commandColumns are the arguments of noteCommands, with one entry for each command.
+type commandColumns struct {
+	ids   []string
+	ended []*bool // null: false, unless the row knows better
+	at    map[string]int
+}
+
+func (c *commandColumns) add(o *mesh.Outcome) {
+	at, known := c.at[o.EventID]
+	if !known {
+		if c.at == nil {
+			c.at = map[string]int{}
+		}
+		at = len(c.ids)
+		c.at[o.EventID] = at
+		c.ids, c.ended = append(c.ids, o.EventID), append(c.ended, nil)
+	}
+	if o.Command != sibling.CommandMade {
+		ended := o.Command == sibling.CommandEnded
+		c.ended[at] = &ended
+	}
+}
+
+func (c *commandColumns) args() []any { return []any{store.UUIDs(c.ids), c.ended} }
+
+const (
+	commandsEvery = 3 * time.Second // between looks at the bucket
+	commandsStep  = 1000            // rows that one statement looks at
+)
+
+// commandsLate is how long after the loss of the bucket the bridge may still report documents that it created earlier.
+var commandsLate = 30 * time.Second
+
+// A commandsBucket is the bucket's state as recorded in table meta.
+type commandsBucket struct {
+	// name changes when the bucket is recreated, and when the outbox gets another source id, by which no document knows it yet.
+	name string
+	// last is lower than before when the bucket has lost its end, as by a power cut.
+	last int64
+}
+
+// A commandsKeeper restores the commands that the bucket has lost.
+type commandsKeeper struct {
+	*session
+	known *commandsBucket // nil: not read yet
+	to    string          // the bucket to which rows are being brought back,
+	from  int64           // and the last one that was looked at: a fault does not begin anew
+	first time.Time       // when all had been looked at once
+}
+
+// commandsLoop looks after the bucket until ctx ends.
+func (k *commandsKeeper) commandsLoop(ctx context.Context) error {
+	for range retry.NowAndEvery(ctx, commandsEvery) {
+		if err := k.look(ctx); err != nil && ctx.Err() == nil {
+			k.fault(zerolog.WarnLevel, err).Msg("cannot check the command bucket for lost commands, retrying")
+		}
+	}
+	return nil
+}
+
+// continuedBy reports whether a stream is the recorded bucket, or a copy of it, for the same outbox.
+func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID string) bool {
+	text, source, _ := strings.Cut(b.name, " ")
+	created, err := time.Parse(time.RFC3339Nano, text)
+	return err == nil && source == sourceID && natsconn.Continues(stream, created)
+}
+
+// look compares the bucket with its recorded state.
+func (k *commandsKeeper) look(ctx context.Context) error {
+	if k.known == nil {
+		var b commandsBucket
+		if err := k.db.QueryRow(ctx, k.cfg.Schema.SQL(`select coalesce(commands_bucket, ''), coalesce(commands_last, 0) from {{schema}}.meta`)).Scan(&b.name, &b.last); err != nil {
+			return fmt.Errorf("read table meta: %w", err)
+		}
+		k.known = &b
+	}
+	stream, err := k.m.JetStream().Stream(ctx, "KV_"+k.m.Names.CommandsBucket())
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil // until somebody makes it
+	}
+	if err != nil {
+		return fmt.Errorf("look up bucket %s: %w", k.m.Names.CommandsBucket(), err)
+	}
+	info := stream.CachedInfo()
+	is := commandsBucket{info.Created.UTC().Format(time.RFC3339Nano) + " " + k.sourceID, int64(info.State.LastSeq)}
+	if is == *k.known {
+		return nil
+	}
+	if k.to != "" || k.known.name != "" && (!k.known.continuedBy(info, k.sourceID) || is.last < k.known.last) {
+		if k.to != is.name {
+			k.to, k.from, k.first = is.name, 0, time.Time{}
+		}
+		if !k.first.IsZero() && time.Since(k.first) < commandsLate {
+			return nil
+		}
+		if err := k.bringBack(ctx); err != nil {
+			return err
+		}
+		if k.first.IsZero() { // once more, for those that the bridge tells of late
+			k.first, k.from = time.Now(), 0
+			return nil
+		}
+	}
+	batch := k.lease.fenced(3 * time.Second)
+	batch.Queue(k.cfg.Schema.SQL(`update {{schema}}.meta set commands_bucket = $1, commands_last = $2`), is.name, is.last)
+	if err := k.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("record the state of the command bucket: %w", err)
+	}
+	k.known, k.to = &is, ""
+	return nil
+}
+
+// bringBackCommands is the one way back for rows that are dispatched: as an operator's replay, which goes to
+// the bridge alone. The bridge leaves commands that are still in the bucket unchanged.
+const bringBackCommands = `
+with looked as materialized (
+	select seq, status = 'dispatched' and command_ended is false as lost from {{schema}}.outbox
+	where consumer between '` + store.CommandsConsumer + `' and '` + store.CommandsConsumer + `' and seq > $1 order by consumer, seq limit $2::int -- by the index outbox_consumer
+),
+back as (
+	update {{schema}}.outbox o set status = 'pending', tracked_status = '` + store.TrackReplay + `', generation = generation + 1, attempt = 0, updated_at = now(), settled_at = null
+	where o.seq = any(array(select seq from looked where lost)) and o.status = 'dispatched' and o.command_ended is false
+	returning 1
+)
+select coalesce(max(seq), $1), count(*) = $2::int, (select count(*) from back) from looked`
+
+// bringBack publishes the events of all commands that have not ended to the bridge again. After an error it goes on where it was.
+func (k *commandsKeeper) bringBack(ctx context.Context) error {
+	var total int64
+	defer func() {
+		k.stats.republished.Add(total)
+		if total > 0 {
+			k.log.Warn().Int64("commands", total).Msg("the command bucket was recreated or lost its latest writes: restoring unfinished commands")
+		}
+	}()
+	for more := true; more; {
+		began := time.Now()
+		var next, back int64
+		batch := k.lease.fenced(3 * time.Second)
+		batch.Queue(k.cfg.Schema.SQL(bringBackCommands), k.from, commandsStep).QueryRow(func(row pgx.Row) error { return row.Scan(&next, &more, &back) })
+		if err := k.lease.commit(ctx, batch); err != nil {
+			return fmt.Errorf("restore commands: %w", err)
+		}
+		k.from, total = next, total+back
+		if back > 0 {
+			k.wake.signal()
+		}
+		if err := store.Throttle(ctx, time.Since(began)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,134 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A restored backup looks like a restart of Postgres if no relay noted a WAL position after the backup was taken. So a success from
+// before the restart counts only if its note is in the inbox, provided that its handler keeps notes in this database. Nothing can
+// verify other handlers, and a restart must not repeat them.
+
+// A noteCheck verifies successes against the inbox. Its zero value trusts all of them.
+type noteCheck struct {
+	inbox      string    // this outbox's own, as outcomes name it
+	home       string    // of the database
+	started    time.Time // Postgres
+	streamLast uint64    // of the events stream, when the session began
+}
+
+func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
+	r.notes = noteCheck{inbox: r.cfg.Schema.InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
+	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.started); err != nil {
+		return fmt.Errorf("ask when Postgres started: %w", err)
+	}
+	return nil
+}
+
+// suspects reports whether the handler may have committed before Postgres started. The sequence needs no clock, but also holds after
+// a mere restart of the relay, so it applies only where the inbox gives a certain answer. The time covers a success that a failure
+// record reports again for a newer message.
+func (c *noteCheck) suspects(o *mesh.Outcome, inbox string) bool {
+	return o.Succeeded() && (o.StartedAt.Before(c.started) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
+}
+
+// withoutNote finds the unsettled events whose note is missing. The subqueries keep the planner from scanning the outbox or the inbox.
+const withoutNote = `
+with missing as materialized (
+	select o.*, u.stream_seq as outcome_seq, $4::jsonb ->> o.consumer as subscription
+	from unnest($1::uuid[], $2::int[], $3::bigint[]) u (id, generation, stream_seq),
+		lateral (select seq, id, consumer, event_type, idempotency_key, generation, status, next_retry_at from {{schema}}.outbox where id = u.id limit 1) o
+	where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and {{note}} is null
+)`
+
+const (
+	noteOfRow = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
+		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
+	missingRows = ` ` + doubtColumns + `o.outcome_seq from missing o `
+	// An older handler does not name its inbox. It is taken to use this one if it has notes here, and if the latest event that it
+	// handled has one too: notes outlast a handler's change to another database or to mesh.On.
+	missingRowsOfOlderHandlers = `, once as materialized (
+	select k.consumer, k.event_type from (select distinct subscription, consumer, event_type from missing) k
+	where case when exists (select from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type) = (k.subscription, k.consumer, k.event_type))
+		then coalesce((select ` + noteOfRow + ` is not null from {{schema}}.outbox o
+			where (o.consumer, o.event_type, o.status) = (k.consumer, k.event_type, 'dispatched') order by o.seq desc limit 1), true) end
+)` + missingRows + `join once using (consumer, event_type)`
+)
+
+// verifyNotes has the events delivered again whose success lacks its note. It precedes the outcomes, which then belong to an
+// older generation.
+func (r *recovery) verifyNotes(ctx context.Context, got []arrived) error {
+	byInbox := map[string][]*mesh.Outcome{}
+	for _, a := range got {
+		if !r.notes.mayBeHere(a.inbox) {
+			continue
+		}
+		for i := range a.batch.Outcomes {
+			if o := &a.batch.Outcomes[i]; r.notes.suspects(o, a.inbox) && checkOutcome(o) == nil {
+				byInbox[a.inbox] = append(byInbox[a.inbox], o)
+			}
+		}
+	}
+	for inbox, outcomes := range byInbox {
+		rows, err := r.missingNotes(ctx, inbox, outcomes)
+		if err != nil {
+			return err
+		}
+		again, err := r.deliverAgain(ctx, rows)
+		if err != nil {
+			return err
+		}
+		if again > 0 {
+			r.log.Warn().Int("events", again).Str("first", rows[0].id).
+				Msg("the inbox does not confirm events handled before Postgres started: they are delivered again")
+		}
+	}
+	return nil
+}
+
+// mayBeHere reports whether an inbox is in this database, or may be.
+func (c *noteCheck) mayBeHere(inbox string) bool {
+	schema, home, named := strings.Cut(inbox, "@")
+	return inbox == "" || named && (home == c.home || home == "") && store.Schema(schema).Check() == nil
+}
+
+func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*mesh.Outcome) ([]doubted, error) {
+	ids, generations, streamSeqs := make([]string, len(outcomes)), make([]int, len(outcomes)), make([]int64, len(outcomes))
+	for i, o := range outcomes {
+		ids[i], generations[i], streamSeqs[i] = o.EventID, o.Generation, int64(o.StreamSeq)
+	}
+	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
+		return nil, err
+	}
+	subscriptions := map[string]string{}
+	owners, _ := r.routes.list()
+	for _, d := range owners {
+		for _, consumer := range d.Consumers {
+			subscriptions[consumer] = d.Subscription
+		}
+	}
+	byConsumer, err := json.Marshal(subscriptions)
+	if err != nil {
+		return nil, fmt.Errorf("encode the owners of consumers: %w", err)
+	}
+	find := func(note, rows string) ([]doubted, error) {
+		found, err := r.doubted(ctx, strings.Replace(withoutNote, "{{note}}", note, 1)+rows, store.UUIDs(ids), generations, streamSeqs, string(byConsumer))
+		setSucceeded(found, ids, generations)
+		return found, err
+	}
+	if inbox == "" {
+		return find(noteOfRow, missingRowsOfOlderHandlers)
+	}
+	schema, _, _ := strings.Cut(inbox, "@")
+	rows, err := find(store.Schema(schema).SQL(noteOfRow), missingRows)
+	if state := store.SQLState(err); state == "42501" || state == "42P01" { // no right, no table
+		return find("null", missingRows) // the handler will find its notes, if they are there
+	}
+	return rows, err
+}

@@ -1,0 +1,274 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A doubted event was published before the database forgot something, and is not settled in it.
+type doubted struct {
+	seq          int64
+	id, consumer string
+	generation   int
+	status       string
+	exhausted    bool
+	streamSeq    int64
+	succeeded    bool // by an outcome that is about to be applied
+	succeededIn  int  // that outcome's generation, which exceeds the row's if a handover was lost
+}
+
+const (
+	doubtMost    = 1000 // rows that are looked at at once
+	doubtColumns = `select o.seq, o.id::text, o.consumer, o.generation, o.status, o.status = 'failed' and o.next_retry_at is null, `
+	// before holds for what had been delivered by then. Its parameter is that of memory.unsure.
+	before = ` <= ($1::jsonb ->> o.consumer)::bigint `
+)
+
+// doubtRows looks at all events that were published.
+func (r *recovery) doubtRows(ctx context.Context) (again int, err error) {
+	for seq := int64(0); ; {
+		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+			where o.seq > $2 and (o.tracked_status in ('dispatching', 'failed') or o.seq >= $3 and o.tracked_status is null and o.status = 'dispatching')
+				and o.stream_seq`+before+`order by o.seq limit $4`, r.memory.unsure(), seq, r.low.Load(), doubtMost)
+		if err != nil || len(rows) == 0 {
+			return again, err
+		}
+		seq = rows[len(rows)-1].seq
+		n, err := r.deliverAgain(ctx, rows)
+		if again += n; err != nil {
+			return again, err
+		}
+	}
+}
+
+// doubtRecords looks at all events that are not settled here and have a failure record: it would answer in the handler's place, also where
+// the database knows of no publish.
+func (r *recovery) doubtRecords(ctx context.Context) (again int, err error) {
+	var ids []string
+	var generations []int
+	err = r.m.Engine(sibling.Only).EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
+			ids, generations = append(ids, rec.EventID), append(generations, rec.Generation)
+		}
+	})
+	if err == nil {
+		err = r.reopenUnowned(ctx, ids, generations)
+	}
+	if err != nil {
+		return 0, err
+	}
+	for part := range slices.Chunk(ids, doubtMost) {
+		rows, err := r.doubted(ctx, doubtColumns+`coalesce(o.stream_seq, 0) from {{schema}}.outbox o
+			where o.id = any($1) and o.status in ('pending', 'dispatching', 'failed')`, store.UUIDs(part))
+		if err != nil {
+			return again, err
+		}
+		n, err := r.deliverAgain(ctx, rows)
+		if again += n; err != nil {
+			return again, err
+		}
+	}
+	return again, nil
+}
+
+// doubtOutcomes looks at events that succeeded according to their outcomes.
+func (r *recovery) doubtOutcomes(ctx context.Context, ids []string, generations []int, streamSeqs []int64) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
+		return err
+	}
+	rows, err := r.doubted(ctx, doubtColumns+`u.stream_seq from {{schema}}.outbox o join unnest($2::uuid[], $3::int[], $4::bigint[]) u (id, generation, stream_seq) on u.id = o.id
+		where o.status in ('pending', 'dispatching', 'failed') and o.generation <= u.generation and u.stream_seq`+before, r.memory.unsure(), store.UUIDs(ids), generations, streamSeqs)
+	if err != nil {
+		return err
+	}
+	setSucceeded(rows, ids, generations)
+	_, err = r.deliverAgain(ctx, rows)
+	return err
+}
+
+// setSucceeded notes the successes that are about to be applied to rows.
+func setSucceeded(rows []doubted, ids []string, generations []int) {
+	latest := map[string]int{}
+	for i, id := range ids {
+		latest[id] = max(latest[id], generations[i])
+	}
+	for i := range rows {
+		rows[i].succeeded, rows[i].succeededIn = true, latest[rows[i].id]
+	}
+}
+
+const reopenUnownedRows = `
+update {{schema}}.outbox set status = 'dispatching', tracked_status = 'dispatching', unowned = false, attempt = 0,
+	next_retry_at = null, settled_at = null, updated_at = now()
+where seq = any(array(
+	select o.seq from unnest($1::uuid[], $2::int[]) u (id, generation), lateral (
+		select o.seq from {{schema}}.outbox o where o.id = u.id and o.generation <= u.generation and ` + store.AwaitsOwner + ` for update skip locked) o))`
+
+// reopenUnowned unsettles the unowned rows among events that their owner has run, so that they are doubted like any other.
+// The database may have lost their handover.
+func (r *recovery) reopenUnowned(ctx context.Context, ids []string, generations []int) error {
+	for from := 0; from < len(ids); from += settleMost {
+		to := min(from+settleMost, len(ids))
+		batch := r.lease.fenced(3 * time.Second)
+		batch.Queue(alongIndexes)
+		batch.Queue(r.cfg.Schema.SQL(reopenUnownedRows), store.UUIDs(ids[from:to]), generations[from:to])
+		if err := r.lease.commit(ctx, batch); err != nil {
+			return fmt.Errorf("look for events whose handover was lost: %w", err)
+		}
+	}
+	return nil
+}
+
+// doubtful reports whether an outcome may tell of an effect that the database has forgotten: doubtOutcomes knows the event's consumer.
+func (m *memory) doubtful(o *mesh.Outcome) bool { return o.Succeeded() && o.StreamSeq <= m.highest }
+
+// unsure is Unsure as JSON.
+func (m *memory) unsure() string {
+	data, err := json.Marshal(m.Unsure)
+	if err != nil {
+		panic(err) // numbers by text
+	}
+	return string(data)
+}
+
+func (r *recovery) doubted(ctx context.Context, query string, args ...any) ([]doubted, error) {
+	scan := func(row pgx.CollectableRow) (d doubted, err error) {
+		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.generation, &d.status, &d.exhausted, &d.streamSeq)
+	}
+	rows, err := store.QueryAll(ctx, r.db, scan, r.cfg.Schema.SQL(query), args...)
+	if err != nil {
+		return nil, fmt.Errorf("look for events whose effect may be lost: %w", err)
+	}
+	return rows, nil
+}
+
+// deliverAgain has events published to their owners, those of them for which no failure and no operator's decision stands.
+func (r *recovery) deliverAgain(ctx context.Context, rows []doubted) (again int, err error) {
+	byOwner := map[string][]doubted{}
+	for _, d := range rows {
+		if owner := r.routes.subscription(d.consumer); owner != "" {
+			byOwner[owner] = append(byOwner[owner], d)
+		}
+	}
+	var ids []string
+	var streamSeqs []int64
+	var generations, next []int
+	for owner, rows := range byOwner {
+		wanted := make([]string, len(rows))
+		for i, d := range rows {
+			wanted[i] = d.id
+		}
+		records, err := r.m.Engine(sibling.Only).Records(ctx, owner, wanted)
+		if err != nil {
+			return again, err
+		}
+		for i, d := range rows {
+			as, replayed, err := r.judge(ctx, d, records[i])
+			if err != nil {
+				return again, err
+			}
+			if replayed {
+				again++
+			}
+			if as >= 0 {
+				ids, streamSeqs, generations, next = append(ids, d.id), append(streamSeqs, d.streamSeq), append(generations, d.generation), append(next, as)
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return again, nil
+	}
+	const update = `
+		update {{schema}}.outbox o set generation = u.next, attempt = case when u.next > o.generation then 0 else o.attempt end,
+			status = 'dispatching', tracked_status = 'redeliver', next_retry_at = null,
+			stream_seq = coalesce(o.stream_seq, nullif(u.stream_seq, 0)), published_at = coalesce(o.published_at, now()), updated_at = now()
+		from unnest($1::uuid[], $2::int[], $3::int[], $4::bigint[]) u (id, generation, next, stream_seq)
+		where o.id = u.id and o.generation = u.generation
+			and (o.status in ('pending', 'dispatching') or o.status = 'failed' and u.next > o.generation)`
+	try := func(and string) error {
+		batch := r.lease.fenced(3 * time.Second)
+		batch.Queue(r.cfg.Schema.SQL(update+and), store.UUIDs(ids), generations, next, streamSeqs).Exec(func(tag pgconn.CommandTag) error {
+			again += int(tag.RowsAffected())
+			return nil
+		})
+		return r.lease.commit(ctx, batch)
+	}
+	err = try("")
+	if lockTimeout(err) { // a row that somebody holds comes again after the claim timeout
+		err = try(skipLocked)
+	}
+	if err != nil {
+		return again, fmt.Errorf("deliver events again whose effect may be lost: %w", err)
+	}
+	r.stats.republished.Add(int64(again))
+	r.routes.behind()
+	r.wake.signal()
+	return again, nil
+}
+
+// judge uses the failure record to choose the generation in which an event is delivered again; -1 means no delivery, or a replay.
+// If the generation stays the same, the handler does not run: its process reports the recorded result.
+func (r *recovery) judge(ctx context.Context, d doubted, known mesh.Recorded) (generation int, replayed bool, err error) {
+	rec := known.Record
+	switch {
+	case rec == nil && d.exhausted && !d.succeeded:
+		return -1, false, nil
+	case rec == nil:
+		return max(d.generation, d.succeededIn) + 1, false, nil
+	case store.HandlerSucceeded(rec):
+		// With all its retries: those of before belong to the success that is lost.
+		next := r.host.ReplayRecord(*rec, d.generation, "the database lost the handler's committed transaction")
+		err := r.m.Engine(sibling.Only).Decide(ctx, next, known.Revision)
+		if errors.Is(err, mesh.ErrConflict) {
+			return -1, false, nil // somebody else decides
+		}
+		if err == nil {
+			err = r.followRecord(ctx, next)
+		}
+		return -1, true, err
+	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:
+		// The result of another run is not known, or may be lost.
+		return max(d.generation, rec.Generation) + 1, false, nil
+	case rec.Generation > d.generation:
+		return -1, false, r.followRecord(ctx, rec)
+	case d.status == store.StatusFailed:
+		return -1, false, nil
+	default:
+		return d.generation, false, nil
+	}
+}
+
+// followRecord leaves a locked row to decisionsLoop.
+func (r *recovery) followRecord(ctx context.Context, rec *mesh.Record) error {
+	short, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	err := r.host.ApplyRecord(short, rec)
+	if short.Err() != nil && ctx.Err() == nil {
+		return nil
+	}
+	return err
+}
+
+// reconsider calls deliverAgain for a pending row whose message turned out to be in the stream already.
+func (r *recovery) reconsider(ctx context.Context, it *item) (again bool, err error) {
+	e := &it.event
+	if it.streamSeq > r.memory.Unsure[e.Consumer] {
+		return false, nil
+	}
+	n, err := r.deliverAgain(ctx, []doubted{{seq: it.seq, id: e.ID, consumer: e.Consumer, generation: e.Generation, status: store.StatusPending, streamSeq: int64(it.streamSeq)}})
+	return n > 0, err
+}

@@ -1,0 +1,224 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A handover gives a consumer's unowned events to the owner that it has now. Each row becomes pending in its next generation, so it is
+// published to the owner alone, in the order of seq and as fast as the owner has room. Relays of older releases do that part, too.
+//
+// The owner's durable also gets the first messages, as far as the stream holds them. A process of this release skips them. An older
+// process handles them, and its outcomes settle the rows. So a row is handed over only when its first message can have no outcome any more.
+//
+// Events of an ordered owner wait until all its unowned rows are pending, see routes.heldLocked.
+type handover struct {
+	*session
+	routes    *routes
+	publisher *publisher
+	given     map[string]int64 // by consumer, for the log
+}
+
+const (
+	handoverEvery   = 250 * time.Millisecond
+	handoverSlowest = 4 * time.Second // between looks at an owner that does not move
+	handoverTurn    = time.Second     // that one consumer may take before the next one's turn
+	handoverStep    = 1000            // rows that one statement looks at
+)
+
+func (h *handover) handoverLoop(ctx context.Context) error {
+	h.given = map[string]int64{}
+	for pause := handoverEvery; retry.Sleep(ctx, pause) == nil; {
+		due := h.routes.dueHandovers()
+		if len(due) == 0 {
+			pause = handoverEvery
+			continue
+		}
+		pause = retry.Next(pause, handoverEvery, handoverSlowest)
+		inFlight := h.publisher.unownedInFlight()
+		for durable, consumers := range due {
+			moved, err := h.toOwner(ctx, durable, consumers, inFlight)
+			if err != nil && ctx.Err() == nil {
+				h.fault(zerolog.WarnLevel, err).Msg("cannot hand events over to their new owner, retrying")
+			}
+			if moved {
+				pause = 0
+			}
+		}
+	}
+	return nil
+}
+
+// toOwner gives each consumer of a durable one turn, and reports whether any has advanced.
+func (h *handover) toOwner(ctx context.Context, durable string, consumers []dueHandover, inFlight map[string]bool) (moved bool, err error) {
+	owner, open, err := h.openMessages(ctx, durable)
+	if err != nil || owner == "" {
+		return false, err
+	}
+	for _, c := range consumers {
+		if inFlight[c.consumer] {
+			continue
+		}
+		for turn := time.Now(); time.Since(turn) < handoverTurn; {
+			began := time.Now()
+			step, err := h.step(ctx, c, open)
+			if err != nil {
+				return moved, err
+			}
+			if step.given > 0 {
+				if h.given[c.consumer] == 0 {
+					h.log.Info().Str("consumer", c.consumer).Str("subscription", owner).Msg("handing over events that only taps have received")
+				}
+				h.given[c.consumer] += step.given
+				h.stats.handedOver.Add(step.given)
+				h.routes.reread(c.consumer, step.from)
+			}
+			if step.done {
+				if n := h.given[c.consumer]; n > 0 {
+					h.log.Info().Str("consumer", c.consumer).Str("subscription", owner).Int64("events", n).Msg("handover finished")
+				}
+				delete(h.given, c.consumer)
+				h.routes.handedOver(c)
+			}
+			h.wake.signal()
+			if step.done || step.next == step.from {
+				break
+			}
+			moved = true
+			if err := store.Throttle(ctx, time.Since(began)/4); err != nil {
+				return moved, err
+			}
+		}
+	}
+	return moved, nil
+}
+
+// A seqRange is the stream sequences from first to last, inclusive.
+type seqRange struct{ first, last uint64 }
+
+// openMessages returns a durable's subscription, and the messages for which it may still produce an outcome. All other outcomes
+// are in their rows by then. The name is "" if the durable is gone.
+func (h *handover) openMessages(ctx context.Context, durable string) (owner string, open seqRange, err error) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	info, err := h.streamInfo(ctx)
+	if err != nil {
+		return "", open, err
+	}
+	d, found, err := h.m.Durable(ctx, durable)
+	if err != nil || !found {
+		return "", open, err
+	}
+	answered, err := h.answeredUpTo(ctx, d, info.State.LastSeq)
+	if err != nil {
+		return "", open, err
+	}
+	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitOutcomes(ctx)
+}
+
+// answeredUpTo is the sequence up to which an owner runs no handler for an unowned message any more. One retry of any other event
+// holds the ack floor back for hours, so a delivery is enough where the processes skip these messages.
+func (h *handover) answeredUpTo(ctx context.Context, d mesh.Durable, last uint64) (uint64, error) {
+	if d.Lag() == 0 {
+		return last, nil
+	}
+	if d.AckPending > 0 {
+		if skips, err := h.m.Engine(sibling.Only).SkipsUnowned(ctx, d.Subscription); err != nil || !skips {
+			return d.AckFloor, err
+		}
+	}
+	return d.Delivered, nil
+}
+
+// awaitOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message is acked.
+func (h *handover) awaitOutcomes(ctx context.Context) error {
+	for _, source := range h.sources() {
+		if err := AwaitOutcomes(ctx, h.m, source); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitOutcomes waits until the relay of a source has applied the outcomes that are stored now.
+func AwaitOutcomes(ctx context.Context, m *mesh.Mesh, source string) error {
+	stream, err := m.JetStream().Stream(ctx, m.Names.OutcomesStream())
+	if err != nil {
+		return fmt.Errorf("open stream %s: %w", m.Names.OutcomesStream(), err)
+	}
+	for {
+		c, err := stream.Consumer(ctx, m.Names.OutcomesDurable(source))
+		if err != nil {
+			return fmt.Errorf("look up durable %s: %w", m.Names.OutcomesDurable(source), err)
+		}
+		if info := c.CachedInfo(); info.AckFloor.Stream >= stream.CachedInfo().State.LastSeq || info.NumPending == 0 && info.NumAckPending == 0 {
+			return nil
+		}
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// handOverRows moves meta.unowned_from with the rows, so the next relay goes on from there. It stays at a row that is locked, or whose
+// message is still open.
+const handOverRows = `
+with place as materialized (select (unowned_from ->> $1::text)::bigint as seq from {{schema}}.meta),
+looked as materialized (
+	select o.seq, ` + store.AwaitsOwner + ` as awaits, coalesce(o.stream_seq between $3 and $4, false) as open from {{schema}}.outbox o
+	where (o.consumer, o.seq) >= ($1, (select seq from place)) and o.consumer <= $1 and (select seq from place) is not null
+	order by o.consumer, o.seq limit $2::int
+),
+held as materialized (
+	select o.seq from {{schema}}.outbox o where o.seq = any(array(select seq from looked where awaits and not open)) and ` + store.AwaitsOwner + `
+	for update skip locked
+),
+given as (
+	update {{schema}}.outbox o set status = 'pending', tracked_status = 'pending', unowned = false, generation = o.generation + 1, attempt = 0,
+		next_retry_at = null, settled_at = null, updated_at = now()
+	where o.seq = any(array(select seq from held))
+),
+next as (
+	select coalesce(min(seq) filter (where awaits and seq not in (select seq from held)), case when count(*) = $2::int then max(seq) + 1 end) as seq from looked
+),
+moved as (
+	update {{schema}}.meta m set unowned_from = case when next.seq is null then m.unowned_from - $1 else m.unowned_from || jsonb_build_object($1, next.seq) end
+	from next, place where next.seq is distinct from place.seq
+)
+select (select count(*) from held), coalesce(place.seq, 0), coalesce(next.seq, 0), next.seq is null from place, next`
+
+// A handoverResult is what one statement did.
+type handoverResult struct {
+	given      int64
+	from, next int64 // meta.unowned_from before and after
+	done       bool
+}
+
+// step hands over the next rows of a consumer. It does nothing if events were published for taps after open was read.
+func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r handoverResult, err error) {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	h.routes.unowned.rows.Lock()
+	defer h.routes.unowned.rows.Unlock()
+	if !h.routes.stillDue(c) {
+		return r, nil
+	}
+	batch := h.lease.fenced(3 * time.Second)
+	batch.Queue(alongIndexes)
+	batch.Queue(h.cfg.Schema.SQL(handOverRows), c.consumer, handoverStep, int64(open.first), int64(open.last)).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&r.given, &r.from, &r.next, &r.done) })
+	if err := h.lease.commit(ctx, batch); err != nil {
+		h.routes.reread(c.consumer, 0) // it may have committed
+		return r, fmt.Errorf("hand over the events of %s: %w", c.consumer, err)
+	}
+	return r, nil
+}

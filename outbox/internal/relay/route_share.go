@@ -1,0 +1,73 @@
+package relay
+
+import (
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh"
+)
+
+// A portion is the share of the stream that each lagging owner may take.
+type portion struct {
+	bytes int64   // 0: any
+	each  float64 // bytes of a message, on average
+}
+
+// divide bounds the owners' unacked messages by the size of the stream: a quarter of it is for all that lag. An abandoned
+// owner never fills the stream for the others, however large its events are, and neither do ten.
+func (t *routes) divide(info *jetstream.StreamInfo) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.part = portion{}
+	if info.Config.MaxBytes <= 0 {
+		return
+	}
+	t.part.each = float64(info.State.Bytes) / float64(max(info.State.Msgs, 1))
+	lagging := int64(0)
+	for _, o := range t.durables {
+		if float64(o.durable.Lag())*t.part.each > float64(info.Config.MaxBytes)/100 {
+			lagging++
+		}
+	}
+	t.part.bytes = max(info.Config.MaxBytes/4/max(lagging, 1), 1)
+}
+
+// most is how many messages an owner may leave unanswered.
+func (t *routes) most() uint64 {
+	if t.part.bytes == 0 || t.part.each == 0 {
+		return t.maxLag
+	}
+	return min(t.maxLag, max(uint64(float64(t.part.bytes)/t.part.each), 1))
+}
+
+// roomOf is how many messages a durable may get until it is asked again. A closed durable opens when it
+// has worked off half of its limit, so that it is not opened and closed every second.
+func (t *routes) roomOf(d mesh.Durable) int64 {
+	lag, most := d.Lag(), t.most()
+	open := most
+	if before := t.durables[d.Name]; before != nil && before.room == 0 {
+		open = max(most/2, 1)
+	}
+	if lag >= open {
+		return 0
+	}
+	return int64(most - lag)
+}
+
+// floorsOf adds a durable's floor to those known before: the first one is at least a claim timeout old, as soon
+// as one is.
+func floorsOf(before *owner, d mesh.Durable, claim time.Duration) []floorAt {
+	now := time.Now()
+	var floors []floorAt
+	if before != nil && before.durable.Created.Equal(d.Created) && before.durable.AckFloor <= d.AckFloor {
+		floors = before.floors
+	}
+	for len(floors) > 1 && now.Sub(floors[1].at) >= claim {
+		floors = floors[1:]
+	}
+	if n := len(floors); n == 0 || now.Sub(floors[n-1].at) >= claim/16 {
+		floors = append(floors, floorAt{now, d.AckFloor})
+	}
+	return floors
+}

@@ -1,0 +1,72 @@
+package relay
+
+import (
+	"testing"
+	"time"
+
+	"jetmesh/mesh"
+)
+
+func ownerOf(name string, lag uint64, consumers ...string) mesh.Durable {
+	return mesh.Durable{Name: "own_" + name, Subscription: name, Kind: mesh.KindOwner, Consumers: consumers, Pending: lag}
+}
+
+// Owners whose durables do not answer are kept; those that are gone, or own something else now, are not.
+func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
+	routes := routes{maxLag: 10, claim: time.Minute}
+	routes.set([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
+	routes.takeAppeared()
+	routes.set(routes.withUnanswered([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
+	for consumer, want := range map[string]string{"stock": "audit", "mail": "mail", "orders": "", "gone": ""} {
+		if got := routes.subscription(consumer); got != want {
+			t.Errorf("%s is owned by %q, want %q", consumer, got, want)
+		}
+	}
+	if a := routes.takeAppeared(); len(a) != 0 {
+		t.Errorf("%v appeared", a)
+	}
+}
+
+// An owner that lags is closed at the bound, and opens when it has worked off half of it.
+func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
+	routes := routes{maxLag: 10, claim: time.Minute}
+	for _, step := range []struct {
+		lag      uint64
+		admitted int
+		appeared int
+	}{{0, 10, 1}, {8, 0, 0}, {5, 0, 0}, {4, 6, 1}, {3, 7, 1}, {10, 0, 0}, {9, 0, 0}} {
+		routes.set([]mesh.Durable{ownerOf("orders", step.lag, "orders")}, 0, nil)
+		a := routes.takeAppeared()
+		n := 0
+		for routes.admit("orders", 1) {
+			n++
+		}
+		if n != step.admitted || len(a) != step.appeared || routes.takes("orders") {
+			t.Errorf("lag %d: admitted %d, want %d; appeared %v", step.lag, n, step.admitted, a)
+		}
+	}
+}
+
+// What an owner had answered is known only a claim timeout later, and begins anew with another durable.
+func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
+	routes := routes{maxLag: 10}
+	at := func(floor uint64, created int64) mesh.Durable {
+		d := ownerOf("orders", 0, "orders")
+		d.AckFloor, d.Created = floor, time.Unix(created, 0)
+		return d
+	}
+	routes.claim = time.Hour
+	routes.set([]mesh.Durable{at(5, 1)}, 0, nil)
+	if n := routes.answered("orders"); n != 0 {
+		t.Errorf("answered %d at once", n)
+	}
+	routes.claim = 0
+	routes.set([]mesh.Durable{at(7, 1)}, 0, nil)
+	if n := routes.answered("orders"); n != 5 && n != 7 {
+		t.Errorf("answered %d", n)
+	}
+	routes.set([]mesh.Durable{at(3, 2)}, 0, nil)
+	if n := routes.answered("orders"); n != 3 {
+		t.Errorf("answered %d by another durable", n)
+	}
+}

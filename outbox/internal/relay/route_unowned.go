@@ -1,0 +1,214 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// An event is unowned if only taps took its consumer when it was published. Its message says so in a header, its row is dispatched
+// with the column unowned set, and meta.unowned_from says where a consumer's unowned rows begin. See handover.go for their way to an owner.
+
+// unownedConsumers is the relay's knowledge of the consumers that may have unowned events.
+type unownedConsumers struct {
+	// published counts a consumer's unowned events, so that a handover notices new ones. The mutex of routes guards it and rereads.
+	published map[string]int
+	rereads   map[string]int64 // by consumer: the seq from which the reader must look for pending rows again
+
+	// rows is held while rows become unowned or are handed over, since both move meta.unowned_from.
+	rows sync.Mutex
+}
+
+// loadUnowned drops the entries of consumers whose rows were purged.
+const loadUnowned = `
+update {{schema}}.meta m set unowned_from = m.unowned_from - array(
+	select u.key from jsonb_each_text(m.unowned_from) u
+	where (select o.seq from {{schema}}.outbox o where (o.consumer, o.seq) >= (u.key, u.value::bigint) and o.consumer <= u.key
+		order by o.consumer, o.seq limit 1) is null)
+returning array(select jsonb_object_keys(m.unowned_from))`
+
+// loadUnowned must run before the first event is published.
+func (s *session) loadUnowned(ctx context.Context, t *routes) error {
+	var consumers []string
+	batch := s.lease.fenced(settleTimeout)
+	batch.Queue(alongIndexes)
+	batch.Queue(s.cfg.Schema.SQL(loadUnowned)).QueryRow(func(row pgx.Row) error { return row.Scan(&consumers) })
+	if err := s.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("look for events without an owner: %w", err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, consumer := range consumers {
+		t.countUnownedLocked(consumer)
+	}
+	return nil
+}
+
+const lowerUnownedFrom = `
+update {{schema}}.meta m set unowned_from = m.unowned_from || lower.seqs from (
+	select jsonb_object_agg(u.consumer, u.seq) as seqs from unnest($1::text[], $2::bigint[]) as u (consumer, seq), {{schema}}.meta k
+	where coalesce(u.seq < (k.unowned_from ->> u.consumer)::bigint, true)
+) lower where lower.seqs is not null`
+
+// commitMarks commits the marks of rows, together with the place where those without an owner begin.
+func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inFlightRow) error {
+	var consumers []string
+	var seqs []int64
+	at := map[string]int{}
+	for _, row := range rows {
+		if row.unowned == "" {
+			continue
+		}
+		if i, known := at[row.unowned]; known {
+			seqs[i] = min(seqs[i], row.seq)
+		} else {
+			at[row.unowned], consumers, seqs = len(seqs), append(consumers, row.unowned), append(seqs, row.seq)
+		}
+	}
+	if len(consumers) > 0 {
+		u := &s.publisher.routes.unowned
+		u.rows.Lock()
+		defer u.rows.Unlock()
+		batch.Queue(s.cfg.Schema.SQL(lowerUnownedFrom), consumers, seqs)
+	}
+	return s.lease.commit(ctx, batch)
+}
+
+// noteUnowned decides whether an item goes to taps alone. If so, it is tracked before it is counted: a handover that has read the
+// count finds the item in flight.
+func (p *publisher) noteUnowned(it *item) {
+	consumer := it.event.Consumer
+	if it.replays() || !p.routes.forTaps(consumer) {
+		return
+	}
+	it.unowned = true
+	p.mu.Lock()
+	p.track(it)
+	it.row.unowned = consumer
+	p.mu.Unlock()
+	p.routes.mu.Lock()
+	defer p.routes.mu.Unlock()
+	p.routes.countUnownedLocked(consumer)
+}
+
+// unownedInFlight is the set of consumers with unowned events whose rows are not marked yet.
+func (p *publisher) unownedInFlight() map[string]bool {
+	consumers := map[string]bool{}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, row := range p.byID {
+		if row.unowned != "" {
+			consumers[row.unowned] = true
+		}
+	}
+	return consumers
+}
+
+// forTaps reports whether a consumer's events are published for taps alone. That includes an event that was admitted just before
+// an ordered owner appeared: it must not overtake the unowned events.
+func (t *routes) forTaps(consumer string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.tapped[consumer] || t.heldLocked(consumer)
+}
+
+// heldLocked reports whether a consumer's events wait until the unowned ones are handed over.
+func (t *routes) heldLocked(consumer string) bool {
+	return t.unowned.published[consumer] > 0 && t.owners[consumer] != nil && t.owners[consumer].durable.Ordered
+}
+
+func (t *routes) countUnownedLocked(consumer string) {
+	if t.unowned.published == nil {
+		t.unowned.published = map[string]int{}
+	}
+	t.unowned.published[consumer]++
+}
+
+// A dueHandover is a consumer that has an owner, and may have unowned events.
+type dueHandover struct {
+	consumer  string
+	published int // see unownedConsumers
+}
+
+// dueHandovers lists them by the owner's durable.
+func (t *routes) dueHandovers() map[string][]dueHandover {
+	due := map[string][]dueHandover{}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for consumer, n := range t.unowned.published {
+		if o := t.owners[consumer]; o != nil {
+			due[o.durable.Name] = append(due[o.durable.Name], dueHandover{consumer, n})
+		}
+	}
+	return due
+}
+
+// handingOver lists the consumers of dueHandovers.
+func (t *routes) handingOver() []string {
+	consumers := []string{}
+	for _, list := range t.dueHandovers() {
+		for _, h := range list {
+			consumers = append(consumers, h.consumer)
+		}
+	}
+	return consumers
+}
+
+// stillDue reports whether no further event of the consumer was published for taps.
+func (t *routes) stillDue(h dueHandover) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.unowned.published[h.consumer] == h.published
+}
+
+// handedOver ends a consumer's handover, unless there are new unowned events.
+func (t *routes) handedOver(h dueHandover) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.unowned.published[h.consumer] != h.published {
+		return
+	}
+	if t.heldLocked(h.consumer) {
+		t.appeared = append(t.appeared, h.consumer)
+	}
+	t.rereadLocked(h.consumer, 0) // a row that was locked has missed its mark, and is still pending
+	delete(t.unowned.published, h.consumer)
+}
+
+// reread tells the reader that a consumer has pending rows from a seq on, which it may have passed.
+func (t *routes) reread(consumer string, from int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.rereadLocked(consumer, from)
+}
+
+func (t *routes) rereadLocked(consumer string, from int64) {
+	if t.unowned.rereads == nil {
+		t.unowned.rereads = map[string]int64{}
+	}
+	if earlier, known := t.unowned.rereads[consumer]; !known || from < earlier {
+		t.unowned.rereads[consumer] = from
+	}
+}
+
+// rewind sets the reader back to the rows that reread has named, as if it had passed them.
+func (r *reader) rewind() {
+	r.routes.mu.Lock()
+	rereads := maps.Clone(r.routes.unowned.rereads)
+	clear(r.routes.unowned.rereads)
+	r.routes.mu.Unlock()
+	for consumer, from := range rereads {
+		if first, any := r.passed[consumer]; any {
+			from = min(from, first)
+		}
+		place, reading := r.waiting[consumer]
+		if !reading || from <= place {
+			r.waiting[consumer] = max(from-1, 0)
+		}
+		r.passed[consumer] = from
+		delete(r.ahead, consumer)
+	}
+}

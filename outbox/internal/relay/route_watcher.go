@@ -1,0 +1,227 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// A lookout keeps the routes up to date. A listing of all durables is long, and a mesh may have many relays, so there is one only when
+// the stream has another number of consumers, or after listEvery. In between the relay asks for its own alone: see routes.stale. A
+// durable that is made in place of another, as by `jetmesh subs filter`, changes no number; but the consumer is claimed first.
+type lookout struct {
+	*session
+	routes *routes
+
+	mu        sync.Mutex // one look at a time
+	consumers int        // of the stream, at the latest listing
+	listed    time.Time
+	until     time.Time         // until then each look is a listing: a consumer was claimed
+	claims    map[string]string // by consumer whose rows wait: the subscription that has claimed it
+
+	streamCreated time.Time // of the events stream, when the session began
+	streamLast    uint64
+	silent        bool // some durables did not answer the latest listing
+}
+
+const (
+	// routesEvery is the time between looks. A relay whose looks failed for natsAway leaves the work to another one, whose
+	// connection may be better.
+	routesEvery = time.Second
+	askedFor    = 5 * time.Second // see routes.stale
+	askedMost   = 50              // durables; to list all is cheaper then
+	claimsMost  = 10              // asked for at each look
+	claimTime   = 5 * time.Second // from a claim to its durable
+)
+
+var (
+	listEvery = time.Minute
+	natsAway  = 15 * time.Second
+)
+
+// look reads the stream's state and refreshes the stale durables. With fresh, it lists all durables.
+func (l *lookout) look(ctx context.Context, fresh bool) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	stream, err := l.m.Events(ctx)
+	if err != nil {
+		return err
+	}
+	info := stream.CachedInfo()
+	if err := l.checkStream(info); err != nil {
+		return err
+	}
+	l.routes.divide(info)
+	if err := l.watchClaims(ctx); err != nil {
+		return err
+	}
+	if fresh || l.silent || info.State.Consumers != l.consumers || time.Since(l.listed) >= listEvery || time.Now().Before(l.until) {
+		return l.list(ctx, info)
+	}
+	return l.ask(ctx, info, l.routes.stale())
+}
+
+// askFor is a look at some durables alone.
+func (l *lookout) askFor(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ask(ctx, info, durables)
+}
+
+func (l *lookout) ask(ctx context.Context, info *jetstream.StreamInfo, durables []string) error {
+	if len(durables) > askedMost {
+		return l.list(ctx, info)
+	}
+	for _, name := range durables {
+		d, _, err := l.m.Durable(ctx, name)
+		if err != nil { // a listing tells whether its leader is away
+			return l.list(ctx, info)
+		}
+		same, news, lags := l.routes.update(d)
+		if !same {
+			return l.list(ctx, info)
+		}
+		if news {
+			l.wake.signal()
+		}
+		if lags {
+			l.tellLag(d)
+		}
+	}
+	return nil
+}
+
+// lookAnew lists the durables unless the last listing is younger than routesEvery. Call it before judging a message as lost.
+func (l *lookout) lookAnew(ctx context.Context) error {
+	l.mu.Lock()
+	known := time.Since(l.listed) < routesEvery
+	l.mu.Unlock()
+	if known {
+		return nil
+	}
+	return l.look(ctx, true)
+}
+
+// watchClaims notices who has claimed a consumer whose rows wait.
+func (l *lookout) watchClaims(ctx context.Context) error {
+	for _, consumer := range l.routes.missed(claimsMost) {
+		name, err := l.m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
+		if err != nil {
+			return err
+		}
+		if l.claims[consumer] != name {
+			l.until = time.Now().Add(claimTime)
+		}
+		if len(l.claims) >= missingMost {
+			clear(l.claims)
+		}
+		l.claims[consumer] = name
+	}
+	return nil
+}
+
+func (l *lookout) list(ctx context.Context, info *jetstream.StreamInfo) error {
+	list, err := l.m.Durables(ctx)
+	unanswered := (*mesh.UnansweredError)(nil)
+	if err != nil && !errors.As(err, &unanswered) {
+		return err
+	}
+	if l.silent = unanswered != nil; l.silent {
+		list = l.routes.withUnanswered(list, unanswered.Durables)
+	}
+	l.subscriptions.set(list, time.Now())
+	claimed, err := l.claimed(ctx, tappedOnly(list))
+	if err != nil {
+		return err
+	}
+	news, lagging := l.routes.set(list, info.State.LastSeq, claimed)
+	if news {
+		l.wake.signal()
+	}
+	for _, d := range lagging {
+		l.tellLag(d)
+	}
+	l.consumers, l.listed = info.State.Consumers, time.Now()
+	return nil
+}
+
+// claimed reports for each consumer whether a subscription has claimed it.
+func (l *lookout) claimed(ctx context.Context, consumers []string) (map[string]bool, error) {
+	names := make([]string, len(consumers))
+	var asking errgroup.Group
+	asking.SetLimit(askedMost)
+	for i, consumer := range consumers {
+		asking.Go(func() (err error) {
+			names[i], err = l.m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
+			return err
+		})
+	}
+	err := asking.Wait()
+	claimed := map[string]bool{}
+	for i, consumer := range consumers {
+		claimed[consumer] = names[i] != ""
+	}
+	return claimed, err
+}
+
+func (l *lookout) tellLag(d mesh.Durable) {
+	l.log.Warn().Str("subscription", d.Subscription).Uint64("lag", d.Lag()).Int("ack_pending", d.AckPending).
+		Msg("a subscription lags: further events of its consumers wait in the outbox until it has caught up")
+}
+
+// tappedOnly lists the consumers that are tapped and have no owner.
+func tappedOnly(list []mesh.Durable) (consumers []string) {
+	owned := map[string]bool{}
+	for _, d := range list {
+		for _, consumer := range d.Consumers {
+			owned[consumer] = owned[consumer] || d.Kind == mesh.KindOwner
+		}
+	}
+	for consumer, is := range owned {
+		if !is {
+			consumers = append(consumers, consumer)
+		}
+	}
+	return consumers
+}
+
+// routesLoop keeps the routes up to date. While NATS does not answer the old ones stay, for a while; that the stream is
+// another one, or gone, ends the session.
+func (l *lookout) routesLoop(ctx context.Context) error {
+	last := time.Now()
+	for range retry.Every(ctx, routesEvery) {
+		err := l.look(ctx, false)
+		switch {
+		case err == nil:
+			last = time.Now()
+		case errors.Is(err, errStreamChanged), errors.Is(err, jetstream.ErrStreamNotFound), time.Since(last) > natsAway:
+			return err
+		default:
+			l.fault(zerolog.DebugLevel, err).Msg("durables cannot be listed")
+		}
+	}
+	return nil
+}
+
+// checkStream ends the session when the stream is not the one it began with.
+func (l *lookout) checkStream(info *jetstream.StreamInfo) error {
+	last := info.State.LastSeq
+	if !info.Created.Equal(l.streamCreated) || last < l.streamLast {
+		return errStreamChanged
+	}
+	l.streamLast = last
+	return nil
+}

@@ -1,0 +1,217 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+)
+
+// A session is one uninterrupted time at work: it ends with the first fault, and the next one finds its state in the
+// table again. It holds only the state that all loops share. Each loop has a type of its own, and open connects them.
+type session struct {
+	*Relay
+	lease      *lease
+	held       context.Context // ends when the lease is lost, or needed no more
+	lose       context.CancelFunc
+	wake       *waker
+	readConn   *pgx.Conn // nil behind a proxy
+	sourceID   string
+	former     []string    // source ids that the outbox had before
+	reconnects uint64      // of the NATS connection, when the session began
+	stopping   func() bool // the relay was told to stop
+
+	toPostgres, toNATS distance
+	reads              sync.Map // statements by readKind
+}
+
+// loops are the parts of an open session.
+type loops struct {
+	reader     *reader
+	lookout    *lookout
+	background map[string]func(context.Context) error // by the name that its error gets
+}
+
+// session waits until no other relay works on this outbox, then works until ctx ends or
+// something breaks.
+func (r *Relay) session(ctx context.Context) (err error) {
+	if err := r.validate(ctx); err != nil {
+		return err
+	}
+	if err := r.host.RefuseCopy(ctx); err != nil {
+		return err
+	}
+	l, err := r.takeLease(ctx)
+	if err != nil {
+		return err
+	}
+	defer l.release()
+	w, err := r.newWaker(ctx, l)
+	if err != nil {
+		return err
+	}
+	defer closeConn(w.conn)
+	s := &session{Relay: r, lease: l, wake: w, stopping: func() bool { return ctx.Err() != nil }}
+	if s.readConn, err = l.openReadConn(ctx); err != nil {
+		return err
+	}
+	if s.readConn != nil {
+		defer closeConn(s.readConn)
+	}
+	routes := &routes{maxLag: uint64(r.cfg.MaxLag), claim: r.cfg.ClaimTimeout, durables: r.durables}
+	defer func() { r.durables = routes.durables }()
+	// The parts end together. Outstanding publish acks are awaited by the reader; marking and settling go on until it is done.
+	reading, stopReading := context.WithCancelCause(ctx)
+	defer stopReading(nil)
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopServing()
+	s.held, s.lose = context.WithCancel(context.WithoutCancel(ctx))
+	var wg, renewing sync.WaitGroup
+	defer renewing.Wait()
+	defer s.lose()
+	part := func(wg *sync.WaitGroup, ctx context.Context, name string, run func(context.Context) error) {
+		wg.Go(func() {
+			if err := run(ctx); err != nil && ctx.Err() == nil {
+				stopReading(fmt.Errorf("%s: %w", name, err))
+				if errors.Is(err, errLeaseLost) { // whatever is under way would change nothing any more
+					stopServing()
+					s.lose()
+				}
+			}
+		})
+	}
+	// From now on, since with a large backlog it takes longer to open than a lease lasts, and until the last row is written.
+	part(&renewing, s.held, "lease", l.renewLoop)
+	renewing.Go(func() { s.toPostgres.measure(s.held, r.db.Pool.Ping) })
+	renewing.Go(func() { s.toNATS.measure(s.held, r.m.Conn().FlushWithContext) })
+	loops, err := s.open(reading, routes)
+	if err != nil {
+		if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {
+			err = cause
+		}
+		return err
+	}
+	r.stats.active.Store(true)
+	r.working.Store(loops)
+	r.stats.epoch.Store(l.epoch)
+	r.log.Info().Str("source", s.sourceID).Int64("epoch", l.epoch).Int64("from_seq", loops.reader.cursor+1).Msg("relay works")
+
+	denied := make(chan error, 1)
+	defer r.m.Engine(sibling.Only).OnDenied(func(e *mesh.PermissionError) bool { return loops.reader.publisher.denied(e, denied) })()
+	part(&wg, serving, "permissions", func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case err := <-denied:
+			return err
+		}
+	})
+	for name, run := range loops.background {
+		part(&wg, serving, name, run)
+	}
+	err = loops.reader.read(reading)
+	if cause := context.Cause(reading); cause != nil && ctx.Err() == nil {
+		err = cause
+	}
+	loops.reader.publisher.drain()
+	stopServing()
+	wg.Wait()
+	return err
+}
+
+// open reads table meta, notes the server's payload limit there, repairs what was lost since the last session, and builds the loops.
+func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
+	front := &frontier{aside: make(chan int64, asideMost)}
+	maxPayload := int(s.m.Conn().MaxPayload())
+	s.reconnects = s.m.Conn().Stats().Reconnects
+	if err := s.openSources(ctx); err != nil {
+		return nil, err
+	}
+	var low int64
+	var stream *time.Time
+	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
+		update {{schema}}.meta set max_payload = $1, relay_asleep = false, home = {{schema}}.home(),
+			source_id = case when home = {{schema}}.home() then source_id else gen_random_uuid() end
+		where lease_epoch = $2
+		returning source_id::text, relay_low, stream_created, pg_relation_filenode('{{schema}}.outbox_seq_seq')`), maxPayload, s.lease.epoch).
+		Scan(&s.sourceID, &low, &stream, &front.numbers)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return nil, errLeaseLost
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read table meta: %w", err)
+	}
+	stranded := &strandedSearch{session: s, frontier: front, routes: routes}
+	if err := stranded.openNumbers(ctx, low); err != nil {
+		return nil, err
+	}
+	cursor := max(low-1, 0)
+	front.low.Store(cursor + 1)
+	front.progress.Store(cursor)
+	info, err := s.streamInfo(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.loadUnowned(ctx, routes); err != nil {
+		return nil, err
+	}
+	lookout := &lookout{session: s, routes: routes, claims: map[string]string{}, streamCreated: info.Created, streamLast: info.State.LastSeq}
+	if err := lookout.look(ctx, true); err != nil {
+		return nil, err
+	}
+	waiting, err := s.host.WaitingConsumers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	routes.expect(waiting)
+	reclaimer := &reclaimer{session: s, frontier: front, routes: routes, lookout: lookout, lost: make(chan []unsettled)}
+	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
+		return nil, err
+	}
+	recovery := &recovery{session: s, frontier: front, routes: routes}
+	if err := recovery.recall(ctx, lookout); err != nil {
+		return nil, err
+	}
+	publisher, err := newPublisher(ctx, s, routes, recovery)
+	if err != nil {
+		return nil, err
+	}
+	reader := &reader{session: s, frontier: front, routes: routes, publisher: publisher, maxPayload: maxPayload, cursor: cursor,
+		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheads: pacer{most: aheadEvery}}
+	return &loops{reader, lookout, map[string]func(context.Context) error{
+		"listen":       s.wake.listen,
+		"settle":       (&settler{session: s, frontier: front, publisher: publisher, recovery: recovery, reclaimer: reclaimer}).settleLoop,
+		"routes":       lookout.routesLoop,
+		"reclaim":      reclaimer.reclaimLoop,
+		"trim":         (&trimmer{s: s, routes: routes, lookout: lookout, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,
+		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
+		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
+		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,
+		"commands":     (&commandsKeeper{session: s}).commandsLoop,
+		"stranded":     stranded.strandedLoop,
+		"memory":       recovery.memoryLoop,
+		"dead letters": s.deadSweepLoop,
+		"schedule":     s.scheduleLoop,
+	}}, nil
+}
+
+// openSources reads the former ids before open may change the present one. An adoption in between ends the lease.
+func (s *session) openSources(ctx context.Context) (err error) {
+	s.former, err = s.host.FormerSources(ctx)
+	return err
+}
+
+// sources are the ids whose outcomes this session reads, the present one first.
+func (s *session) sources() []string { return append([]string{s.sourceID}, s.former...) }
+
+// owns reports whether an event, record or dead letter of a source is one of this outbox.
+func (s *session) owns(source string) bool {
+	return source == s.sourceID || slices.Contains(s.former, source)
+}

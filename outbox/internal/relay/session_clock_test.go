@@ -1,0 +1,32 @@
+package relay
+
+import (
+	"testing"
+	"time"
+)
+
+// Due times follow a clock that is set back, and return with it; one that was set forward before only returns.
+func TestClockIsFollowedBelowItsPlace(t *testing.T) {
+	var c dbClock
+	began := time.Now()
+	passed, set := time.Duration(0), time.Duration(0)
+	epoch := int64(1)
+	for i, step := range []struct {
+		set   time.Duration // the clock, by
+		epoch int64         // more
+		want  time.Duration // that due times move by
+	}{
+		{}, {set: time.Second}, {set: -time.Hour, want: -time.Hour}, {set: time.Hour, want: time.Hour},
+		{set: time.Hour}, {epoch: 1}, {set: -time.Hour}, {set: -time.Minute, want: -time.Minute}, {set: time.Hour, want: time.Minute},
+		{set: -2 * time.Hour, epoch: 2}, {set: -time.Minute, want: -time.Minute},
+	} {
+		passed, set, epoch = passed+time.Minute, set+step.set, epoch+step.epoch
+		at := began.Add(passed)
+		c.tell(epoch, at.Add(set).Round(0), at, at)
+		by, _ := c.due()
+		c.done(by)
+		if (by - step.want).Abs() > 10*time.Second {
+			t.Errorf("step %d: due times move by %s, want %s", i, by, step.want)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package relay
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestRequestsGrowWithTheDistance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for trip, want := range map[time.Duration]struct{ rows, messages int }{
+			100 * time.Microsecond: {1000, 2058},
+			5 * time.Millisecond:   {4000, 2548},
+			30 * time.Millisecond:  {8000, 4096},
+			time.Second:            {8000, 4096},
+		} {
+			s := &session{Relay: &Relay{cfg: Config{BatchSize: 1000, GrowBatchSize: true, MaxInFlight: 4096}, pace: pace{fixed: true}}}
+			pings := 0
+			ping := func(context.Context) error {
+				if pings++; pings%3 != 0 {
+					time.Sleep(50 * time.Millisecond) // a busy machine
+				}
+				time.Sleep(trip)
+				return nil
+			}
+			s.toPostgres.measure(t.Context(), ping)
+			s.toNATS.measure(t.Context(), ping)
+			if rows, messages := s.readMost(), (&publisher{s: s}).window(); rows != want.rows || messages != want.messages {
+				t.Errorf("%s away: %d rows and %d messages at once, want %+v", trip, rows, messages, want)
+			}
+			if s.cfg.GrowBatchSize = false; s.readMost() != 1000 {
+				t.Errorf("%s away: the configured batch size grew to %d", trip, s.readMost())
+			}
+		}
+	})
+}
+
+// The outcomes are those of events that were marked already, which tell nothing about the time to settle.
+func TestMarksWaitWhileOutcomesArriveQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, dedupe: time.Minute}
+		p.room = sync.NewCond(&p.mu)
+		it := &inFlightRow{publishedAt: time.Now()}
+		for range inFlightRowsMost {
+			p.inFlightRows = append(p.inFlightRows, it)
+		}
+		for range 10 {
+			time.Sleep(100 * time.Millisecond)
+			p.outcomes.add(2000)
+		}
+		if due, after := len(p.overdue()), p.markAfter(); due > 0 || after != markMost {
+			t.Errorf("with fast handlers %d events are marked now, others after %s", due, after)
+		}
+		time.Sleep(2 * time.Second)
+		if due, after := len(p.overdue()), p.markAfter(); due != inFlightRowsMost || after != markLeast {
+			t.Errorf("without outcomes %d events are marked now, others after %s", due, after)
+		}
+	})
+}

@@ -1,0 +1,19 @@
+package relay
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+func TestRelayPublishesNothingAfterTheMachineWasSuspended(t *testing.T) {
+	s := &session{lease: &lease{}}
+	s.lease.extend(time.Now().Add(time.Hour))
+	if !s.lease.valid() {
+		t.Fatal("a fresh lease is over")
+	}
+	s.lease.ends.Load().Wall = time.Now().Add(-time.Hour) // only the wall clock went on
+	if s.lease.valid() || !errors.Is(s.mayPublish(), errLeaseLost) {
+		t.Error("the relay trusts its lease")
+	}
+}

@@ -1,0 +1,144 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// A waker knows when it is worth looking for new rows.
+//
+// While few rows arrive, the relay sleeps: meta.relay_asleep tells writers to notify, and every
+// commit wakes it at once. While many arrive it polls, since notifying commits queue behind one
+// lock (measured with 64 writers: a quarter of their rate is left). Falling asleep it announces
+// that first and looks once more; a commit that raced with the announcement is found by polls
+// that follow at doubling pauses, or at the latest by the poll interval.
+type waker struct {
+	relay    *Relay
+	lease    *lease
+	conn     *pgx.Conn
+	notified chan struct{}
+	asleep   bool
+	nextPoll time.Duration
+
+	window time.Time // the current quarter of a second, in which rows counts arrivals
+	rows   int
+	heard  atomic.Int64 // notifications in the window: a write of duplicates notifies, and brings no row
+	busy   bool
+}
+
+const (
+	busyWindow = 250 * time.Millisecond
+	busyAbove  = 100 // rows in a window; notifying commits queue at 200 to 250, so it must lie well below
+	idleBelow  = 75  // close to busyAbove: at rates in between, one burst keeps the relay polling, which adds latency
+	busyPause  = 2 * time.Millisecond
+	pingEvery  = 10 * time.Second
+)
+
+// newWaker listens. That takes a session of its own, so the connection leaves the pool. (Through a
+// proxy that pools transactions nothing is ever heard; then the polls find the rows.)
+func (r *Relay) newWaker(ctx context.Context, l *lease) (*waker, error) {
+	pooled, err := r.db.Pool.Acquire(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("connect to Postgres: %w", err)
+	}
+	w := &waker{relay: r, lease: l, conn: pooled.Hijack(), notified: make(chan struct{}, 1), nextPoll: busyPause}
+	// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
+	const stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
+	if _, err := w.conn.Exec(ctx, stayOpen+"; listen "+pgx.Identifier{r.cfg.Schema.Channel()}.Sanitize()); err != nil {
+		closeConn(w.conn)
+		return nil, fmt.Errorf("listen: %w", err)
+	}
+	return w, nil
+}
+
+// listen turns notifications into wake-ups, and notices a connection that died silently.
+func (w *waker) listen(ctx context.Context) error {
+	for {
+		waiting, cancel := context.WithTimeout(ctx, pingEvery)
+		_, err := w.conn.WaitForNotification(waiting)
+		cancel()
+		switch {
+		case err == nil:
+			w.heard.Add(1)
+			w.signal()
+		case ctx.Err() != nil:
+			return nil
+		case !errors.Is(err, context.DeadlineExceeded):
+			return err
+		default:
+			pinging, cancel := context.WithTimeout(ctx, pingEvery/2)
+			err := w.conn.Ping(pinging)
+			cancel()
+			if err != nil {
+				return fmt.Errorf("ping: %w", err)
+			}
+		}
+	}
+}
+
+func (w *waker) signal() {
+	select {
+	case w.notified <- struct{}{}:
+	default:
+	}
+}
+
+// arrived notes how many rows the last look found; when they become many, writers are told not
+// to notify.
+func (w *waker) arrived(ctx context.Context, n int) error {
+	now := time.Now()
+	if now.Sub(w.window) > busyWindow {
+		if w.rows < idleBelow {
+			w.busy = false
+		}
+		w.window, w.rows = now, 0
+		w.heard.Store(0)
+	}
+	if w.rows += n; w.rows > busyAbove || w.heard.Load() > busyAbove {
+		w.busy = true
+	}
+	if w.busy && w.asleep {
+		return w.announce(ctx, false)
+	}
+	return nil
+}
+
+// wait returns when it is worth looking again, at the latest after most.
+func (w *waker) wait(ctx context.Context, most time.Duration) error {
+	if !w.busy && !w.asleep {
+		w.nextPoll = busyPause
+		return w.announce(ctx, true) // and look once more
+	}
+	pause := busyPause
+	if w.asleep {
+		pause = w.nextPoll
+		w.nextPoll = min(2*w.nextPoll, w.relay.cfg.PollInterval)
+	}
+	timer := time.NewTimer(min(pause, most))
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case <-w.notified:
+	}
+	return nil
+}
+
+// announce tells writers whether to notify. It need not survive a crash, so it does not wait
+// for the disk.
+func (w *waker) announce(ctx context.Context, asleep bool) error {
+	w.asleep = w.asleep || asleep // even if the answer never comes
+	batch := w.lease.fenced(3 * time.Second)
+	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
+	batch.Queue(w.relay.cfg.Schema.SQL(`update {{schema}}.meta set relay_asleep = $1`), asleep)
+	if err := w.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("announce: %w", err)
+	}
+	w.asleep = asleep
+	return nil
+}

@@ -1,0 +1,231 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// settleRows applies the last outcome of each event. Of two runs of one attempt the success wins. An outcome of
+// an older generation or attempt changes nothing, and neither does any outcome of a row that is skipped, or dispatched: but for the failure of a
+// later generation, of an event that its owner was given again by [Operator.Refill].
+// An unowned row takes any outcome: an owner of an older release handles the message that was published for taps.
+// A failure of a message that is lost, told late, does not keep its row from being published again; and what was published
+// again and marked stays where it is. A postponed event waits here alone, and is published to its owner when it is due. What a success sets leaves tracked_status and the error columns as they are unless the event had
+// failed: see the table's indexes. In a from clause, unnest would first copy each array into a table, for a tenth of the statement's time.
+const settleRows = `
+update {{schema}}.outbox o set
+	status = u.status, tracked_status = case
+		when u.postponed then 'redeliver'
+		when u.retry_in is not null and o.tracked_status in ('republish', 'redeliver') and o.stream_seq = u.stream_seq then o.tracked_status
+		else nullif(u.status, 'dispatched') end,
+	generation = u.generation, attempt = u.attempt, retry_count = greatest(o.retry_count, u.retry_count),
+	next_retry_at = now() + u.retry_in * interval '1 ms', error_code = u.code, error_message = u.message,
+	locked_by = ($13::text[])[u.instance], locked_at = u.started_at, started_at = u.started_at, duration_ms = u.duration_ms,
+	stream_seq = case when u.generation = o.generation and o.tracked_status in ('dispatching', 'failed') then coalesce(o.stream_seq, u.stream_seq) else u.stream_seq end,
+	published_at = coalesce(o.published_at, u.published_at), updated_at = now(),
+	settled_at = case when u.status = 'dispatched' then now() end, unowned = nullif(o.unowned, true)
+from (
+	select id, coalesce(generation, 0) as generation, attempt, case when code is null then 'dispatched' else 'failed' end as status,
+		coalesce(retry_count, 0) as retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed
+	from (select unnest($1::uuid[]), unnest($2::int[]), unnest($3::int[]), unnest($4::int[]), unnest($5::float8[]), unnest($6::text[]), unnest($7::text[]),
+		unnest($8::int[]), unnest($9::timestamptz[]), unnest($10::float8[]), unnest($11::bigint[]), unnest($12::timestamptz[]), unnest($14::bool[]))
+		as c (id, generation, attempt, retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed)
+) u
+where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
+		or (u.generation, u.attempt) = (o.generation, o.attempt) and u.status = 'dispatched')
+	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
+	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)`
+
+// settleFresh is settleRows for the usual case, at less cost to Postgres: first attempts that succeeded, of rows that are
+// not marked yet. It finds them by seq, whose index the read has just used. The case hides the other conditions from the planner,
+// which expects no pending row and would compare each with every outcome.
+const settleFresh = `
+update {{schema}}.outbox o set
+	status = 'dispatched', tracked_status = null, attempt = 1, locked_by = ($8::text[])[coalesce(u.instance, 1)], locked_at = u.started_at, started_at = u.started_at,
+	duration_ms = u.duration_ms, stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at), updated_at = now(), settled_at = now()
+from (select unnest($1::bigint[]), unnest($2::uuid[]), unnest($3::timestamptz[]), unnest($4::float8[]), unnest($5::bigint[]), unnest($6::timestamptz[]), unnest($7::int[]))
+	as u (seq, id, started_at, duration_ms, stream_seq, published_at, instance)
+where o.seq = u.seq and case when o.id = u.id then o.status = 'pending' and o.generation = 0 end`
+
+// logAttempts leaves out the events that were purged meanwhile, and the texts of those that were erased.
+const logAttempts = `
+insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
+select u.id, u.generation, u.attempt, u.instance, u.started_at, u.duration_ms, u.code,
+	case when o.content_type = '` + mesh.ErasedContentType + `' then '' else u.message end
+from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[], $6::float8[], $7::text[], $8::text[])
+	as u (id, generation, attempt, instance, started_at, duration_ms, code, message)
+join {{schema}}.outbox o on o.id = u.id
+on conflict do nothing`
+
+const logLate = `
+insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
+select u.id, u.generation, u.attempt, ($8::text[])[u.instance], u.started_at, u.duration_ms, '', ''
+from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::int[], $6::timestamptz[], $7::float8[])
+	as u (id, generation, attempt, code, instance, started_at, duration_ms)
+join {{schema}}.outbox o on o.id = u.id
+where u.code is null and u.generation < o.generation
+on conflict do nothing`
+
+// Locked rows are left out of settleRows.
+const skipLocked = ` and o.id in (select l.id from {{schema}}.outbox l where l.id = any($1) for update skip locked)`
+
+// settle applies messages of outcomes. When Postgres refuses them for their content, each is tried alone; when a row is locked, all but
+// that one are settled, and the messages are redelivered: one outcome must not keep the others from being settled.
+func (s *settler) settle(ctx context.Context, got []arrived) error {
+	if len(got) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	err := s.applyOutcomes(ctx, got, settleRows)
+	locked := lockTimeout(err)
+	if locked {
+		s.log.Warn().Err(err).Msg("outbox rows are locked; their outcomes are stored later")
+		err = s.applyOutcomes(ctx, got, settleRows+skipLocked)
+	}
+	switch {
+	case err == nil && locked:
+		for _, a := range got {
+			a.msg.NakWithDelay(5 * time.Second)
+		}
+		return nil
+	case err == nil:
+		for _, a := range got {
+			if err := a.msg.Ack(); err != nil {
+				s.log.Debug().Err(err).Msg("cannot ack outcomes; they will be redelivered")
+			}
+		}
+		return nil
+	case !refusedContent(err):
+		for _, a := range got {
+			a.msg.Nak()
+		}
+		return err
+	case len(got) > 1:
+		for _, a := range got {
+			if err := s.settle(ctx, []arrived{a}); err != nil {
+				return err
+			}
+		}
+		return nil
+	default:
+		s.log.Error().Err(err).Str("instance", got[0].batch.Instance).Msg("outcomes cannot be stored, their events stay unsettled")
+		got[0].msg.TermWithReason("cannot be stored")
+		return nil
+	}
+}
+
+// refusedContent recognises data that no repetition will make acceptable: what Postgres calls a
+// data exception or a violated constraint.
+func refusedContent(err error) bool {
+	var pg *pgconn.PgError
+	return errors.As(err, &pg) && (strings.HasPrefix(pg.Code, "22") || strings.HasPrefix(pg.Code, "23"))
+}
+
+func (s *settler) applyOutcomes(ctx context.Context, got []arrived, update string) error {
+	most := 0
+	for _, a := range got {
+		most += len(a.batch.Outcomes)
+	}
+	last := make(map[string]int, most) // event id → index in rows
+	rows := newSettleColumns(most)
+	var failed attemptColumns
+	var working workingColumns
+	var unsure []string
+	var unsureGenerations []int
+	var unsureSeqs []int64
+	var commands commandColumns
+	total := 0
+	for _, a := range got {
+		instance := store.CleanText(a.batch.Instance)
+		for i := range a.batch.Outcomes {
+			o := &a.batch.Outcomes[i]
+			if why := checkOutcome(o); why != nil {
+				s.log.Error().Err(why).Str("event_id", o.EventID).Msg("outcome cannot be stored, ignored")
+				continue
+			}
+			if o.Working != nil {
+				working.add(o, instance)
+				continue
+			}
+			if o.Command != "" {
+				commands.add(o)
+				continue
+			}
+			total++
+			s.stats.outcome(o)
+			if s.recovery.memory.doubtful(o) {
+				unsure, unsureGenerations, unsureSeqs = append(unsure, o.EventID), append(unsureGenerations, o.Generation), append(unsureSeqs, int64(o.StreamSeq))
+			}
+			for j := range o.Earlier {
+				failed.earlier(o.EventID, &o.Earlier[j])
+			}
+			if !o.Postponed && (!o.Succeeded() || o.Message != "") {
+				failed.add(o, instance)
+			}
+			if at, twice := last[o.EventID]; !twice {
+				last[o.EventID] = rows.add(o, instance)
+			} else if rows.older(at, o) {
+				rows.set(at, o, instance)
+			}
+		}
+	}
+	if err := s.recovery.doubtOutcomes(ctx, unsure, unsureGenerations, unsureSeqs); err != nil { // as a later generation, to which these outcomes are nothing
+		return err
+	}
+	if err := s.recovery.verifyNotes(ctx, got); err != nil {
+		return err
+	}
+	var settledRows int64
+	count := func(tag pgconn.CommandTag) error {
+		settledRows += tag.RowsAffected()
+		return nil
+	}
+	batch := s.lease.fenced(3 * time.Second)
+	var seqs []int64
+	if update == settleRows && rows.firstSuccesses() {
+		seqs = s.publisher.seqsOf(rows.ids)
+	}
+	if seqs != nil {
+		batch.Queue(alongIndexes)
+		batch.Queue(s.cfg.Schema.SQL(settleFresh), rows.freshArgs(seqs)...).Exec(count)
+	} else {
+		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
+	}
+	if len(failed.ids) > 0 {
+		batch.Queue(s.cfg.Schema.SQL(logAttempts), failed.args()...)
+	}
+	if len(working.ids) > 0 {
+		batch.Queue(s.cfg.Schema.SQL(showWorking), working.args()...)
+	}
+	if len(commands.ids) > 0 {
+		batch.Queue(s.cfg.Schema.SQL(noteCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
+	}
+	if err := s.lease.commit(ctx, batch); err != nil {
+		return fmt.Errorf("settle rows: %w", err)
+	}
+	s.stats.settled.Add(settledRows)
+	if first := settledRows; int(first) < len(rows.ids) {
+		batch := s.lease.fenced(3 * time.Second)
+		if seqs != nil { // some rows were not fresh
+			batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
+		}
+		// Among those that changed nothing may be successes that an operator had overtaken.
+		batch.Queue(s.cfg.Schema.SQL(logLate), rows.lateArgs()...)
+		if err := s.lease.commit(ctx, batch); err != nil {
+			return fmt.Errorf("settle rows that have changed meanwhile: %w", err)
+		}
+		s.stats.settled.Add(settledRows - first)
+	}
+	s.stats.ignored.Add(int64(total) - settledRows)
+	s.publisher.settledRows(&rows)
+	return nil
+}

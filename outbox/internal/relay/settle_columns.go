@@ -1,0 +1,177 @@
+package relay
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// checkOutcome refuses numbers that no column takes.
+func checkOutcome(o *mesh.Outcome) error {
+	outside := func(n int) bool { return n < 0 || n > math.MaxInt32 }
+	for _, n := range [...]int{o.Generation, o.Attempt, o.RetryCount} {
+		if outside(n) {
+			return fmt.Errorf("number %d is out of range", n)
+		}
+	}
+	for i := range o.Earlier {
+		if a := &o.Earlier[i]; outside(a.Generation) || outside(a.Number) {
+			return fmt.Errorf("number of an earlier attempt, %d in generation %d, is out of range", a.Number, a.Generation)
+		}
+	}
+	if o.StreamSeq > math.MaxInt64 {
+		return fmt.Errorf("stream sequence %d is out of range", o.StreamSeq)
+	}
+	return store.CheckUUID("id", o.EventID)
+}
+
+// settleColumns are the arguments of settleRows.
+type settleColumns struct {
+	ids                   []string
+	generations, attempts []int
+	retryCounts           []int
+	retryIn               []*float64
+	codes, messages       []*string // null: a success
+	instances             []string  // each once
+	instance              []int     // place in instances, from 1
+	started               []time.Time
+	durations             []float64
+	streamSeqs            []int64
+	published             []time.Time
+	postponed             []bool
+}
+
+func newSettleColumns(most int) settleColumns {
+	return settleColumns{
+		ids: make([]string, 0, most), generations: make([]int, 0, most), attempts: make([]int, 0, most),
+		retryCounts: make([]int, 0, most), retryIn: make([]*float64, 0, most), codes: make([]*string, 0, most), messages: make([]*string, 0, most),
+		instance: make([]int, 0, most), started: make([]time.Time, 0, most), durations: make([]float64, 0, most),
+		streamSeqs: make([]int64, 0, most), published: make([]time.Time, 0, most), postponed: make([]bool, 0, most),
+	}
+}
+
+func (c *settleColumns) add(o *mesh.Outcome, instance string) int {
+	at := len(c.ids)
+	c.ids = append(c.ids, "")
+	c.generations, c.attempts = append(c.generations, 0), append(c.attempts, 0)
+	c.retryCounts, c.retryIn = append(c.retryCounts, 0), append(c.retryIn, nil)
+	c.codes, c.messages = append(c.codes, nil), append(c.messages, nil)
+	c.instance = append(c.instance, 0)
+	c.started, c.durations = append(c.started, time.Time{}), append(c.durations, 0)
+	c.streamSeqs, c.published, c.postponed = append(c.streamSeqs, 0), append(c.published, time.Time{}), append(c.postponed, false)
+	c.set(at, o, instance)
+	return at
+}
+
+func (c *settleColumns) set(at int, o *mesh.Outcome, instance string) {
+	c.ids[at], c.generations[at], c.attempts[at] = o.EventID, o.Generation, o.Attempt
+	c.retryIn[at], c.codes[at], c.messages[at] = nil, nil, nil
+	if !o.Succeeded() {
+		code, message := store.CleanText(o.Code), store.CleanText(o.Message)
+		c.codes[at], c.messages[at] = &code, &message
+		if !o.Exhausted {
+			ms := store.Milliseconds(o.RetryIn)
+			c.retryIn[at] = &ms
+		}
+	}
+	c.retryCounts[at] = o.RetryCount
+	known := slices.Index(c.instances, instance)
+	if known < 0 {
+		known = len(c.instances)
+		c.instances = append(c.instances, instance)
+	}
+	c.instance[at], c.started[at], c.durations[at] = known+1, o.StartedAt, store.Milliseconds(o.Duration)
+	c.streamSeqs[at], c.published[at], c.postponed[at] = int64(o.StreamSeq), o.PublishedAt, o.Postponed
+}
+
+// older reports whether the outcome at a place is older than o.
+func (c *settleColumns) older(at int, o *mesh.Outcome) bool {
+	if c.generations[at] != o.Generation {
+		return c.generations[at] < o.Generation
+	}
+	if c.attempts[at] != o.Attempt {
+		return c.attempts[at] < o.Attempt
+	}
+	return o.Succeeded() && !c.succeeded(at)
+}
+
+func (c *settleColumns) succeeded(at int) bool { return c.codes[at] == nil }
+
+// args leaves out columns that would hold nothing but null or 0: unnest fills up short columns with null.
+func (c *settleColumns) args() []any {
+	generations, retryCounts := c.generations, c.retryCounts
+	retryIn, codes, messages := c.retryIn, c.codes, c.messages
+	if !slices.ContainsFunc(codes, func(code *string) bool { return code != nil }) {
+		retryIn, codes, messages = nil, nil, nil
+	}
+	positive := func(n int) bool { return n > 0 }
+	if !slices.ContainsFunc(generations, positive) {
+		generations = nil
+	}
+	if !slices.ContainsFunc(retryCounts, positive) {
+		retryCounts = nil
+	}
+	postponed := c.postponed
+	if !slices.Contains(postponed, true) {
+		postponed = nil
+	}
+	return []any{store.UUIDs(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed}
+}
+
+// firstSuccesses reports whether every event succeeded at its first attempt.
+func (c *settleColumns) firstSuccesses() bool {
+	for i := range c.ids {
+		if !c.succeeded(i) || c.attempts[i] != 1 || c.generations[i] != 0 || c.retryCounts[i] != 0 || c.postponed[i] {
+			return false
+		}
+	}
+	return len(c.ids) > 0
+}
+
+// freshArgs are those of settleFresh.
+func (c *settleColumns) freshArgs(seqs []int64) []any {
+	instance := c.instance
+	if len(c.instances) == 1 {
+		instance = nil
+	}
+	return []any{seqs, store.UUIDs(c.ids), c.started, c.durations, c.streamSeqs, c.published, instance, c.instances}
+}
+
+// lateArgs are those of logLate.
+func (c *settleColumns) lateArgs() []any {
+	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.codes, c.instance, c.started, c.durations, c.instances}
+}
+
+// attemptColumns are the arguments of logAttempts: failures, and successes with a note.
+type attemptColumns struct {
+	ids                   []string
+	generations, attempts []int
+	instances             []string
+	started               []time.Time
+	durations             []float64
+	codes, messages       []string
+}
+
+func (c *attemptColumns) add(o *mesh.Outcome, instance string) {
+	c.ids = append(c.ids, o.EventID)
+	c.generations, c.attempts = append(c.generations, o.Generation), append(c.attempts, o.Attempt)
+	c.instances = append(c.instances, instance)
+	c.started, c.durations = append(c.started, o.StartedAt), append(c.durations, store.Milliseconds(o.Duration))
+	c.codes, c.messages = append(c.codes, store.CleanText(o.Code)), append(c.messages, store.CleanText(o.Message))
+}
+
+// earlier adds a failure that a later outcome tells of.
+func (c *attemptColumns) earlier(eventID string, a *mesh.Attempt) {
+	c.add(&mesh.Outcome{
+		EventID: eventID, Generation: a.Generation, Attempt: a.Number, Code: a.ErrorCode, Message: a.ErrorMessage,
+		StartedAt: a.StartedAt, Duration: a.Duration,
+	}, store.CleanText(a.Instance))
+}
+
+func (c *attemptColumns) args() []any {
+	return []any{store.UUIDs(c.ids), c.generations, c.attempts, c.instances, c.started, c.durations, c.codes, c.messages}
+}

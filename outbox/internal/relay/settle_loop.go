@@ -1,0 +1,142 @@
+package relay
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+)
+
+// settleMost bounds the outcomes that one statement applies in a near database.
+const settleMost = 4000
+
+// settleTimeout bounds how long one of settleLoop's statements waits for Postgres.
+var settleTimeout = 30 * time.Second
+
+// A settler writes the outcomes of published events to their rows.
+type settler struct {
+	*session
+	*frontier
+	publisher *publisher
+	recovery  *recovery
+	reclaimer *reclaimer
+}
+
+// settleLoop keeps the table up to date: it applies outcomes and acks them after the commit, marks rows that stay unsettled,
+// and tracks rows that stay so for long. It is one loop because these statements take many rows in different orders and would
+// deadlock; and so that marks, which a waiting outcome is about to make needless, come last.
+func (s *settler) settleLoop(ctx context.Context) error {
+	outcomes, err := s.readOutcomes(ctx)
+	if err != nil {
+		return err
+	}
+	defer outcomes.stop()
+
+	// The end of ctx must not cancel a running statement, only prevent the next. The end of the lease
+	// does, so that outcomes go back at once to who has it now.
+	work := s.held
+	marks := time.NewTicker(markLeast / 2)
+	defer marks.Stop()
+	tracks := time.NewTicker(trackEvery)
+	defer tracks.Stop()
+	sweep := &sweep{settler: s, reached: s.reached(), at: time.Now()}
+	for ctx.Err() == nil {
+		// First the work that would otherwise starve while outcomes keep arriving.
+		select {
+		case <-tracks.C:
+			if err := sweep.step(work); err != nil {
+				return err
+			}
+		case lost := <-s.reclaimer.lost:
+			if err := s.reclaimer.flag(work, lost); err != nil {
+				return err
+			}
+		case err := <-outcomes.closed:
+			return err
+		default:
+		}
+		if err := s.mark(work, s.publisher.overdue()); err != nil {
+			return err
+		}
+		select {
+		case first := <-outcomes.queue:
+			if err := s.settle(work, s.gather(outcomes.queue, first)); err != nil {
+				return err
+			}
+			continue
+		default:
+		}
+		select {
+		case <-ctx.Done():
+		case err := <-outcomes.closed:
+			return err
+		case first := <-outcomes.queue:
+			if err := s.settle(work, s.gather(outcomes.queue, first)); err != nil {
+				return err
+			}
+		case lost := <-s.reclaimer.lost:
+			if err := s.reclaimer.flag(work, lost); err != nil {
+				return err
+			}
+		case <-tracks.C:
+			if err := sweep.step(work); err != nil {
+				return err
+			}
+		case now := <-marks.C:
+			if err := s.mark(work, s.publisher.due(now.Add(-s.publisher.markAfter()))); err != nil {
+				return err
+			}
+			s.publisher.calm()
+		}
+	}
+	if s.held.Err() != nil {
+		return errLeaseLost
+	}
+	// Everything, so that the next relay need not publish it again.
+	err = s.mark(work, s.publisher.due(time.Now().Add(time.Hour)))
+	if err == nil && s.stopping() {
+		sweep.finish(work)
+	}
+	s.lose() // nothing is written any more: another relay need not wait until NATS has answered this one
+	if err == nil && s.stopping() {
+		s.recovery.noteStop(ctx)
+	}
+	return err
+}
+
+// In a backlog, outcomes come in messages of gatherFrom and more. These wait up to gatherTime for the next ones, since each statement
+// has a fixed cost and a commit.
+const (
+	gatherFrom = 250
+	gatherTime = 100 * time.Millisecond
+)
+
+// gather decodes the outcomes that have arrived. In a backlog it waits for more.
+func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []arrived) {
+	for n, began := 0, time.Now(); ; {
+		batch, err := mesh.ParseOutcomes(msg.Data())
+		if err != nil {
+			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
+			msg.TermWithReason("unreadable")
+		} else {
+			got, n = append(got, arrived{msg, batch, msg.Headers().Get(sibling.InboxHeader)}), n+len(batch.Outcomes)
+		}
+		switch {
+		case n >= settleMost*max(s.toPostgres.scale()/2, 1):
+			return got
+		case len(queue) > 0:
+			msg = <-queue
+			continue
+		case len(batch.Outcomes) < gatherFrom || s.publisher.awaited() < n+gatherFrom:
+			return got
+		}
+		select {
+		case msg = <-queue:
+		case <-time.After(gatherTime - time.Since(began)):
+			return got
+		}
+	}
+}

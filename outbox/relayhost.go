@@ -1,0 +1,93 @@
+package outbox
+
+import (
+	"context"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/relay"
+)
+
+// relayHost implements [relay.Host] with the schema's reads and the operator's decisions.
+type relayHost struct{ op Operator }
+
+func (h relayHost) ValidateSchema(ctx context.Context, conn *pgx.Conn) error {
+	err := h.op.Schema.ValidateMigrations(ctx, conn)
+	if _, mismatch := errors.AsType[*SchemaError](err); mismatch {
+		return relay.Fatal(err)
+	}
+	return err
+}
+
+func (h relayHost) RefuseCopy(ctx context.Context) error {
+	err := h.op.Schema.RefuseCopy(ctx, h.op.DB)
+	if errors.Is(err, ErrCopy) {
+		return relay.Fatal(err)
+	}
+	return err
+}
+
+func (h relayHost) RequireMeta(ctx context.Context) error {
+	if _, err := h.op.Schema.identity(ctx, h.op.db()); errors.Is(err, pgx.ErrNoRows) {
+		return relay.Fatal(h.op.Schema.metaEmpty("run `jetmesh migrate up`"))
+	}
+	return nil
+}
+
+func (h relayHost) FormerSources(ctx context.Context) ([]string, error) {
+	ids, err := h.op.Schema.Sources(ctx, h.op.db())
+	return ids.Former, err
+}
+
+func (h relayHost) WaitingConsumers(ctx context.Context) (consumers []string, err error) {
+	waiting, err := h.op.Schema.waitingConsumers(ctx, h.op.db(), 1)
+	for _, w := range waiting {
+		consumers = append(consumers, w.Consumer)
+	}
+	return consumers, err
+}
+
+func (h relayHost) Rows(ctx context.Context, ids []string) (map[string]relay.RowRef, error) {
+	rows, err := h.op.Schema.subjects(ctx, h.op.db(), ids)
+	if err != nil {
+		return nil, err
+	}
+	refs := make(map[string]relay.RowRef, len(rows))
+	for id, row := range rows {
+		refs[id] = relay.RowRef{Consumer: row.Consumer, Generation: row.Generation}
+	}
+	return refs, nil
+}
+
+func (h relayHost) Park(ctx context.Context, eventID string, why error) (parked bool, err error) {
+	_, err = h.op.do(ctx, opPark, eventID, Action{ErrorCode: mesh.CodeUnpublished, ErrorMessage: why.Error()})
+	if _, changed := errors.AsType[*StateError](err); changed {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (h relayHost) ApplyRecord(ctx context.Context, rec *mesh.Record) error {
+	_, err := h.op.Schema.follow(ctx, h.op.db(), opFollow, rec)
+	if _, settled := errors.AsType[*StateError](err); settled || errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+func (h relayHost) ApplyDecision(ctx context.Context, rec *mesh.Record) error {
+	row, err := h.op.Schema.follow(ctx, h.op.db(), opFollow, rec)
+	if _, settled := errors.AsType[*StateError](err); settled {
+		err = concede(ctx, h.op.Mesh, row, rec)
+	}
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+func (h relayHost) ReplayRecord(rec mesh.Record, rowGeneration int, reason string) *mesh.Record {
+	return nextRecord(OpReplay, rec, rowGeneration, Action{By: "relay", Reason: reason, ResetRetries: true}, h.op.Mesh.Now())
+}
