@@ -2,9 +2,17 @@ package relay
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/internal/retry"
+	"jetmesh/mesh"
 )
 
 // again plans another publish.
@@ -64,4 +72,88 @@ func (p *publisher) nextRepeat() (at time.Time, waiting bool) {
 		return time.Time{}, false
 	}
 	return p.repeats[0].notBefore, true
+}
+
+// mayPublish refuses once the lease may have expired. It also refuses after a reconnect: the server may have lost
+// messages, which the next session looks for first.
+func (s *session) mayPublish() error {
+	if !s.lease.valid() {
+		return errLeaseLost
+	}
+	if s.m.Conn().Stats().Reconnects != s.reconnects {
+		return errReconnected
+	}
+	return nil
+}
+
+var errReconnected = errors.New("the connection to NATS was lost and is back")
+
+// refusedItself tells a message that the server refuses for its own sake from one that could not be
+// delivered now: a broken connection, a stream that is full or has no leader, an account at its
+// limit. In doubt it is the server's state and will pass, not the message's fault.
+func refusedItself(err error) bool {
+	switch {
+	case errors.Is(err, nats.ErrMaxPayload), errors.Is(err, nats.ErrBadSubject), errors.Is(err, nats.ErrBadHeaderMsg):
+		return true
+	}
+	var api *jetstream.APIError
+	return errors.As(err, &api) && (api.ErrorCode == 10054 || api.ErrorCode == 10097) // message, header exceeds the maximum
+}
+
+// park fails a row that can never be published, so that it blocks no other row. Like every failure that is
+// no handler's, it goes into the record first.
+func (p *publisher) park(ctx context.Context, it *item, why error) error {
+	p.s.log.Error().Err(why).Str("event_id", it.event.ID).Str("consumer", it.event.Consumer).Str("type", it.event.Type).
+		Msg("event can never be published, parked as failed")
+	parked, err := p.s.host.Park(ctx, it.event.ID, why)
+	if err != nil {
+		return fmt.Errorf("park event %s: %w", it.event.ID, err)
+	}
+	if parked {
+		p.s.stats.parked.Add(1)
+	}
+	return nil
+}
+
+// denied ends the session when the server denies an asynchronous operation of the relay: to publish, to pull
+// outcomes, to ack them. Another relay, whose user may, can then take over; the rows stay as they are.
+func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
+	names := p.s.m.Names
+	switch {
+	case e.Inbox:
+	case p.giveUp(e.Subject):
+	case slices.ContainsFunc(p.s.sources(), func(source string) bool {
+		durable := names.OutcomesStream() + "." + names.OutcomesDurable(source)
+		return e.Subject == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(e.Subject, "$JS.ACK."+durable+".")
+	}):
+	default:
+		return false
+	}
+	select {
+	case end <- fmt.Errorf("outbox: %w", e):
+	default: // it ends already
+	}
+	return true
+}
+
+// giveUp counts the outstanding publishes to a subject as failed: no ack will come. The batch of such a message
+// is not stored, and nobody is told so if it was the last one.
+func (p *publisher) giveUp(subject string) (any bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for msg := range p.byMsg {
+		if msg.Subject == subject {
+			p.take(msg)
+			p.s.stats.publishErrors.Add(1)
+			any = true
+		}
+	}
+	for last, batch := range p.batches {
+		if slices.ContainsFunc(batch, func(o outgoing) bool { return o.msg.Subject == subject }) {
+			p.takeBatch(last)
+			p.s.stats.publishErrors.Add(int64(len(batch)))
+			any = true
+		}
+	}
+	return any
 }

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -204,4 +206,76 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 	}
 	store.SetMaxRetries(e, r.maxRetries)
 	return it, store.SetHeaders(e, r.headers)
+}
+
+// readSettings gives a session the settings that package readcommitted and plannedOnce give a transaction. Older servers lack some.
+// It sets nothing behind a proxy, which reports another process id than $1 and may pass the session on.
+const readSettings = `
+select set_config(name, value, false) from (values
+	('default_transaction_isolation', 'read committed'), ('datestyle', 'ISO'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on'),
+	('statement_timeout', '1min'), ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
+	('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('jit', 'off'),
+	('plan_cache_mode', 'force_generic_plan')
+) s (name, value) where current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
+
+// readTimeout bounds a read of new rows. Its connection may die silently while the pool keeps renewing the lease.
+const readTimeout = time.Minute
+
+// openReadConn takes a connection out of the pool for reading new rows. There a read is one statement instead of five, which
+// shortens the latency of every event. Behind a proxy it returns nil, and reads use the pool.
+func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
+	r := l.relay
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	pooled, err := r.db.Pool.Acquire(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("connect to Postgres: %w", err)
+	}
+	conn := pooled.Hijack()
+	tag, err := conn.Exec(ctx, readSettings, int64(conn.PgConn().PID()))
+	if err == nil && tag.RowsAffected() == 0 {
+		closeConn(conn)
+		return nil, nil
+	}
+	if err == nil {
+		// After a failover the pool may still hold connections to the former primary, which never shows a new row.
+		check := l.fenced(leaseRenew())
+		check.Queue("commit")
+		err = fenceError(conn.SendBatch(ctx, check).Close())
+	}
+	if err != nil {
+		closeConn(conn)
+		return nil, fmt.Errorf("set up the connection for reading: %w", err)
+	}
+	return conn, nil
+}
+
+func closeConn(conn *pgx.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	conn.Close(ctx)
+}
+
+// An item is a row on its way into the stream.
+type item struct {
+	seq       int64
+	publish   bool   // it is pending, or due again by an operator's word
+	published bool   // before now, under an older generation
+	due       bool   // it does not wait for a retry
+	tracked   string // the row's tracked_status
+	event     mesh.Event
+
+	size      int    // what it takes of bytesInFlight; 0: nothing yet
+	msgID     string // under which it was published last
+	tries     int    // publishes whose fate is unknown, or that the server refused
+	refusals  int    // of them those for its own sake
+	notBefore time.Time
+	streamSeq uint64 // of its latest message
+	lost      uint64 // the message that it is published in place of; 0: none
+	ordered   bool   // its consumer's owner keeps the order
+	unowned   bool   // its message is for taps alone
+	owner     string // the subscription that owned its consumer last
+	leads     bool   // it is the first in a batch of its aggregate
+
+	row *inFlightRow // set when the publisher takes the item
 }

@@ -7,8 +7,12 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgrights"
+	"jetmesh/mesh"
 )
 
 // After a failed write to its disk, NATS stores nothing more in that stream until it is restarted. It stays connected and answers
@@ -55,4 +59,41 @@ func (u *unstored) failed(err error, grace time.Duration) {
 		next.first = f.first
 	}
 	u.run.Store(&next)
+}
+
+// fault is a log entry about a retried operation: an error, with its subject, where it
+// takes a person to mend the permissions, else of the given level.
+func (r *Relay) fault(level zerolog.Level, err error) *zerolog.Event {
+	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+		return r.log.Error().Err(err).Str("subject", denied.Subject)
+	}
+	if level == zerolog.WarnLevel {
+		return logging.Retry(r.log, err)
+	}
+	return r.log.WithLevel(level).Err(err)
+}
+
+// A denial is a right that Postgres or NATS refused.
+type denial struct {
+	text string
+	at   time.Time
+}
+
+// denialLasts is longer than the pause between two starts, so a right that is still missing is denied again within it.
+const denialLasts = 5 * time.Second
+
+func (r *Relay) noteDenial(err error) {
+	text := pgrights.Denied(err)
+	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
+		text = denied.Error()
+	}
+	r.denial.Store(&denial{text, time.Now()})
+}
+
+// recentDenial names the right whose lack has restarted the relay within the last 5 s; "" if there is none.
+func (r *Relay) recentDenial() string {
+	if d := r.denial.Load(); d != nil && time.Since(d.at) < denialLasts {
+		return d.text
+	}
+	return ""
 }
