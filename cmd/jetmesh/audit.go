@@ -27,7 +27,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	var since, until operate.Moment
 	outcomes := []string{"ok", "refused", "failed"}
 	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if strings.HasPrefix(target, endpointPrefix) {
 			var err error
 			if target, err = c.endpoints.id(target); err != nil {

@@ -227,13 +227,13 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nats-url") {
-				return usageError{errors.New("--nats-url does not apply: bench starts its own NATS server")}
+				return newUsageError(errors.New("--nats-url does not apply: bench starts its own NATS server"))
 			}
 			if f.sharedBuffers != 0 && s.databaseURL != "" {
-				return usageError{errors.New("--shared-buffers sets up the private Postgres: leave out the database URL, or set shared_buffers on your server")}
+				return newUsageError(errors.New("--shared-buffers sets up the private Postgres: leave out the database URL, or set shared_buffers on your server"))
 			}
 			if err := f.check(); err != nil {
-				return usageError{err}
+				return newUsageError(err)
 			}
 			// A reader that goes away, as head does, must not end the process before it has cleaned up.
 			broken := make(chan os.Signal, 1)
@@ -310,7 +310,7 @@ type benchPart interface {
 func runBenchPart(ctx context.Context, part benchPart, args []string) (err error) {
 	flags, profileFile := part.Flags()
 	if err := flags.Parse(args); err != nil {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	stopProfile, err := profile(*profileFile)
 	if err != nil {

@@ -15,7 +15,7 @@ func newCommands(s *settings) *cobra.Command {
 	get := (*client.Client).GetCommand
 	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).RunCommand, (*actFlags).plain)}
-	cmd := s.group("commands", "Inspect, replay and skip compensation commands",
+	cmd := newGroup(s, "commands", "Inspect, replay and skip compensation commands",
 		newCommandsList(s),
 		newShow(s, ofCommands, "Show commands in full, with their attempts", get, showCommand),
 		newCommandsSummary(s),
@@ -34,7 +34,7 @@ func newCommandsList(s *settings) *cobra.Command {
 	var f recordFilter
 	var p paging
 	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Command]{
 			many: "commands",
 			fetch: func(ctx context.Context, p paging) (any, error) {
@@ -56,7 +56,7 @@ func newCommandsList(s *settings) *cobra.Command {
 func newCommandsSummary(s *settings) *cobra.Command {
 	var f recordFilter
 	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		var freshness client.Freshness
 		err := one(c, func(ctx context.Context) (client.CommandSummary, error) {
 			return c.SummarizeCommands(ctx, client.SummarizeCommandsParams{Consumer: f.consumer, CommandType: f.kind, AggregateType: f.aggregateType})

@@ -52,7 +52,7 @@ for a single call, such as --yes or --force, are taken from the command line onl
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s is not a jetmesh setting\n", name)
 			}
 			if wrong != nil {
-				return usageError{wrong}
+				return newUsageError(wrong)
 			}
 			return nil
 		},

@@ -41,7 +41,7 @@ func newDead(s *settings) *cobra.Command {
 	get := func(c *client.Client, ctx context.Context, id string) (client.DeadLetter, error) {
 		return c.GetDeadLetter(ctx, seqOf(id))
 	}
-	cmd := s.group("dead", "Inspect, replay and discard dead letters",
+	cmd := newGroup(s, "dead", "Inspect, replay and discard dead letters",
 		newDeadList(s),
 		newShow(s, ofDeadLetters, "Show dead letters in full", get, showDeadLetter),
 		newDeadReplay(s),
@@ -56,7 +56,7 @@ func newDeadList(s *settings) *cobra.Command {
 	var p paging
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		died := c.table().Text(operate.Worded{Terminal: "EXHAUSTED", Piped: "DIED"})
 		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
 			Fingerprint: &f.groups, Variant: &f.variants, ErrorText: string(f.text)}

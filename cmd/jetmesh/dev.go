@@ -39,17 +39,17 @@ kept for the next start. Interrupt to drain and stop everything that was started
 			flags := cmd.Flags()
 			switch {
 			case d.rate != 0 && !(d.rate >= minRate && d.rate <= maxRate): // not a number is neither
-				return usageError{fmt.Errorf("%s must be 0, or between %v and %v, not %v", s.origin("rate"), minRate, maxRate, d.rate)}
+				return newUsageError(fmt.Errorf("%s must be 0, or between %v and %v, not %v", s.origin("rate"), minRate, maxRate, d.rate))
 			case d.natsPort < 0 || d.natsPort > 65535:
-				return usageError{fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("nats-port"), d.natsPort)}
+				return newUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("nats-port"), d.natsPort))
 			case d.postgresPort < 0 || d.postgresPort > 65535:
-				return usageError{fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("postgres-port"), d.postgresPort)}
+				return newUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("postgres-port"), d.postgresPort))
 			case flags.Changed("nats-url"):
-				return usageError{errors.New("--nats-url is not for dev, which runs its own NATS server: use jetmesh serve with an existing one")}
+				return newUsageError(errors.New("--nats-url is not for dev, which runs its own NATS server: use jetmesh serve with an existing one"))
 			}
 			if d.demo {
 				if s.schema != string(outbox.DefaultSchema) {
-					return usageError{fmt.Errorf("%s: the demo uses the schema %s", s.origin("schema"), outbox.DefaultSchema)}
+					return newUsageError(fmt.Errorf("%s: the demo uses the schema %s", s.origin("schema"), outbox.DefaultSchema))
 				}
 				if s.from["rate"] == "" {
 					d.rate = 1
@@ -62,7 +62,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 				d.databaseURL = ""
 			}
 			if d.databaseURL != "" && flags.Changed("postgres-port") {
-				return usageError{fmt.Errorf("--postgres-port is for the Postgres that dev starts, but %s names another: leave one of them out", s.origin("database-url"))}
+				return newUsageError(fmt.Errorf("--postgres-port is for the Postgres that dev starts, but %s names another: leave one of them out", s.origin("database-url")))
 			}
 			d.screen = newScreen(cmd.OutOrStdout())
 			d.log = d.screen.logger(s, cmd.ErrOrStderr())

@@ -23,7 +23,7 @@ import (
 func (d *dev) startNATS(context.Context) error {
 	names, err := mesh.NewNames(d.prefix)
 	if err != nil {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	byDefault, err := mesh.NewNames("")
 	if err != nil {

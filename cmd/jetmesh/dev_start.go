@@ -162,7 +162,7 @@ func (d *dev) migrate(ctx context.Context) error {
 
 // assemble builds the components without starting them.
 func (d *dev) assemble(ctx context.Context) (err error) {
-	if d.relay, d.relayMesh, err = d.settings.relay(ctx, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
+	if d.relay, d.relayMesh, err = newRelay(ctx, &d.settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err
 	}
 	if d.sagas, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.schema), OrphanAfter: defaultOrphanAfter, Logger: d.log}); err != nil {

@@ -35,15 +35,15 @@ or a setting is wrong.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.databaseURL == "" && s.natsURL == "" {
-				return usageError{errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL")}
+				return newUsageError(errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL"))
 			}
 			if timeout < 100*time.Millisecond || timeout > time.Minute {
-				return usageError{fmt.Errorf("--timeout must be between 100ms and 1m, not %s", timeout)}
+				return newUsageError(fmt.Errorf("--timeout must be between 100ms and 1m, not %s", timeout))
 			}
 			if _, err := s.nats.options(); err != nil {
 				return err
 			}
-			report := doctor.Run(cmd.Context(), s.doctorConfig(timeout))
+			report := doctor.Run(cmd.Context(), doctorConfig(s, timeout))
 			var err error
 			if o == "json" {
 				err = printJSON(cmd.OutOrStdout(), report)
@@ -60,7 +60,7 @@ or a setting is wrong.`,
 	return cmd
 }
 
-func (s *settings) doctorConfig(timeout time.Duration) doctor.Config {
+func doctorConfig(s *settings, timeout time.Duration) doctor.Config {
 	cfg := doctor.Config{DatabaseURL: s.databaseURL, Schema: outbox.Schema(s.schema), Prefix: s.prefix, Timeout: timeout}
 	if s.natsURL != "" {
 		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.connectNATS(ctx, zerolog.Nop()) }

@@ -13,7 +13,7 @@ var eventStatuses = []string{"pending", "dispatching", "dispatched", "failed", "
 
 func newEvents(s *settings) *cobra.Command {
 	get := (*client.Client).GetEvent
-	cmd := s.group("events", "Inspect, replay and skip the outbox's events",
+	cmd := newGroup(s, "events", "Inspect, replay and skip the outbox's events",
 		newEventsList(s),
 		newShow(s, ofEvents, "Show events in full, with their attempts and failures", get, showEvent),
 		newEventsSummary(s),
@@ -37,7 +37,7 @@ func newEventsList(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: usage(cobra.NoArgs),
 		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
 --aggregate-type may be repeated.`}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
 		q.AggregateType = aggregateTypes.all
 		if sort != "created" { // the default is not said: a server of the first release does not know it
@@ -79,7 +79,7 @@ func newEventsSummary(s *settings) *cobra.Command {
 	text.register(cmd)
 	var file exportFlags
 	file.register(cmd)
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if file.given() {
 			filters := client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)}
 			return export(c, file, filters, c.ExportFailureGroups)

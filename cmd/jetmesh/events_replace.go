@@ -23,12 +23,12 @@ func newEventsReplace(s *settings) *cobra.Command {
 		Long: `Edit and replay: skip a failed or skipped event, and write a copy with another payload in its place.
 
 The copy keeps the consumer, type, aggregate, headers and trace id. It follows all newer events, and taps get it too. A hidden field keeps its value if you leave it as "…". The original cannot be replayed afterwards.`}
-	s.onAdmin(cmd, func(c *adminCall, args []string) (err error) {
+	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
 		switch payload, err = n.bytes(cmd.InOrStdin()); {
 		case err != nil:
-			return usageError{err}
+			return newUsageError(err)
 		case len(payload) == 0 || strings.TrimSpace(replace.flags.reason) == "":
-			return usageError{errors.New("give --reason, and the new payload with --payload or --payload-file")}
+			return newUsageError(errors.New("give --reason, and the new payload with --payload or --payload-file"))
 		}
 		return c.act(ofEvents, []string{input.ID(args[0])}, replace)
 	})

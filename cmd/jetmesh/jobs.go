@@ -32,14 +32,14 @@ func newJobs(s *settings) *cobra.Command {
 		},
 		told: told}
 	wait := &cobra.Command{Use: "wait ID", Short: "Wait for a job and show its progress; ctrl-C leaves the job running", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(wait, func(c *adminCall, args []string) error {
+	withAPI(s, wait, func(c *adminCall, args []string) error {
 		ids, err := ofJobs.ids(wait, args)
 		if err != nil {
 			return err
 		}
 		return c.follow(ids[0])
 	})
-	cmd := s.group("jobs", "List, wait for, pause and cancel bulk jobs",
+	cmd := newGroup(s, "jobs", "List, wait for, pause and cancel bulk jobs",
 		newJobsList(s), newShow(s, ofJobs, "Show jobs and their refused records", get, showJob), newJobsFailed(s), newAction(s, ofJobs, cancel), newAction(s, ofJobs, pause), newAction(s, ofJobs, resume), wait)
 	for _, c := range cmd.Commands() {
 		if c.Name() != "ls" {
@@ -52,7 +52,7 @@ func newJobs(s *settings) *cobra.Command {
 func newJobsList(s *settings) *cobra.Command {
 	var p paging
 	cmd := &cobra.Command{Use: "ls", Short: "List the latest jobs, newest first", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Job]{
 			many: "jobs",
 			fetch: func(ctx context.Context, p paging) (any, error) {

@@ -40,7 +40,7 @@ func (c *adminCall) awaitOutcomes(job operate.Answer[client.Job]) operate.Answer
 func newJobsFailed(s *settings) *cobra.Command {
 	var p paging
 	cmd := &cobra.Command{Use: "failed ID", Short: "List the events or commands that failed again after a job replayed them", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofJobs.ids(cmd, args)
 		if err != nil {
 			return err

@@ -71,16 +71,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
-			err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
-		}
-		// Report errors in the settings at the same time.
-		if more := (usageError{}); errors.As(s.complete(cmd), &more) {
-			err = errors.Join(err, more.error)
-		}
-		return usageError{err}
-	})
+	root.SetFlagErrorFunc(s.flagError)
 	s.register(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.complete(cmd) }
 	root.AddCommand(newServe(&s), newMigrate(&s), newOutbox(&s), newDev(&s), newBench(&s), newSubs(&s), newTopology(&s), newToken(&s), newDoctor(&s), newSupport(&s), newConfig(&s), newNATSServer(), newBareRelay(), newSizeHost(),
@@ -101,7 +92,7 @@ func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
 		if cmd.HasAvailableSubCommands() && len(args) > 0 {
 			err = meant(err, args[0], "", commandNames(cmd))
 		}
-		return usageError{err}
+		return newUsageError(err)
 	}
 }
 
@@ -129,4 +120,22 @@ func flagNames(cmd *cobra.Command) map[string]bool {
 	cmd.LocalFlags().VisitAll(add)
 	cmd.InheritedFlags().VisitAll(add)
 	return names
+}
+
+// newUsageError marks err as a mistake in the command line or a setting. The command then exits with code 2.
+func newUsageError(err error) error { return usageError{err} }
+
+// isUsageError reports whether err is, or wraps, a usage error.
+func isUsageError(err error) bool { return errors.As(err, new(usageError)) }
+
+// flagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
+func (s *settings) flagError(cmd *cobra.Command, err error) error {
+	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
+		err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
+	}
+	// Report errors in the settings at the same time.
+	if more := (usageError{}); errors.As(s.complete(cmd), &more) {
+		err = errors.Join(err, more.error)
+	}
+	return newUsageError(err)
 }

@@ -33,7 +33,7 @@ func newMigrate(s *settings) *cobra.Command {
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
 			err := schema.Migrate(ctx, conn)
 			if errors.Is(err, outbox.ErrMetaEmpty) {
-				err = s.restoreMeta(cmd, conn, source, err)
+				err = restoreMeta(s, cmd, conn, source, err)
 			}
 			if err != nil {
 				return err
@@ -48,7 +48,7 @@ func newMigrate(s *settings) *cobra.Command {
 	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: usage(cobra.NoArgs),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("to") {
-				return usageError{errors.New("migrate down: to which version? Give --to; 0 rolls back everything")}
+				return newUsageError(errors.New("migrate down: to which version? Give --to; 0 rolls back everything"))
 			}
 			return nil
 		},
@@ -97,10 +97,10 @@ func newMigrate(s *settings) *cobra.Command {
 }
 
 // restoreMeta repairs an emptied table meta and finishes the migration. If no source id is known it returns empty.
-func (s *settings) restoreMeta(cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
+func restoreMeta(s *settings, cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
 	schema := outbox.Schema(s.schema)
 	if source == "" && s.natsURL != "" {
-		err = s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
+		err = withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
 			source, err = schema.LostSource(ctx, conn, m)
 			return err
 		})
@@ -113,7 +113,7 @@ func (s *settings) restoreMeta(cmd *cobra.Command, conn *pgx.Conn, source string
 	}
 	err = schema.RestoreMeta(cmd.Context(), conn, source)
 	if errors.As(err, new(*mesh.FieldError)) {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	if err != nil {
 		return err

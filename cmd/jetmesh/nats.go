@@ -56,7 +56,7 @@ func (n *natsSettings) check() error {
 func (n *natsSettings) options() ([]nats.Option, error) {
 	opts, err := n.read()
 	if err != nil {
-		return nil, usageError{err}
+		return nil, newUsageError(err)
 	}
 	return opts, nil
 }
@@ -134,7 +134,7 @@ func (s *settings) openNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 		}),
 	)...)
 	if parse := (*url.Error)(nil); errors.As(err, &parse) {
-		return nil, nil, usageError{errors.New("the NATS URL cannot be parsed: it must look like nats://user:password@host:4222")}
+		return nil, nil, newUsageError(errors.New("the NATS URL cannot be parsed: it must look like nats://user:password@host:4222"))
 	}
 	if err != nil {
 		return nil, nil, refused(err)

@@ -14,9 +14,10 @@ type roleKey struct{ flags, nkey, creds, inbox string }
 
 func (k *roleKey) given() bool { return k != nil && k.nkey+k.creds != "" }
 
-func (n *natsSettings) registerRoles(flags *pflag.FlagSet) {
+// registerRoles adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
+func (n *natsSettings) registerRoles(flags *pflag.FlagSet, roles map[string]mesh.Role) {
 	n.roles = map[mesh.Role]*roleKey{}
-	for name, role := range map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin} {
+	for name, role := range roles {
 		k := &roleKey{flags: name + "-"}
 		n.roles[role] = k
 		flags.StringVar(&k.nkey, name+"-nats-nkey", "", "NKEY seed file for the role "+name)
@@ -24,6 +25,9 @@ func (n *natsSettings) registerRoles(flags *pflag.FlagSet) {
 		flags.StringVar(&k.inbox, name+"-nats-inbox", "", "inbox prefix for the role's NKEY or credentials (default _INBOX_"+string(role)+")")
 	}
 }
+
+// hasRoleKey reports whether the role was given its own NKEY or credentials.
+func (n *natsSettings) hasRoleKey(role mesh.Role) bool { return n.roles[role].given() }
 
 func (n *natsSettings) checkRoles() error {
 	for _, k := range n.roles {

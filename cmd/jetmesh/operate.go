@@ -65,13 +65,13 @@ func (c *adminCall) note(format string, args ...any) {
 	}
 }
 
-// onAdmin makes a command one that asks the admin API. Its settings are its group's, or else registered by alone.
-func (s *settings) onAdmin(cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
+// withAPI makes a command one that asks the admin API. Its settings are its group's, or else registered by alone.
+func withAPI(s *settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return s.admin.output.check() }
 	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + exitCodes
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		seen := newReads()
-		asked, err := s.adminClient(seen)
+		asked, err := newClient(s, seen)
 		if err != nil {
 			return err
 		}
@@ -90,15 +90,15 @@ func (s *settings) onAdmin(cmd *cobra.Command, do func(c *adminCall, args []stri
 	return cmd
 }
 
-// alone gives the settings to a command that is in no group of its kind.
-func (s *settings) alone(cmd *cobra.Command) *cobra.Command {
+// addAPIFlags gives the settings to a command that is in no group of its kind.
+func addAPIFlags(s *settings, cmd *cobra.Command) *cobra.Command {
 	s.admin.register(cmd.Flags())
 	completeOutput(cmd)
 	return cmd
 }
 
-// group is a command that only has others, which ask the admin API.
-func (s *settings) group(use, short string, commands ...*cobra.Command) *cobra.Command {
+// newGroup is a command that only has others, which ask the admin API.
+func newGroup(s *settings, use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodes, Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	s.admin.register(cmd.PersistentFlags())
@@ -109,44 +109,44 @@ func (s *settings) group(use, short string, commands ...*cobra.Command) *cobra.C
 
 func completeOutput(cmd *cobra.Command) { complete(cmd, "output", "table", "json") }
 
-func (s *settings) adminClient(transport http.RoundTripper) (*client.Client, error) {
-	token, err := s.adminToken()
+func newClient(s *settings, transport http.RoundTripper) (*client.Client, error) {
+	token, err := adminToken(s)
 	if err != nil {
 		return nil, err
 	}
 	if s.admin.timeout < 0 {
-		return nil, usageError{fmt.Errorf("%s must not be negative", s.origin("admin-timeout"))}
+		return nil, newUsageError(fmt.Errorf("%s must not be negative", s.origin("admin-timeout")))
 	}
 	c, err := client.New(client.Config{URL: s.admin.url, Token: token, Timeout: s.admin.timeout, Transport: transport})
 	if wrong, ok := errors.AsType[*client.Error](err); ok {
 		field := wrong.Errors[0]
-		return nil, usageError{fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail)}
+		return nil, newUsageError(fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail))
 	}
 	return c, err
 }
 
 // adminToken returns the token. Flags override variables and the file.
-func (s *settings) adminToken() (string, error) {
+func adminToken(s *settings) (string, error) {
 	a := s.admin
 	switch {
 	case a.tokenFile == "", a.token != "" && s.from["token"] == "--token" && s.from["token-file"] != "--token-file":
 		return a.token, nil
 	case a.token != "" && (s.from["token-file"] != "--token-file" || s.from["token"] == "--token"):
-		return "", usageError{fmt.Errorf("%s and %s are both set: give only one", s.origin("token"), s.origin("token-file"))}
+		return "", newUsageError(fmt.Errorf("%s and %s are both set: give only one", s.origin("token"), s.origin("token-file")))
 	}
 	token, err := input.ReadSecret(a.tokenFile, input.Token)
 	if errors.Is(err, input.ErrNoSecret) {
 		err = fmt.Errorf("%s holds no token", a.tokenFile)
 	}
 	if err != nil {
-		return "", usageError{fmt.Errorf("%s: %w", s.origin("token-file"), err)}
+		return "", newUsageError(fmt.Errorf("%s: %w", s.origin("token-file"), err))
 	}
 	return token, nil
 }
 
 // printError prints err to stderr and returns the exit code. With -o json, commands of the admin API use the API's error format.
 func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) int {
-	usage := errors.As(err, &usageError{})
+	usage := isUsageError(err)
 	code := exitFailure
 	if coder := (interface{ ExitCode() int })(nil); usage {
 		code = exitUsage

@@ -38,7 +38,7 @@ var (
 func (k kind) oneOrMore() cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return usageError{fmt.Errorf("which %s? Give one %s or more, or - for stdin", k.noun, k.id)}
+			return newUsageError(fmt.Errorf("which %s? Give one %s or more, or - for stdin", k.noun, k.id))
 		}
 		return nil
 	}
@@ -68,10 +68,10 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	if len(args) == 1 && args[0] == "-" {
 		var err error
 		if ids, err = k.readIDs(cmd.InOrStdin()); err != nil {
-			return nil, usageError{fmt.Errorf("read ids from stdin: %w", err)}
+			return nil, newUsageError(fmt.Errorf("read ids from stdin: %w", err))
 		}
 		if len(ids) == 0 {
-			return nil, usageError{errors.New("there is no id on stdin")}
+			return nil, newUsageError(errors.New("there is no id on stdin"))
 		}
 	} else if !k.named() {
 		for i, id := range ids {
@@ -79,15 +79,15 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 		}
 	}
 	if len(ids) > mostIDs {
-		return nil, usageError{fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs))}
+		return nil, newUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs)))
 	}
 	for _, id := range ids {
 		// The last two would be another path.
 		if id == "" || id == "." || id == ".." {
-			return nil, usageError{fmt.Errorf("%q is not an id", id)}
+			return nil, newUsageError(fmt.Errorf("%q is not an id", id))
 		}
 		if n, err := strconv.ParseInt(id, 10, 64); k.numbered && (err != nil || n < 1) {
-			return nil, usageError{fmt.Errorf("%s is a number, not %q", k.id, clip(id))}
+			return nil, newUsageError(fmt.Errorf("%s is a number, not %q", k.id, clip(id)))
 		}
 	}
 	return distinct(ids), nil
@@ -135,7 +135,7 @@ func (a *actFlags) register(cmd *cobra.Command) {
 func (a *actFlags) prepare(n int) error {
 	if a.ifMatch != "" {
 		if n > 1 {
-			return usageError{errors.New("--if-match applies to one record: give one id")}
+			return newUsageError(errors.New("--if-match applies to one record: give one id"))
 		}
 		if !strings.HasPrefix(a.ifMatch, `"`) && !strings.HasPrefix(a.ifMatch, "W/") && a.ifMatch != "*" {
 			a.ifMatch = `"` + a.ifMatch + `"` // shells eat quotes

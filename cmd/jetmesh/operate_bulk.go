@@ -55,10 +55,10 @@ type batch struct {
 // batch previews, asks, starts the job and follows it. again says that the key was used before: then the request must be the same, too.
 func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, again bool) error {
 	if bulk.perSecond < 0 {
-		return usageError{errors.New("--per-second must be 1 or more")}
+		return newUsageError(errors.New("--per-second must be 1 or more"))
 	}
 	if !bulk.yes && !bulk.dryRun && !c.asksPerson() {
-		return usageError{fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun)}
+		return newUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun))
 	}
 	shown := ""
 	if bulk.dryRun || !bulk.yes {
@@ -178,7 +178,7 @@ func (c *adminCall) ask(question string) error {
 			return nil
 		case "":
 			if errors.Is(answer.err, io.EOF) {
-				return usageError{errors.New("no answer on stdin: give --yes")}
+				return newUsageError(errors.New("no answer on stdin: give --yes"))
 			}
 		}
 		return operate.Failed("not confirmed, nothing was changed", operate.ExitFailed)
@@ -258,12 +258,12 @@ without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 func newMany(s *settings, k kind, m many) *cobra.Command {
 	var bulk bulkFlags
 	cmd := &cobra.Command{Use: m.one.name + " (" + k.id + "... | filter)", Short: m.short, Long: m.short + ".\n\n" + m.long}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		switch {
 		case len(args) > 0 && m.filtered():
-			return usageError{errors.New("give ids or a filter, not both")}
+			return newUsageError(errors.New("give ids or a filter, not both"))
 		case len(args) == 0 && !m.filtered():
-			return usageError{fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun)}
+			return newUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun))
 		}
 		ids, err := k.ids(cmd, args)
 		if err != nil {
@@ -274,7 +274,7 @@ func newMany(s *settings, k kind, m many) *cobra.Command {
 		}
 		flags := m.one.flags
 		if flags.ifMatch != "" {
-			return usageError{errors.New("--if-match applies to one record: give one id")}
+			return newUsageError(errors.New("--if-match applies to one record: give one id"))
 		}
 		again := flags.key != ""
 		if err := flags.prepare(1); err != nil {

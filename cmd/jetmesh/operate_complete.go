@@ -39,7 +39,7 @@ func completeBy(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
 func completeNames(s *settings, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		if c.Flags().Lookup("consumer") != nil {
-			completeBy(c, "consumer", s.fromSubscriptions(func(sub client.Subscription) []string { return sub.Consumers }))
+			completeBy(c, "consumer", completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers }))
 		}
 		if c.Flags().Lookup("subscription") != nil {
 			completeBy(c, "subscription", completeSubscriptions(s))
@@ -48,10 +48,10 @@ func completeNames(s *settings, cmd *cobra.Command) {
 }
 
 func completeSubscriptions(s *settings) cobra.CompletionFunc {
-	return s.fromSubscriptions(func(sub client.Subscription) []string { return []string{sub.Name} })
+	return completeFromSubscriptions(s, func(sub client.Subscription) []string { return []string{sub.Name} })
 }
 
-func (s *settings) fromSubscriptions(names func(client.Subscription) []string) cobra.CompletionFunc {
+func completeFromSubscriptions(s *settings, names func(client.Subscription) []string) cobra.CompletionFunc {
 	return completeFrom(s, func(ctx context.Context, c *client.Client) (all []string, err error) {
 		list, err := c.ListSubscriptions(ctx)
 		for _, sub := range list.Items {
@@ -79,7 +79,7 @@ func completeFrom(s *settings, list func(context.Context, *client.Client) ([]str
 			return nil, nothing
 		}
 		s.admin.timeout = completeWithin
-		c, err := s.adminClient(nil)
+		c, err := newClient(s, nil)
 		if err != nil {
 			return nil, nothing
 		}

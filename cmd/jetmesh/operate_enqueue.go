@@ -85,7 +85,7 @@ func (n *newRecord) read(stdin io.Reader) error {
 	}
 	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func newEnqueue(s *settings, noun string, send func(ctx context.Context, c *clie
 		Long: "Write a new " + noun + ` to be handled.
 
 If one with the same --key exists, that one is shown and nothing is written.`}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if err := n.read(cmd.InOrStdin()); err != nil {
 			return err
 		}

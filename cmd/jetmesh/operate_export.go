@@ -37,10 +37,10 @@ func (e *exportFlags) given() bool { return e.Format != "" || e.Payloads }
 // export streams a list. filters are the parameters of the list operation, which the export shares.
 func export[P any](c *adminCall, e exportFlags, filters any, start func(context.Context, ...P) (io.ReadCloser, error)) error {
 	if e.Format != string(client.ExportCSV) && e.Format != string(client.ExportJSONL) {
-		return usageError{fmt.Errorf("--export must be csv or jsonl, not %q", clip(e.Format))}
+		return newUsageError(fmt.Errorf("--export must be csv or jsonl, not %q", clip(e.Format)))
 	}
 	if c.cmd.Flags().Changed("limit") || c.cmd.Flags().Changed("cursor") {
-		return usageError{errors.New("--export writes all pages: leave out --limit and --cursor")}
+		return newUsageError(errors.New("--export writes all pages: leave out --limit and --cursor"))
 	}
 	var params P
 	for _, part := range []any{filters, e} {

@@ -54,7 +54,7 @@ func read[Row any](c *adminCall, fetch func(context.Context, paging) (any, error
 // run prints one page, or with --all one after the other, so that a long list needs no memory.
 func (l listing[Row]) run(c *adminCall, p paging) error {
 	if p.limit < 1 || p.limit > 200 {
-		return usageError{fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit)}
+		return newUsageError(fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit))
 	}
 	if c.json {
 		return l.printJSON(c, p)

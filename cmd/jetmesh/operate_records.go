@@ -87,7 +87,7 @@ func newAction(s *settings, k kind, a action) *cobra.Command {
 		Long: a.short + `.
 
 Ids are processed one by one; - reads them from stdin, one per line.`}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(k, args)
 		if err != nil {
 			return err
@@ -132,7 +132,7 @@ func (k kind) advice(id string) string {
 // newShow is the command that shows one record or more.
 func newShow[T any](s *settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
 	cmd := &cobra.Command{Use: "show " + k.id + "...", Short: short, Args: k.oneOrMore()}
-	return s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	return withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(k, args)
 		if err != nil {
 			return err

@@ -30,10 +30,10 @@ schema's owner, and of NATS, as admin. It refuses while the original's relay run
 
 SOURCE names further ids under which this outbox has published. jetmesh doctor shows them as outboxes.unread.`,
 		RunE: func(cmd *cobra.Command, further []string) error {
-			if done, err := s.adoptSagas(cmd, yes); done || err != nil {
+			if done, err := adoptSagas(s, cmd, yes); done || err != nil {
 				return err
 			}
-			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				adoption, err := op.Adoption(ctx, further...)
 				if err != nil {
 					return err

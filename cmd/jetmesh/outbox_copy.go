@@ -45,7 +45,7 @@ recognise. Give the clone its own NATS server or --prefix.`,
 }
 
 // adoptSagas adopts a copy whose original had no relay of events. That needs no NATS.
-func (s *settings) adoptSagas(cmd *cobra.Command, yes bool) (done bool, err error) {
+func adoptSagas(s *settings, cmd *cobra.Command, yes bool) (done bool, err error) {
 	ctx, schema := cmd.Context(), outbox.Schema(s.schema)
 	pool, err := s.pool(ctx, 1)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *settings) adoptSagas(cmd *cobra.Command, yes bool) (done bool, err erro
 }
 
 // admitCopy refuses a copy of a database before any role starts, or adopts it.
-func (s *settings) admitCopy(ctx context.Context, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
+func admitCopy(ctx context.Context, s *settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
 	ctx, cancel := context.WithTimeout(ctx, connectWithin)
 	defer cancel()
 	switch schema := outbox.Schema(s.schema); {

@@ -26,8 +26,8 @@ func newOverview(s *settings) *cobra.Command {
 The others are being retried or will resolve on their own.`}
 	all := cmd.Flags().Bool("all", false, fmt.Sprintf("list up to 100 problems instead of %d", maxCausesShown))
 	argument(cmd, "all")
-	s.alone(cmd)
-	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	addAPIFlags(s, cmd)
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })
 		if err != nil {
 			return err

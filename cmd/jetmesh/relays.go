@@ -11,8 +11,8 @@ import (
 
 func newRelays(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: usage(cobra.NoArgs)}
-	s.alone(cmd)
-	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	addAPIFlags(s, cmd)
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {
 			t.Header("OUTBOX", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "RELAY", "EPOCH", "LEASE LEFT")
 			t.Piped("OUTBOX", "RELAY", "EPOCH", "LEASE LEFT", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED")

@@ -53,13 +53,13 @@ func newRules(s *settings) *cobra.Command {
 			return c.DeleteNotificationRule(ctx, id, client.DeleteNotificationRuleParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
 		},
 		told: func(any) string { return "was removed" }}
-	return s.group("rules", "Manage the rules that notify people of failures",
+	return newGroup(s, "rules", "Manage the rules that notify people of failures",
 		newRulesList(s), newShow(s, ofRules, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ofRules, rm), newRulesTest(s))
 }
 
 func newRulesList(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List all rules, oldest first", Args: usage(cobra.NoArgs)}
-	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListNotificationRules, func(t *operate.Table, a operate.Answer[client.NotificationRuleList]) {
 			t.Header("ID", "NAME", "ENABLED", "SOURCE", "RECEIVERS", "CONSUMER", "TYPE", "WINDOW")
 			t.Piped("ID", "NAME", "ENABLED", "SOURCE", "CONSUMER", "TYPE", "RECEIVERS", "WINDOW")
@@ -129,7 +129,7 @@ func receiverText(r client.NotificationReceiver) string {
 func newRulesTest(s *settings) *cobra.Command {
 	var flags actFlags
 	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, even if it is disabled", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {
 			return err

@@ -99,7 +99,7 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 	}
 	errs = append(errs, setSecret(r, "--secret-file", f.secretFile, input.SigningKey, "webhook", "alert"), setSecret(r, "--pagerduty-key-file", f.keyFile, input.Token, "pagerduty"))
 	if err := errors.Join(errs...); err != nil {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	return nil
 }
@@ -144,9 +144,9 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 func newRulesCreate(s *settings) *cobra.Command {
 	var f ruleFlags
 	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Create a rule", Long: "Create a rule." + ruleHelp, Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if f.name == "" {
-			return usageError{errors.New("give --name and --to")}
+			return newUsageError(errors.New("give --name and --to"))
 		}
 		r := client.NotificationRuleInput{Enabled: true, Source: "all", Receivers: []client.NotificationReceiver{}}
 		if err := errors.Join(f.apply(cmd, &r), f.act.prepare(1)); err != nil {
@@ -167,7 +167,7 @@ func newRulesUpdate(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: usage(cobra.ExactArgs(1)),
 		Long: `Change the given fields of a rule. --to replaces all receivers.
 It is refused if someone else changes the rule meanwhile.` + ruleHelp}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {
 			return err

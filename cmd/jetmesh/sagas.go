@@ -19,7 +19,7 @@ func newSagas(s *settings) *cobra.Command {
 	get := (*client.Client).GetSaga
 	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).ReplaySaga, (*actFlags).plain), told: toldOutcome}
-	return s.group("sagas", "Inspect sagas and resolve failed compensations",
+	return newGroup(s, "sagas", "Inspect sagas and resolve failed compensations",
 		newSagasList(s), newShow(s, ofSagas, "Show sagas in full, with their steps", get, showSaga), newAction(s, ofSagas, replay), newSagasSkipStep(s))
 }
 
@@ -28,7 +28,7 @@ func newSagasList(s *settings) *cobra.Command {
 	var outcome, name, traceID string
 	var since, until operate.Moment
 	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Saga]{
 			many: "sagas",
 			fetch: func(ctx context.Context, p paging) (any, error) {
@@ -93,13 +93,13 @@ func newSagasSkipStep(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: usage(cobra.ExactArgs(2)),
 		Long: `Skip the compensation of a step that you undid by hand, or whose effect may stay. If no other step
 is left to undo, the saga becomes compensated. STEP is the number that show prints.`}
-	s.onAdmin(cmd, func(c *adminCall, args []string) (err error) {
+	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
 		ids, err := ofSagas.ids(cmd, args[:1])
 		if err != nil {
 			return err
 		}
 		if step, err = strconv.Atoi(args[1]); err != nil || step < 1 {
-			return usageError{fmt.Errorf("STEP is a number, 1 or more, not %q", clip(args[1]))}
+			return newUsageError(fmt.Errorf("STEP is a number, 1 or more, not %q", clip(args[1])))
 		}
 		return c.act(ofSagas, ids, skip)
 	})

@@ -23,7 +23,7 @@ func newScheduled(s *settings) *cobra.Command {
 	argument(move, "to")
 	move.Args = cobra.MatchAll(ofScheduled.oneOrMore(), func(*cobra.Command, []string) error {
 		if to.Time.IsZero() {
-			return usageError{errors.New("give the new time with --to")}
+			return newUsageError(errors.New("give the new time with --to"))
 		}
 		return nil
 	})
@@ -31,14 +31,14 @@ func newScheduled(s *settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.CancelScheduledEvent(ctx, id, client.Action{Reason: a.reason}, client.CancelScheduledEventParams{IdempotencyKey: a.keyOf(id)})
 		}})
-	return s.group("scheduled", "List, move and cancel scheduled events", newScheduledList(s), move, cancel)
+	return newGroup(s, "scheduled", "List, move and cancel scheduled events", newScheduledList(s), move, cancel)
 }
 
 func newScheduledList(s *settings) *cobra.Command {
 	var p paging
 	var f client.ListScheduledEventsParams
 	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: usage(cobra.NoArgs)}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Event]{
 			many: "scheduled events",
 			fetch: func(ctx context.Context, p paging) (any, error) {

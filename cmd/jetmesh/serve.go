@@ -75,7 +75,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			defer pool.Close()
-			if err := s.admitCopy(ctx, pool, &roles, adoptCopy, log); err != nil {
+			if err := admitCopy(ctx, s, pool, &roles, adoptCopy, log); err != nil {
 				return err
 			}
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
@@ -93,20 +93,20 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			return monitor.during(ctx, func(ctx context.Context) error {
 				return roles.serve(ctx, ready, map[string]role{
 					serveRelay: func(ctx context.Context, started func()) error {
-						return s.relayEvents(ctx, pool, topology, cfg, monitor, log, started)
+						return runRelay(ctx, s, pool, topology, cfg, monitor, log, started)
 					},
 					serveCommands: func(ctx context.Context, started func()) error {
-						return s.bridge(ctx, &roles, topology, monitor, log, started)
+						return runCommands(ctx, s, &roles, topology, monitor, log, started)
 					},
 					serveSaga: func(ctx context.Context, started func()) error {
-						return s.sagaRelay(ctx, roles.saga, pool, monitor, log, started)
+						return runSaga(ctx, s, roles.saga, pool, monitor, log, started)
 					},
 					serveWebhook: func(ctx context.Context, started func()) error {
-						return s.deliver(ctx, &roles, topology, monitor, log, started)
+						return runWebhook(ctx, s, &roles, topology, monitor, log, started)
 					},
 					serveAdmin: func(ctx context.Context, started func()) error {
 						say := func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: admin API at http://"+roles.admin.listen) }
-						return s.administer(ctx, &roles, pool, topology, monitor, log, say, started)
+						return runAdmin(ctx, s, &roles, pool, topology, monitor, log, say, started)
 					},
 				})
 			})
@@ -115,7 +115,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags := cmd.Flags()
 	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they need no authentication (default: none)")
 	roles.register(flags)
-	s.nats.registerRoles(flags)
+	s.nats.registerRoles(flags, map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin})
 	registerTopology(flags, &topology)
 	flags.DurationVar(&cfg.PollInterval, outboxFlags+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
 	flags.DurationVar(&cfg.Grace, outboxFlags+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
@@ -135,12 +135,12 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 // outboxFlags prefixes the relay's settings whose names would be ambiguous alone.
 const outboxFlags = "outbox-"
 
-// relayEvents runs the role relay over the losses of its connection.
-func (s *settings) relayEvents(ctx context.Context, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
+// runRelay runs the role relay over the losses of its connection.
+func runRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
 	own := s.as(mesh.RoleRelay, "")
 	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		relay, m, err := s.relay(ctx, pool, nc, topology, cfg, log)
+		relay, m, err := newRelay(ctx, s, pool, nc, topology, cfg, log)
 		if err != nil {
 			return err
 		}
@@ -176,8 +176,8 @@ func registerTopology(flags *pflag.FlagSet, t *mesh.Topology) {
 	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "retention of the audit stream to create (default 8760h)")
 }
 
-// relay prepares the streams and makes a relay that is ready to run, and its mesh.
-func (s *settings) relay(ctx context.Context, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
+// newRelay prepares the streams and makes a relay that is ready to run, and its mesh.
+func newRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
 	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {
 		return nil, nil, s.explain(err)

@@ -59,11 +59,11 @@ func (a *adminSettings) config() admin.Config {
 		Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
 }
 
-// administer runs the role admin on a connection of its own, over its losses.
-func (s *settings) administer(ctx context.Context, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *monitor, log zerolog.Logger, say, started func()) error {
+// runAdmin runs the role admin on a connection of its own, over its losses.
+func runAdmin(ctx context.Context, s *settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *monitor, log zerolog.Logger, say, started func()) error {
 	own := s.as(mesh.RoleAdmin, r.adminURL)
 	if r.admin.listen == "" || r.admin.listen == "none" {
-		return usageError{errors.New("the role admin needs an address: --admin-listen")}
+		return newUsageError(errors.New("the role admin needs an address: --admin-listen"))
 	}
 	client, err := r.webhook.client()
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"jetmesh/saga/command"
 )
 
-// bridge runs the role commands on a connection of its own, over its losses.
-func (s *settings) bridge(ctx context.Context, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
+// runCommands runs the role commands on a connection of its own, over its losses.
+func runCommands(ctx context.Context, s *settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
 	own := s.as(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {

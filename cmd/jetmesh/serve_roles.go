@@ -52,12 +52,12 @@ func (r *serveRoles) complete(s *settings) error {
 		case serveRelay, serveCommands, serveSaga, serveWebhook, serveAdmin:
 			r.has[name] = true
 		default:
-			return usageError{fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.origin("roles"), clip(name))}
+			return newUsageError(fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.origin("roles"), clip(name)))
 		}
 	}
 	if len(r.names) == 0 {
 		r.has[serveRelay] = true
-		if r.commandsURL != "" || s.nats.roles[mesh.RoleHandler].given() || !isRelay(s) {
+		if r.commandsURL != "" || s.nats.hasRoleKey(mesh.RoleHandler) || !s.mayBeRelayUser() {
 			r.has[serveCommands] = true
 		}
 	}
@@ -69,8 +69,8 @@ func (r *serveRoles) needNATS() bool {
 	return r.has[serveRelay] || r.has[serveCommands] || r.has[serveWebhook] || r.has[serveAdmin]
 }
 
-// isRelay reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
-func isRelay(s *settings) bool {
+// mayBeRelayUser reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
+func (s *settings) mayBeRelayUser() bool {
 	if s.nats.keys != "" {
 		return false // each role has a key of its own
 	}

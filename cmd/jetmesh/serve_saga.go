@@ -23,8 +23,8 @@ func (c *sagaSettings) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: forever")
 }
 
-// sagaRelay runs the role saga. It has no actions: it only gives up and reports the sagas of services that are gone.
-func (s *settings) sagaRelay(ctx context.Context, c sagaSettings, pool *pgxpool.Pool, monitor *monitor, log zerolog.Logger, started func()) error {
+// runSaga runs the role saga. It has no actions: it only gives up and reports the sagas of services that are gone.
+func runSaga(ctx context.Context, s *settings, c sagaSettings, pool *pgxpool.Pool, monitor *monitor, log zerolog.Logger, started func()) error {
 	relay, err := saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: outbox.Schema(s.schema), OrphanAfter: c.orphanAfter, Retention: c.retention, Logger: log})
 	if err != nil {
 		return s.explain(err)

@@ -58,7 +58,7 @@ func (w *webhooks) checkConsumer(ctx context.Context) error {
 	for {
 		err := w.settings.CheckConsumer(ctx, w.configured)
 		if wrong := (*mesh.FieldError)(nil); errors.As(err, &wrong) {
-			return usageError{errors.New("--webhook-consumer " + wrong.Reason)}
+			return newUsageError(errors.New("--webhook-consumer " + wrong.Reason))
 		}
 		if !mesh.Unreachable(err) || w.configured.Conn().IsClosed() {
 			return nil
@@ -88,8 +88,8 @@ func (w *webhooks) run(ctx context.Context) error {
 	return errors.Join(err, <-ran)
 }
 
-// deliver runs the role webhook on a connection of its own, over its losses.
-func (s *settings) deliver(ctx context.Context, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
+// runWebhook runs the role webhook on a connection of its own, over its losses.
+func runWebhook(ctx context.Context, s *settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
 	own := s.as(mesh.RoleWebhook, r.webhookURL)
 	if _, err := r.webhook.config(); err != nil { // before a server is waited for
 		return err

@@ -75,7 +75,7 @@ func (s *settings) complete(cmd *cobra.Command) error {
 	}
 	s.level = level
 	if err := errors.Join(errs...); err != nil {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	return nil
 }
@@ -101,20 +101,20 @@ func (s *settings) explain(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var usage, other []error
 		for _, e := range joined.Unwrap() {
-			if e = s.explain(e); errors.As(e, &usageError{}) {
+			if e = s.explain(e); isUsageError(e) {
 				usage = append(usage, e)
 			} else {
 				other = append(other, e)
 			}
 		}
 		if all := errors.Join(append(usage, other...)...); len(usage) > 0 {
-			return usageError{all}
+			return newUsageError(all)
 		}
 		return errors.Join(other...)
 	}
 	for _, name := range []string{flagOf(field.Field), outboxFlags + flagOf(field.Field)} {
 		if s.from[name] != "" {
-			return usageError{fmt.Errorf("%s %s", s.origin(name), field.Reason)}
+			return newUsageError(fmt.Errorf("%s %s", s.origin(name), field.Reason))
 		}
 	}
 	return err
@@ -138,8 +138,8 @@ func (s *settings) logger(stderr io.Writer) zerolog.Logger {
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-var errNoDatabase = usageError{errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL")}
-var errNoNATS = usageError{errors.New("which NATS? Give --nats-url or set JETMESH_NATS_URL")}
+var errNoDatabase = newUsageError(errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL"))
+var errNoNATS = newUsageError(errors.New("which NATS? Give --nats-url or set JETMESH_NATS_URL"))
 
 // connectDB opens one connection, and gives up after connectWithin. Errors do not show the URL, which may hold a password.
 func (s *settings) connectDB(ctx context.Context) (*pgx.Conn, error) {
@@ -174,7 +174,7 @@ const (
 func (s *settings) patientPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
 	pool, err := s.pool(ctx, least)
 	refusal := (*pgconn.PgError)(nil)
-	if err == nil || ctx.Err() != nil || errors.As(err, new(usageError)) || errors.Is(err, errNoDatabase) ||
+	if err == nil || ctx.Err() != nil || isUsageError(err) || errors.Is(err, errNoDatabase) ||
 		errors.As(err, &refusal) && refusal.Code != startingUp && refusal.Code != tooManyConnections {
 		return pool, err
 	}
@@ -222,7 +222,7 @@ func connectDatabase(ctx context.Context, cfg *pgxpool.Config) (*pgx.Conn, error
 
 func databaseError(err error) error {
 	if parse := (*pgconn.ParseConfigError)(nil); errors.As(err, &parse) {
-		return usageError{errors.New("the database URL cannot be parsed: it must look like postgres://user:password@host:5432/database")}
+		return newUsageError(errors.New("the database URL cannot be parsed: it must look like postgres://user:password@host:5432/database"))
 	}
 	// The client names each address it tried in a line, and those that it tried with and without TLS twice.
 	lines := strings.FieldsFunc(err.Error(), func(c rune) bool { return c == '\n' })
@@ -238,6 +238,9 @@ type toldError struct {
 	text string
 	err  error
 }
+
+// reword returns an error that prints text and wraps err.
+func reword(err error, text string) error { return &toldError{text, err} }
 
 func (e *toldError) Error() string { return e.text }
 func (e *toldError) Unwrap() error { return e.err }

@@ -34,7 +34,7 @@ func newSubs(s *settings) *cobra.Command {
 const connectWithin = 10 * time.Second
 
 // withMesh runs a command on a mesh.
-func (s *settings) withMesh(cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+func withMesh(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
 	log := s.logger(cmd.ErrOrStderr())
 	connecting, cancel := context.WithTimeout(cmd.Context(), connectWithin)
 	defer cancel()
@@ -72,7 +72,7 @@ func (o *format) registerFlag(flags *pflag.FlagSet) {
 
 func (o *format) check() error {
 	if *o != "table" && *o != "json" {
-		return usageError{fmt.Errorf("-o must be table or json, not %q", string(*o))}
+		return newUsageError(fmt.Errorf("-o must be table or json, not %q", string(*o)))
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func printJSON(w io.Writer, v any) error {
 
 func newSubsList(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: usage(cobra.NoArgs)}
-	return s.subsRead(cmd, listAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
+	return subsRead(s, cmd, listSubscriptions, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
 			return err
@@ -147,7 +147,7 @@ const maxBlockedShown = 1000
 
 func newSubsShow(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
-	return s.subsRead(cmd, showAsked, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
+	return subsRead(s, cmd, showOneSubscription, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
 		names := endpointNamesIn(ctx, m)
 		name, err := names.subscription(args[0])
 		if err != nil {
@@ -225,7 +225,7 @@ subscription any more wait in the outbox. Failure records and dead letters stay,
 
 If another subscription is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				sub, err := m.Subscription(ctx, args[0])
 				if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 					return err // one without a durable may still have claims
@@ -264,7 +264,7 @@ func confirm(cmd *cobra.Command, question string) error {
 		return nil
 	case "":
 		if err != nil {
-			return usageError{errors.New("no answer on stdin: give --yes")}
+			return newUsageError(errors.New("no answer on stdin: give --yes"))
 		}
 	}
 	return errors.New("not confirmed, nothing was changed")
@@ -280,7 +280,7 @@ listed under both. If handlers use Once, give the --database-url of their databa
 
 For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.RenameSubscription(ctx, args[0], args[1], force); err != nil {
 					return err
 				}
@@ -320,9 +320,9 @@ the earlier events of added consumers. An owner still gets those that only taps 
 To pass a consumer from one owner to another, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(consumers) == 0 || slices.Contains(consumers, "") {
-				return usageError{errors.New("which consumers? Give --consumers a,b")}
+				return newUsageError(errors.New("which consumers? Give --consumers a,b"))
 			}
-			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				again, err := m.RefilterSubscription(ctx, args[0], consumers, o)
 				if err != nil {
 					return err

@@ -22,7 +22,7 @@ remove the subscription with jetmesh subs rm. Skipped events can be replayed as 
 Scheduled events are cancelled permanently.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u.Consumer, u.Before = args[0], before.Time
-			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				types, err := op.WrittenTypes(ctx, u)
 				if err != nil {
 					return err

@@ -15,13 +15,13 @@ import (
 )
 
 // withOperator runs a command on the outbox and the mesh of the settings.
-func (s *settings) withOperator(cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
+func withOperator(s *settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
 	pool, err := s.pool(cmd.Context(), 1)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+	return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)})
 	})
 }
@@ -77,12 +77,12 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mv.From, mv.To = args[0], args[1]
 			if opts.NoInbox && inbox+toInbox != "" {
-				return usageError{errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out")}
+				return newUsageError(errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out"))
 			}
 			if cmd.Flags().Changed("consumers") && len(mv.Consumers) == 0 {
-				return usageError{errors.New("--consumers is empty: name some, or leave it out to move all")}
+				return newUsageError(errors.New("--consumers is empty: name some, or leave it out to move all"))
 			}
-			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				var dbs databases
 				defer dbs.close()
 				opts.Inbox, opts.ToInbox = dbs.open(ctx, s, "--inbox-url", inbox), dbs.open(ctx, s, "--to-inbox-url", toInbox)
@@ -135,9 +135,9 @@ without Ordered and then run the command.`,
 				to.Ordered, now = &ordered, append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
 			}
 			if len(now) == 0 {
-				return usageError{errors.New("which setting? Give --ack-wait, --ordered or --ordered=false")}
+				return newUsageError(errors.New("which setting? Give --ack-wait, --ordered or --ordered=false"))
 			}
-			return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.SetSubscription(ctx, args[0], to, wait); err != nil {
 					return err
 				}

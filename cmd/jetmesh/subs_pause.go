@@ -27,12 +27,12 @@ func newSubsPause(s *settings) *cobra.Command {
 			return err
 		}
 		if until.Time.IsZero() {
-			return usageError{errors.New("until when? Give --until, a time or a duration like 90m")}
+			return newUsageError(errors.New("until when? Give --until, a time or a duration like 90m"))
 		}
 		return nil
 	}
 	cmd.ValidArgsFunction = completeSubscriptions(s)
-	return s.alone(cmd)
+	return addAPIFlags(s, cmd)
 }
 
 func newSubsResume(s *settings) *cobra.Command {
@@ -43,7 +43,7 @@ func newSubsResume(s *settings) *cobra.Command {
 		told: toldOfSubscription}
 	cmd := newAction(s, ofSubscriptions, resume)
 	cmd.ValidArgsFunction = completeSubscriptions(s)
-	return s.alone(cmd)
+	return addAPIFlags(s, cmd)
 }
 
 func toldOfSubscription(answer any) string {

@@ -18,25 +18,25 @@ import (
 
 // subsRead builds a command that reads subscriptions. With a NATS URL it reads from NATS, which also has gaps and former names, and
 // needs no admin server. Otherwise it uses the admin API, which needs only a token.
-func (s *settings) subsRead(cmd *cobra.Command, asked func(*adminCall, []string) error, read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
+func subsRead(s *settings, cmd *cobra.Command, useAPI func(*settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
 With --nats-url the command reads from NATS, as the admin user of nats.conf. Otherwise it uses the
 admin API, which reports neither gaps nor former names.`
-	s.onAdmin(s.alone(cmd), asked)
+	useAPI(s, cmd)
 	ask := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if s.natsURL == "" {
 			return ask(cmd, args)
 		}
-		return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })
+		return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })
 	}
 	return cmd
 }
 
 // withSubscriptions is withMesh with the exit codes of the admin API, so that scripts need not know which server answered.
-func (s *settings) withSubscriptions(cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
-	return asTheAPI(s.withMesh(cmd, do))
+func withSubscriptions(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+	return asTheAPI(withMesh(s, cmd, do))
 }
 
 // asTheAPI gives an error the exit code and, with -o json, the code of the admin API.
@@ -49,7 +49,7 @@ func asTheAPI(err error) error {
 	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
 		return operate.Conflict(err.Error())
 	case errors.As(err, new(*mesh.FieldError)):
-		return usageError{err}
+		return newUsageError(err)
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrPermissionViolation):
 		return operate.Denied(err.Error())
 	case mesh.Unreachable(err):
@@ -57,6 +57,12 @@ func asTheAPI(err error) error {
 	}
 	return err
 }
+
+// listSubscriptions makes cmd list the subscriptions through the admin API.
+func listSubscriptions(s *settings, cmd *cobra.Command) { withAPI(s, addAPIFlags(s, cmd), listAsked) }
+
+// showOneSubscription makes cmd show one subscription through the admin API.
+func showOneSubscription(s *settings, cmd *cobra.Command) { withAPI(s, addAPIFlags(s, cmd), showAsked) }
 
 func listAsked(c *adminCall, _ []string) error {
 	return one(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {

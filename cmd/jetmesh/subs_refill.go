@@ -42,16 +42,16 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				return err
 			}
 			if consumer == "" || since.IsZero() {
-				return usageError{errors.New("which events? Give --consumer and --from")}
+				return newUsageError(errors.New("which events? Give --consumer and --from"))
 			}
 			if inbox != "" && !opts.ForgetNotes {
-				return usageError{errors.New("--inbox-url is for --forget-notes: give that too, or neither")}
+				return newUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
 			}
 			if dismiss {
 				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
-					return usageError{errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id")}
+					return newUsageError(errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
 				}
-				return s.withSubscriptions(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 					n, err := outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
 					if err != nil {
 						return err
@@ -63,7 +63,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 					return nil
 				})
 			}
-			return s.withOperator(cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				if sub, err := op.Mesh.Subscription(ctx, args[0]); err == nil && sub.Kind == mesh.KindOwner && !owner {
 					return fmt.Errorf("%s owns %s, so its handler would run again for each event: add --owner to confirm", args[0], strings.Join(sub.Consumers, ", "))
 				}
@@ -137,7 +137,7 @@ func parseTime(flag, text string, def time.Time) (time.Time, error) {
 	}
 	var at operate.Moment
 	if err := at.Set(text); err != nil {
-		return def, usageError{fmt.Errorf("%s %q %w", flag, clip(text), err)}
+		return def, newUsageError(fmt.Errorf("%s %q %w", flag, clip(text), err))
 	}
 	return at.Time, nil
 }

@@ -52,7 +52,7 @@ hosts, users, consumers and event types: read it before you send it.
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.timeout < 100*time.Millisecond || c.timeout > time.Minute {
-				return usageError{fmt.Errorf("--timeout must be between 100ms and 1m, not %s", c.timeout)}
+				return newUsageError(fmt.Errorf("--timeout must be between 100ms and 1m, not %s", c.timeout))
 			}
 			now := time.Now().UTC().Truncate(time.Second)
 			path = cmp.Or(path, now.Format("jetmesh-support-20060102-150405.json"))
@@ -85,7 +85,7 @@ hosts, users, consumers and event types: read it before you send it.
 	flags.BoolVar(&c.fullErrors, "full-errors", false, "keep numbers, ids, addresses and quoted values in handlers' errors")
 	flags.DurationVar(&c.timeout, "timeout", 5*time.Second, "timeout of each check and request")
 	argument(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
-	return s.alone(cmd)
+	return addAPIFlags(s, cmd)
 }
 
 func (f *supportFile) save(path string) error {
@@ -95,7 +95,7 @@ func (f *supportFile) save(path string) error {
 	}
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return usageError{fmt.Errorf("%s exists: delete it, or choose another --file", path)}
+		return newUsageError(fmt.Errorf("%s exists: delete it, or choose another --file", path))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: choose another --file", err)

@@ -74,7 +74,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 		}
 		return err
 	})
-	c.file.Doctor = doctor.Run(cmd.Context(), c.doctorConfig(c.timeout))
+	c.file.Doctor = doctor.Run(cmd.Context(), doctorConfig(&c.settings, c.timeout))
 	for i, f := range c.file.Doctor.Findings {
 		c.file.Doctor.Findings[i].Found = c.secrets.hide(f.Found)
 	}
@@ -128,7 +128,7 @@ func (c *supportCollector) deadLetters(ctx context.Context) error {
 }
 
 func (c *supportCollector) failedCommands(ctx context.Context) error {
-	api, err := c.adminClient(nil)
+	api, err := newClient(&c.settings, nil)
 	if err != nil {
 		return err
 	}

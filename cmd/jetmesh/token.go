@@ -33,8 +33,8 @@ admin server copies them. jetmesh topology restore restores tokens from that cop
 }
 
 // withTokens gives fn the tokens of the mesh.
-func (s *settings) withTokens(cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
-	return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+func withTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 		return fn(ctx, admin.NewTokens(m, s.logger(cmd.ErrOrStderr())))
 	})
 }
@@ -44,14 +44,14 @@ const copyWithin = 3 * time.Second
 
 // changeTokens is withTokens for changes: they go to the copy in Postgres, too, if a database is named and answers. Else an admin server
 // copies them.
-func (s *settings) changeTokens(cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+func changeTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
 	if s.databaseURL == "" {
-		return s.withTokens(cmd, fn)
+		return withTokens(s, cmd, fn)
 	}
-	return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error { return s.withCopiedTokens(cmd, m, fn) })
+	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return withCopiedTokens(s, cmd, m, fn) })
 }
 
-func (s *settings) withCopiedTokens(cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
+func withCopiedTokens(s *settings, cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
 	ctx, log := cmd.Context(), s.logger(cmd.ErrOrStderr())
 	tokens := admin.NewTokens(m, log)
 	connecting, cancel := context.WithTimeout(ctx, copyWithin)
@@ -69,9 +69,9 @@ func (s *settings) withCopiedTokens(cmd *cobra.Command, m *mesh.Mesh, fn func(co
 }
 
 // revokeTokens is changeTokens that goes on while NATS is down, since tokens can log in then.
-func (s *settings) revokeTokens(cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+func revokeTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
 	if s.databaseURL == "" {
-		return s.withTokens(cmd, fn)
+		return withTokens(s, cmd, fn)
 	}
 	log := s.logger(cmd.ErrOrStderr())
 	nc, await, err := s.openNATS(log)
@@ -88,7 +88,7 @@ func (s *settings) revokeTokens(cmd *cobra.Command, fn func(context.Context, *ad
 	if err != nil {
 		return err
 	}
-	return asAdminUser(s.withCopiedTokens(cmd, m, fn))
+	return asAdminUser(withCopiedTokens(s, cmd, m, fn))
 }
 
 func newTokenCreate(s *settings) *cobra.Command {
@@ -123,13 +123,13 @@ deliveries, and nothing else. It takes no --permission.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lifetime == 0 && cmd.Flags().Changed("expires-in") {
-				return usageError{errors.New("--expires-in must be more than 0; leave it out for a token that never expires")}
+				return newUsageError(errors.New("--expires-in must be more than 0; leave it out for a token that never expires"))
 			}
 			forTenant := cmd.Flags().Changed("tenant")
 			if forTenant && len(permissions) > 0 || !forTenant && len(tenant.Consumers) > 0 {
-				return usageError{errors.New("give either --permission, or --tenant and its --consumer")}
+				return newUsageError(errors.New("give either --permission, or --tenant and its --consumer"))
 			}
-			return s.changeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) (err error) {
+			return changeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) (err error) {
 				var token admin.Token
 				var text string
 				if forTenant {
@@ -167,7 +167,7 @@ func newTokenList(s *settings) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Short: "List tokens, including revoked and expired ones", Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return s.withTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
+			return withTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				list, err := tokens.List(ctx)
 				if err != nil {
 					return err
@@ -194,7 +194,7 @@ func newTokenRevoke(s *settings) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: usage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return s.revokeTokens(cmd, func(ctx context.Context, tokens *admin.Tokens) error {
+			return revokeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])
 				if err != nil {
 					return asUsage(err)
@@ -221,7 +221,7 @@ func asUsage(err error) error {
 	case !errors.As(err, &field):
 		return err
 	case field.Field == "id":
-		return usageError{fmt.Errorf("ID %s", field.Reason)}
+		return newUsageError(fmt.Errorf("ID %s", field.Reason))
 	}
-	return usageError{fmt.Errorf("--%s %s", field.Field, field.Reason)}
+	return newUsageError(fmt.Errorf("--%s %s", field.Field, field.Reason))
 }

@@ -46,19 +46,19 @@ Relays and handlers only check that the streams exist.`,
 		Args: usage(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(sizes) > 0 && !change {
-				return usageError{errors.New("--size needs --change")}
+				return newUsageError(errors.New("--size needs --change"))
 			}
-			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
+			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
 				if !queues && (hooks.QueueBytes != 0 || hooks.QueueDepth != 0) {
 					if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
-						return usageError{errors.New("there are no webhook queues to size: add --webhook-queues")}
+						return newUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
 					}
 				}
 				var states []mesh.StreamState
 				if !change {
 					states, err = m.ApplyStreams(ctx, t)
 				} else if states, err = m.ChangeStreams(ctx, t, sizes); errors.As(err, new(*mesh.FieldError)) {
-					return usageError{err}
+					return newUsageError(err)
 				}
 				if err == nil {
 					hooks.NoNewQueues = !queues
@@ -105,7 +105,7 @@ func summary(states []mesh.StreamState, err error) error {
 	if wrong == 0 {
 		return err
 	}
-	return &toldError{fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)), err}
+	return reword(err, fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)))
 }
 
 // reason shortens an error to one line. For a stream that differs, it names the difference.
@@ -134,7 +134,7 @@ A server reads only its last authorization block, so name every other mesh on it
 			for _, prefix := range append(with, s.prefix) {
 				names, err := mesh.NewNames(prefix)
 				if err != nil {
-					return usageError{fmt.Errorf("--with: %w", err)}
+					return newUsageError(fmt.Errorf("--with: %w", err))
 				}
 				if !slices.Contains(meshes, names) {
 					meshes = append(meshes, names)
@@ -175,10 +175,10 @@ A machine that runs jetmesh needs a copy of ca.pem and of the keys of its roles;
 		Args: usage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(server.Hosts) == 0 {
-				return usageError{errors.New("--host is needed: the name or address by which clients reach the server")}
+				return newUsageError(errors.New("--host is needed: the name or address by which clients reach the server"))
 			}
 			if server.Names, err = mesh.NewNames(s.prefix); err != nil {
-				return usageError{err}
+				return newUsageError(err)
 			}
 			dir, err := filepath.Abs(args[0])
 			if err != nil {

@@ -33,12 +33,12 @@ During the copy, the admin user of both servers must also be allowed to publish 
   ` + copyRights,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if url == "" {
-				return usageError{errors.New("where to? Give --to-nats-url, with the admin user of the new NATS")}
+				return newUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
 			}
 			target := s.as(mesh.RoleAdmin, url)
 			target.nats.keys, target.nats.creds, target.nats.ca = keys, creds, ca
-			return s.withSubscriptions(cmd, func(_ context.Context, from *mesh.Mesh) error {
-				return target.withMesh(cmd, func(ctx context.Context, to *mesh.Mesh) error {
+			return withSubscriptions(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
+				return withMesh(target, cmd, func(ctx context.Context, to *mesh.Mesh) error {
 					opts.Copied = func(info *jetstream.StreamInfo) {
 						fmt.Fprintf(cmd.OutOrStdout(), "copied %-24s %9d messages\n", info.Config.Name, info.State.Msgs)
 					}

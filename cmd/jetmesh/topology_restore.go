@@ -40,7 +40,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 				return err
 			}
 			defer pool.Close()
-			return s.withMesh(cmd, func(ctx context.Context, m *mesh.Mesh) error {
+			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Key: key, Logger: s.logger(cmd.ErrOrStderr())})
 				if err != nil {
 					return s.explain(err)

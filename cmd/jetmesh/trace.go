@@ -22,7 +22,7 @@ ID is an event, command or saga id, an idempotency key, an aggregate id, a trace
 Webhook-Id of a batch.`}
 	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
 	argument(cmd, "all")
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := kind{}.ids(cmd, args)
 		if err != nil {
 			return err
@@ -50,7 +50,7 @@ Webhook-Id of a batch.`}
 		}
 		return operate.About(ids[0], err)
 	})
-	return s.alone(cmd)
+	return addAPIFlags(s, cmd)
 }
 
 // showTimeline prints a time and a sentence for each line. Several records are told apart by the end of their ids.

@@ -54,7 +54,7 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	cfg := w.cfg
 	cfg.Client = w.reach()
 	if !w.schemes {
-		return cfg, usageError{errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https")}
+		return cfg, newUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
 	}
 	cfg.Endpoint.Signing, cfg.Endpoint.BlockPrivateNetworks = &w.signing, &w.block
 	if w.secret != "" {
@@ -63,11 +63,11 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	if w.endpointsFile != "" {
 		var err error
 		if cfg.Endpoints, err = readEndpoints(w.endpointsFile); err != nil {
-			return cfg, usageError{fmt.Errorf("--webhook-endpoints-file: %w", err)}
+			return cfg, newUsageError(fmt.Errorf("--webhook-endpoints-file: %w", err))
 		}
 	}
 	if err := cfg.Validate(); err != nil {
-		return cfg, usageError{fmt.Errorf("webhook settings: %w", err)}
+		return cfg, newUsageError(fmt.Errorf("webhook settings: %w", err))
 	}
 	return cfg, nil
 }
@@ -91,7 +91,7 @@ func (w *webhookSettings) reach() webhook.ClientConfig {
 func (w *webhookSettings) client() (*webhook.Client, error) {
 	client, err := webhook.NewClient(w.reach())
 	if err != nil {
-		return nil, usageError{fmt.Errorf("webhook settings: %w", err)}
+		return nil, newUsageError(fmt.Errorf("webhook settings: %w", err))
 	}
 	return client, nil
 }

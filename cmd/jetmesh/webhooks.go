@@ -51,7 +51,7 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 			return ids, err
 		})
 	}
-	cmd := s.group("webhooks", "Manage webhook endpoints, by name or id", append(commands, newWebhooksList(s), newWebhooksCreate(s), newWebhooksTypes(s), newWebhooksGuide(s))...)
+	cmd := newGroup(s, "webhooks", "Manage webhook endpoints, by name or id", append(commands, newWebhooksList(s), newWebhooksCreate(s), newWebhooksTypes(s), newWebhooksGuide(s))...)
 	completeNames(s, cmd)
 	return cmd
 }
@@ -62,7 +62,7 @@ func newWebhooksList(s *settings) *cobra.Command {
 	var p client.ListWebhookEndpointsParams
 	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
 	argument(cmd, "tenant")
-	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
 			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS", "PAUSED UNTIL")
@@ -140,7 +140,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 func newWebhooksPing(s *settings) *cobra.Command {
 	var flags actFlags
 	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
@@ -176,11 +176,11 @@ func newWebhooksRedeliver(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError{errors.New("give the endpoint's name or ID and at least one event id, or - for stdin")}
+				return newUsageError(errors.New("give the endpoint's name or ID and at least one event id, or - for stdin"))
 			}
 			return nil
 		}}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		endpoint, err := c.ids(ofWebhooks, args[:1])
 		if err != nil {
 			return err

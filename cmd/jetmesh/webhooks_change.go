@@ -97,7 +97,7 @@ func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) e
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return usageError{err}
+		return newUsageError(err)
 	}
 	return nil
 }
@@ -159,10 +159,10 @@ Requests are signed: give the receiver the secret that is printed. It is shown o
 
 With --owner the endpoint is the handler of a consumer, for a service in any language. It also gets
 the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422, and otherwise retried.`}
-	s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		f.input.Name = cmp.Or(f.input.Name, owner)
 		if f.input.Name == "" || f.input.Url == "" {
-			return usageError{errors.New("give --name and --url")}
+			return newUsageError(errors.New("give --name and --url"))
 		}
 		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Tenant: tenant, Ordered: ordered}
 		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
@@ -199,7 +199,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 	var secret string
 	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: usage(cobra.ExactArgs(1)),
 		Long: `Change the given fields of an endpoint. It is refused if someone else changes the endpoint meanwhile.`}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
 			return err
@@ -210,7 +210,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 		text := ""
 		if secret != "" {
 			if text, err = input.ReadSecret(secret, input.SigningKey); err != nil {
-				return usageError{fmt.Errorf("--secret-file: %w", err)}
+				return newUsageError(fmt.Errorf("--secret-file: %w", err))
 			}
 		}
 		return c.each(ofWebhooks.noun, ids, f.act.key, func(id string) error {

@@ -26,7 +26,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 
 --outcome failed searches the failure log, which reaches further back.
 -o json shows each request's headers too.`}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		q.From, q.To = since.Time, until.Time
 		filtered := q != client.SearchWebhookDeliveriesParams{}
 		header := []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"}
@@ -101,9 +101,9 @@ func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
 	if failedOnly {
 		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Resend an endpoint's exhausted events in a time range", "exhausted"
 	}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if since.Time.IsZero() {
-			return usageError{errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z")}
+			return newUsageError(errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z"))
 		}
 		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {

@@ -29,7 +29,7 @@ func (f *secretFlag) register(cmd *cobra.Command) {
 func (f *secretFlag) read() (secret string, made bool, err error) {
 	if f.file != "" {
 		if secret, err = input.ReadSecret(f.file, input.SigningKey); err != nil {
-			return "", false, usageError{fmt.Errorf("--secret-file: %w", err)}
+			return "", false, newUsageError(fmt.Errorf("--secret-file: %w", err))
 		}
 		return secret, false, nil
 	}
@@ -67,13 +67,13 @@ func newWebhooksRotate(s *settings) *cobra.Command {
 	var secret secretFlag
 	var overlap time.Duration
 	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: usage(cobra.ExactArgs(1))}
-	s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
 			return err
 		}
 		if overlap < 0 || overlap%time.Second != 0 {
-			return usageError{errors.New("--overlap must be whole seconds, 0s to 720h")}
+			return newUsageError(errors.New("--overlap must be whole seconds, 0s to 720h"))
 		}
 		text, isNew, err := secret.read()
 		if err != nil {

@@ -22,7 +22,7 @@ import (
 var ofEventTypes = kind{noun: "event type", command: "webhooks types", id: "NAME"}
 
 func newWebhooksTypes(s *settings) *cobra.Command {
-	list := s.onAdmin(&cobra.Command{Use: "ls", Short: "List the event types", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		return one(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
 			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
 			for _, e := range a.Value.Items {
@@ -30,7 +30,7 @@ func newWebhooksTypes(s *settings) *cobra.Command {
 			}
 		})
 	})
-	document := s.onAdmin(&cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, c.GetWebhookAsyncAPI)
 		if err != nil {
 			return err
@@ -56,10 +56,10 @@ func newWebhooksTypesApply(s *settings) *cobra.Command {
     description: The customer has paid.
     schema: {type: object, required: [total], properties: {total: {type: integer}}}
     example: {total: 490}`}
-	return s.onAdmin(cmd, func(c *adminCall, args []string) error {
+	return withAPI(s, cmd, func(c *adminCall, args []string) error {
 		types, err := readEventTypes(args[0])
 		if err != nil {
-			return usageError{err}
+			return newUsageError(err)
 		}
 		return c.each(ofEventTypes.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
 			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
@@ -118,7 +118,7 @@ func readEventTypes(path string) (map[string]client.WebhookEventTypeInput, error
 
 func newWebhooksGuide(s *settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: usage(cobra.NoArgs)}
-	return s.onAdmin(cmd, func(c *adminCall, _ []string) error {
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, c.ListWebhookEventTypes)
 		if err != nil {
 			return err
