@@ -3,19 +3,15 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime"
 	"syscall"
 	"time"
 
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
 	"jetmesh"
-	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/lab/bench"
 	"jetmesh/outbox"
 )
@@ -268,71 +264,4 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
 	argument(cmd, "profiles")
 	return cmd
-}
-
-// newNATSServer is the child process that bench measures with.
-func newNATSServer() *cobra.Command {
-	return &cobra.Command{
-		Use:                "nats-server",
-		Short:              "Run a NATS server alone",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			log := zerolog.New(cmd.ErrOrStderr()).Level(zerolog.WarnLevel)
-			return natsd.RunChild(cmd.Context(), args, cmd.OutOrStdout(), log)
-		},
-	}
-}
-
-// newBareRelay is the bare loop that bench measures next to the relay.
-func newBareRelay() *cobra.Command {
-	return &cobra.Command{
-		Use:                "bare-relay",
-		Short:              "Publish an outbox by a bare loop",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			defer runtime.KeepAlive(ballast()) // as serve
-			relay := bench.BareRelay{
-				DatabaseURL: os.Getenv(variableOf("database-url")), NATSURL: os.Getenv(variableOf("nats-url")), Output: cmd.OutOrStdout(),
-			}
-			return runBenchPart(cmd.Context(), &relay, args)
-		},
-	}
-}
-
-// A benchPart is what bench runs in a process of its own.
-type benchPart interface {
-	Flags() (flags *flag.FlagSet, profile *string)
-	Run(ctx context.Context) error
-}
-
-func runBenchPart(ctx context.Context, part benchPart, args []string) (err error) {
-	flags, profileFile := part.Flags()
-	if err := flags.Parse(args); err != nil {
-		return newUsageError(err)
-	}
-	stopProfile, err := profile(*profileFile)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, stopProfile()) }()
-	return part.Run(ctx)
-}
-
-// newSizeHost is one of the processes in which bench runs many meshes, or relays.
-func newSizeHost() *cobra.Command {
-	return &cobra.Command{
-		Use:                "size-host",
-		Short:              "Run many meshes, or relays",
-		Hidden:             true,
-		DisableFlagParsing: true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			host := bench.SizeHost{
-				DatabaseURL: os.Getenv(variableOf("database-url")), NATSURL: os.Getenv(variableOf("nats-url")), Output: cmd.OutOrStdout(),
-				Logger: zerolog.New(cmd.ErrOrStderr()).Level(zerolog.WarnLevel),
-			}
-			return runBenchPart(cmd.Context(), &host, args)
-		},
-	}
 }

@@ -4,8 +4,6 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -13,17 +11,9 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/obs/version"
-)
-
-// Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodes.
-const (
-	exitOK      = operate.ExitOK
-	exitFailure = operate.ExitFailed
-	exitUsage   = operate.ExitUsage
 )
 
 func main() {
@@ -33,9 +23,6 @@ func main() {
 	limitMemory(ctx, memlimit.FromCgroup)
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
-
-// usageError marks an error of the command line, as against one of the work.
-type usageError struct{ error }
 
 // run is main without the process: answers go to stdout, logs and errors to stderr.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
@@ -80,62 +67,4 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	acceptDays(root)
 	wrapHelp(root)
 	return root
-}
-
-// usage turns the errors of an argument check into usage errors.
-func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		err := check(cmd, args)
-		if err == nil {
-			return nil
-		}
-		if cmd.HasAvailableSubCommands() && len(args) > 0 {
-			err = meant(err, args[0], "", commandNames(cmd))
-		}
-		return newUsageError(err)
-	}
-}
-
-// meant adds the name that a misspelt one may stand for.
-func meant(err error, name, before string, known map[string]bool) error {
-	if near := nearest(name, known); near != "" {
-		return fmt.Errorf("%w; did you mean %s%s?", err, before, near)
-	}
-	return err
-}
-
-func commandNames(cmd *cobra.Command) map[string]bool {
-	names := map[string]bool{}
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() {
-			names[c.Name()] = true
-		}
-	}
-	return names
-}
-
-func flagNames(cmd *cobra.Command) map[string]bool {
-	names := map[string]bool{}
-	add := func(f *pflag.Flag) { names[f.Name] = !f.Hidden }
-	cmd.LocalFlags().VisitAll(add)
-	cmd.InheritedFlags().VisitAll(add)
-	return names
-}
-
-// newUsageError marks err as a mistake in the command line or a setting. The command then exits with code 2.
-func newUsageError(err error) error { return usageError{err} }
-
-// isUsageError reports whether err is, or wraps, a usage error.
-func isUsageError(err error) bool { return errors.As(err, new(usageError)) }
-
-// flagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
-func (s *settings) flagError(cmd *cobra.Command, err error) error {
-	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
-		err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
-	}
-	// Report errors in the settings at the same time.
-	if more := (usageError{}); errors.As(s.complete(cmd), &more) {
-		err = errors.Join(err, more.error)
-	}
-	return newUsageError(err)
 }

@@ -204,3 +204,5 @@ func refused(err error) error {
 	}
 	return fmt.Errorf("connect to NATS: %w", err)
 }
+
+var errNoNATS = newUsageError(errors.New("which NATS? Give --nats-url or set JETMESH_NATS_URL"))

@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"net/url"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -60,4 +62,21 @@ func (s *settings) as(role mesh.Role, url string) *settings {
 		n.inbox = cmp.Or(k.inbox, n.inbox)
 	}
 	return &own
+}
+
+// mayBeRelayUser reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
+func (s *settings) mayBeRelayUser() bool {
+	if s.nats.keys != "" {
+		return false // each role has a key of its own
+	}
+	if n := s.nats; n.nkey != "" || n.creds != "" || n.cert != "" || n.inbox != "" {
+		return true
+	}
+	first, _, _ := strings.Cut(s.natsURL, ",")
+	u, err := url.Parse(strings.TrimSpace(first))
+	if err != nil || u.User == nil {
+		return false
+	}
+	name := u.User.Username()
+	return name == string(mesh.RoleRelay) || strings.HasSuffix(name, "-"+string(mesh.RoleRelay))
 }

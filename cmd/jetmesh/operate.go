@@ -7,32 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/input"
 )
-
-// askSettings hold the admin API's address and token.
-type askSettings struct {
-	url, token, tokenFile string
-	timeout               time.Duration
-	output                format
-}
-
-const adminURLFlag = "admin-url"
-
-func (a *askSettings) register(flags *pflag.FlagSet) {
-	flags.StringVar(&a.url, adminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
-	flags.StringVar(&a.token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
-	flags.StringVar(&a.tokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
-	flags.DurationVar(&a.timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
-	a.output.registerFlag(flags)
-}
 
 // exitCodes is part of the help of every command that calls the admin API.
 const exitCodes = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
@@ -144,26 +125,6 @@ func adminToken(s *settings) (string, error) {
 	return token, nil
 }
 
-// printError prints err to stderr and returns the exit code. With -o json, commands of the admin API use the API's error format.
-func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) int {
-	usage := isUsageError(err)
-	code := exitFailure
-	if coder := (interface{ ExitCode() int })(nil); usage {
-		code = exitUsage
-	} else if errors.As(err, &coder) {
-		code = coder.ExitCode()
-	}
-	switch {
-	case asksForJSON(cmd, args):
-		printProblem(stderr, operate.Problem(err, usage))
-	case usage:
-		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
-	default:
-		fmt.Fprintf(stderr, "jetmesh: %v\n", err)
-	}
-	return code
-}
-
 func printProblem(stderr io.Writer, e *operate.Error) {
 	body, err := e.MarshalJSON()
 	if err == nil {
@@ -172,20 +133,4 @@ func printProblem(stderr io.Writer, e *operate.Error) {
 	if err != nil {
 		fmt.Fprintf(stderr, "jetmesh: %v\n", e)
 	}
-}
-
-// asksForJSON looks at the arguments too: a flag that is wrong ends their parsing.
-func asksForJSON(cmd *cobra.Command, args []string) bool {
-	if cmd == nil || cmd.Flag(adminURLFlag) == nil {
-		return false
-	}
-	for i, arg := range args {
-		switch arg {
-		case "-ojson", "-o=json", "--output=json":
-			return true
-		case "-o", "--output":
-			return i+1 < len(args) && args[i+1] == "json"
-		}
-	}
-	return cmd.Flag("output").Value.String() == "json"
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
@@ -286,3 +287,5 @@ func newMany(s *settings, k kind, m many) *cobra.Command {
 	bulk.register(cmd, m.verb)
 	return cmd
 }
+
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

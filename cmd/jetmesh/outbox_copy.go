@@ -1,12 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
 	"jetmesh/outbox"
@@ -65,23 +62,4 @@ func adoptSagas(s *settings, cmd *cobra.Command, yes bool) (done bool, err error
 	}
 	_, err = fmt.Fprintln(cmd.OutOrStdout(), "this database has taken the place of its original: start its relays")
 	return true, err
-}
-
-// admitCopy refuses a copy of a database before any role starts, or adopts it.
-func admitCopy(ctx context.Context, s *settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
-	defer cancel()
-	switch schema := outbox.Schema(s.schema); {
-	case adopt:
-		adopted, err := schema.AdoptCopy(ctx, pool)
-		if adopted {
-			log.Warn().Msg("this database is a copy, its outbox takes a new source id; if the original is gone, run `jetmesh outbox adopt`")
-		}
-		return err
-	case roles.has[serveRelay] || roles.has[serveCommands] || roles.has[serveSaga]:
-		if err := schema.RefuseCopy(ctx, pool); errors.Is(err, outbox.ErrCopy) { // other errors the roles explain, or wait out
-			return err
-		}
-	}
-	return nil
 }

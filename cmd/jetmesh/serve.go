@@ -5,17 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"sync"
 
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -132,60 +128,21 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	return cmd
 }
 
-// outboxFlags prefixes the relay's settings whose names would be ambiguous alone.
-const outboxFlags = "outbox-"
-
-// runRelay runs the role relay over the losses of its connection.
-func runRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.as(mesh.RoleRelay, "")
-	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
-	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		relay, m, err := newRelay(ctx, s, pool, nc, topology, cfg, log)
-		if err != nil {
+// admitCopy refuses a copy of a database before any role starts, or adopts it.
+func admitCopy(ctx context.Context, s *settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	switch schema := outbox.Schema(s.schema); {
+	case adopt:
+		adopted, err := schema.AdoptCopy(ctx, pool)
+		if adopted {
+			log.Warn().Msg("this database is a copy, its outbox takes a new source id; if the original is gone, run `jetmesh outbox adopt`")
+		}
+		return err
+	case roles.has[serveRelay] || roles.has[serveCommands] || roles.has[serveSaga]:
+		if err := schema.RefuseCopy(ctx, pool); errors.Is(err, outbox.ErrCopy) { // other errors the roles explain, or wait out
 			return err
 		}
-		monitor.relay.Store(relay)
-		done, err := monitor.watch(m, relay.Collector())
-		if err != nil {
-			return err
-		}
-		defer done()
-		started()
-		return relay.Run(ctx)
-	})
-}
-
-// ballast is untouched memory: it is not resident, but raises the garbage collector's target. A relay's heap is only a few
-// megabytes, so collections would otherwise take a fifth of its time. GOGC or GOMEMLIMIT, if set, take precedence.
-func ballast() [][]byte {
-	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" || debug.SetMemoryLimit(-1) < 128<<20 { // it counts against the limit
-		return nil
 	}
-	// In pieces: Go clears a whole allocation, which makes it resident, if any of its pages was used before.
-	pieces := make([][]byte, 20)
-	for i := range pieces {
-		pieces[i] = make([]byte, 1<<20)
-	}
-	return pieces
-}
-
-func registerTopology(flags *pflag.FlagSet, t *mesh.Topology) {
-	flags.IntVar(&t.Replicas, "replicas", 0, "replicas of the streams to create: 1 or 3 (default: same as existing streams, or 1)")
-	flags.Int64Var(&t.MaxBytes, "max-bytes", 0, "size of the events stream to create, in bytes (default 4 GiB)")
-	flags.Int64Var(&t.MaxCommandBytes, "max-command-bytes", 0, "size of the commands bucket to create, in bytes (default 512 MiB)")
-	flags.DurationVar(&t.AuditRetention, "audit-retention", 0, "retention of the audit stream to create (default 8760h)")
-}
-
-// newRelay prepares the streams and makes a relay that is ready to run, and its mesh.
-func newRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
-	if err != nil {
-		return nil, nil, s.explain(err)
-	}
-	if err := m.ApplyTopology(ctx, topology); err != nil {
-		return nil, nil, s.explain(err)
-	}
-	cfg.Schema, cfg.Logger = outbox.Schema(s.schema), log
-	relay, err := outbox.NewRelay(pool, m, cfg)
-	return relay, m, s.explain(err)
+	return nil
 }

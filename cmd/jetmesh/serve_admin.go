@@ -49,10 +49,6 @@ func (a *adminSettings) register(flags *pflag.FlagSet) {
 	a.notify.register(flags)
 }
 
-func registerBackupKey(flags *pflag.FlagSet, to *string) {
-	flags.StringVar(to, "backup-key", "", "encrypts the secrets of webhook endpoints and rules in their copy in Postgres: 32 bytes in base64, from openssl rand -base64 32; set JETMESH_BACKUP_KEY rather than this (default: none, and secrets are not copied)")
-}
-
 // config is that of the API without its servers.
 func (a *adminSettings) config() admin.Config {
 	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hidden, ProxyUserHeader: a.userHeader, TrustedProxies: a.proxies,

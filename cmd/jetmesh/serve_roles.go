@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"sync"
 
@@ -67,23 +66,6 @@ func (r *serveRoles) complete(s *settings) error {
 // needNATS reports whether a role has a connection.
 func (r *serveRoles) needNATS() bool {
 	return r.has[serveRelay] || r.has[serveCommands] || r.has[serveWebhook] || r.has[serveAdmin]
-}
-
-// mayBeRelayUser reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
-func (s *settings) mayBeRelayUser() bool {
-	if s.nats.keys != "" {
-		return false // each role has a key of its own
-	}
-	if n := s.nats; n.nkey != "" || n.creds != "" || n.cert != "" || n.inbox != "" {
-		return true
-	}
-	first, _, _ := strings.Cut(s.natsURL, ",")
-	u, err := url.Parse(strings.TrimSpace(first))
-	if err != nil || u.User == nil {
-		return false
-	}
-	name := u.User.Username()
-	return name == string(mesh.RoleRelay) || strings.HasSuffix(name, "-"+string(mesh.RoleRelay))
 }
 
 // A role is a part of jetmesh serve: it works until ctx ends or it fails, and says when it has begun.

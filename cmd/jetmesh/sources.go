@@ -212,14 +212,6 @@ func kindOf(f *pflag.Flag) string {
 	}
 }
 
-func clip(text string) string {
-	const most = 60
-	if len(text) > most {
-		return strings.ToValidUTF8(text[:most], "") + "…"
-	}
-	return text
-}
-
 // apply fills unset flags from variables and the file, and returns each value's origin. It reports all errors together.
 func (src sources) apply(cmd *cobra.Command) (from map[string]string, err error) {
 	from = map[string]string{}
@@ -237,44 +229,6 @@ func (src sources) apply(cmd *cobra.Command) (from map[string]string, err error)
 		}
 	}
 	return from, errors.Join(errs...)
-}
-
-// nearest is the known name that a misspelt one may stand for, "" if it resembles none.
-func nearest(name string, known map[string]bool) string {
-	best, least := "", 3
-	for _, k := range slices.Sorted(maps.Keys(known)) {
-		// Two letters of a short name are most of it.
-		if d := distance(flat(name), flat(k)); d < least && (d < 2 || len(k) > 5) {
-			best, least = k, d
-		}
-	}
-	return best
-}
-
-// flat makes maxLag, max_lag and max-lag one.
-func flat(name string) string {
-	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name))
-}
-
-// distance counts the letters to insert, delete or replace.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // joinSorted joins errors that come in no order of their own.

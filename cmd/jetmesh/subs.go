@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/engine/sibling"
@@ -28,59 +25,6 @@ func newSubs(s *settings) *cobra.Command {
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
 		newSubsPause(s), newSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
 	return cmd
-}
-
-// connectWithin bounds an interactive command's wait for a server.
-const connectWithin = 10 * time.Second
-
-// withMesh runs a command on a mesh.
-func withMesh(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
-	log := s.logger(cmd.ErrOrStderr())
-	connecting, cancel := context.WithTimeout(cmd.Context(), connectWithin)
-	defer cancel()
-	nc, err := s.connectNATS(connecting, log)
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Logger: log})
-	if err != nil {
-		return err
-	}
-	return asAdminUser(do(cmd.Context(), m))
-}
-
-// asAdminUser adds the remedy to a permission error.
-func asAdminUser(err error) error {
-	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
-	}
-	return err
-}
-
-// format is the flag -o.
-type format string
-
-func (o *format) register(cmd *cobra.Command) {
-	o.registerFlag(cmd.Flags())
-	cmd.PreRunE = func(*cobra.Command, []string) error { return o.check() }
-}
-
-func (o *format) registerFlag(flags *pflag.FlagSet) {
-	flags.StringVarP((*string)(o), "output", "o", "table", "table or json")
-}
-
-func (o *format) check() error {
-	if *o != "table" && *o != "json" {
-		return newUsageError(fmt.Errorf("-o must be table or json, not %q", string(*o)))
-	}
-	return nil
-}
-
-func printJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }
 
 func newSubsList(s *settings) *cobra.Command {
@@ -255,21 +199,6 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 	return cmd
 }
 
-// confirm asks, and is satisfied with nothing but yes.
-func confirm(cmd *cobra.Command, question string) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
-	answer, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-	switch strings.ToLower(strings.TrimSpace(answer)) {
-	case "y", "yes":
-		return nil
-	case "":
-		if err != nil {
-			return newUsageError(errors.New("no answer on stdin: give --yes"))
-		}
-	}
-	return errors.New("not confirmed, nothing was changed")
-}
-
 func newSubsRename(s *settings) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: usage(cobra.ExactArgs(2)),
@@ -336,5 +265,23 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 	cmd.Flags().BoolVar(&o.Force, "force", false, "change it even while processes consume it")
 	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep the subscription's position, and skip earlier events of added consumers")
 	argument(cmd, "consumers", "force", "keep-place")
+	return cmd
+}
+
+// subsRead builds a command that reads subscriptions. With a NATS URL it reads from NATS, which also has gaps and former names, and
+// needs no admin server. Otherwise it uses the admin API, which needs only a token.
+func subsRead(s *settings, cmd *cobra.Command, useAPI func(*settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
+	cmd.Long = cmd.Short + `.
+
+With --nats-url the command reads from NATS, as the admin user of nats.conf. Otherwise it uses the
+admin API, which reports neither gaps nor former names.`
+	useAPI(s, cmd)
+	ask := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if s.natsURL == "" {
+			return ask(cmd, args)
+		}
+		return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })
+	}
 	return cmd
 }

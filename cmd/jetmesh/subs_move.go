@@ -7,55 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-// withOperator runs a command on the outbox and the mesh of the settings.
-func withOperator(s *settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
-	pool, err := s.pool(cmd.Context(), 1)
-	if err != nil {
-		return err
-	}
-	defer pool.Close()
-	return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)})
-	})
-}
-
-// databases opens further databases that flags name, and keeps the errors.
-type databases struct {
-	pools []*pgxpool.Pool
-	err   error
-}
-
-// open takes URL, URL#SCHEMA or #SCHEMA. Omitted parts stay zero.
-func (all *databases) open(ctx context.Context, s *settings, flag, value string) (d outbox.Database) {
-	other := *s
-	other.databaseURL = value
-	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
-		other.databaseURL, d.Schema = value[:i], outbox.Schema(value[i+1:])
-	}
-	if other.databaseURL == "" {
-		return d
-	}
-	pool, err := other.pool(ctx, 1)
-	if err != nil {
-		all.err = errors.Join(all.err, fmt.Errorf("%s: %w", flag, err))
-		return d
-	}
-	d.DB, all.pools = pool, append(all.pools, pool)
-	return d
-}
-
-func (all *databases) close() {
-	for _, pool := range all.pools {
-		pool.Close()
-	}
-}
 
 func newSubsMove(s *settings) *cobra.Command {
 	var mv mesh.Move

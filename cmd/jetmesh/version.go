@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 
-	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
 	"jetmesh/internal/obs/version"
@@ -28,10 +27,4 @@ func newVersion() *cobra.Command {
 	}
 	o.register(cmd)
 	return cmd
-}
-
-// logVersion writes the first line of a log, so that it shows which program wrote the others.
-func logVersion(log zerolog.Logger) {
-	program := version.Read()
-	log.Info().Str("version", program.Version).Str("commit", program.Commit).Int("schema", program.Schema).Str("go", program.Go).Msg("jetmesh starts")
 }

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// withMesh runs a command on a mesh.
+func withMesh(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+	log := s.logger(cmd.ErrOrStderr())
+	connecting, cancel := context.WithTimeout(cmd.Context(), connectWithin)
+	defer cancel()
+	nc, err := s.connectNATS(connecting, log)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Logger: log})
+	if err != nil {
+		return err
+	}
+	return asAdminUser(do(cmd.Context(), m))
+}
+
+// asAdminUser adds the remedy to a permission error.
+func asAdminUser(err error) error {
+	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
+	}
+	return err
+}
+
+// withSubscriptions is withMesh with the exit codes of the admin API, so that scripts need not know which server answered.
+func withSubscriptions(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+	return asTheAPI(withMesh(s, cmd, do))
+}
+
+// asTheAPI gives an error the exit code and, with -o json, the code of the admin API.
+func asTheAPI(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, mesh.ErrNoSubscription):
+		return operate.NotFound(err.Error())
+	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
+		return operate.Conflict(err.Error())
+	case errors.As(err, new(*mesh.FieldError)):
+		return newUsageError(err)
+	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrPermissionViolation):
+		return operate.Denied(err.Error())
+	case mesh.Unreachable(err):
+		return operate.Unreachable(err.Error())
+	}
+	return err
+}
+
+// withOperator runs a command on the outbox and the mesh of the settings.
+func withOperator(s *settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
+	pool, err := s.pool(cmd.Context(), 1)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)})
+	})
+}
+
+// databases opens further databases that flags name, and keeps the errors.
+type databases struct {
+	pools []*pgxpool.Pool
+	err   error
+}
+
+// open takes URL, URL#SCHEMA or #SCHEMA. Omitted parts stay zero.
+func (all *databases) open(ctx context.Context, s *settings, flag, value string) (d outbox.Database) {
+	other := *s
+	other.databaseURL = value
+	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
+		other.databaseURL, d.Schema = value[:i], outbox.Schema(value[i+1:])
+	}
+	if other.databaseURL == "" {
+		return d
+	}
+	pool, err := other.pool(ctx, 1)
+	if err != nil {
+		all.err = errors.Join(all.err, fmt.Errorf("%s: %w", flag, err))
+		return d
+	}
+	d.DB, all.pools = pool, append(all.pools, pool)
+	return d
+}
+
+func (all *databases) close() {
+	for _, pool := range all.pools {
+		pool.Close()
+	}
+}

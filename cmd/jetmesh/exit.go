@@ -1,0 +1,54 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+)
+
+// Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodes.
+const (
+	exitOK      = operate.ExitOK
+	exitFailure = operate.ExitFailed
+	exitUsage   = operate.ExitUsage
+)
+
+// printError prints err to stderr and returns the exit code. With -o json, commands of the admin API use the API's error format.
+func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) int {
+	usage := isUsageError(err)
+	code := exitFailure
+	if coder := (interface{ ExitCode() int })(nil); usage {
+		code = exitUsage
+	} else if errors.As(err, &coder) {
+		code = coder.ExitCode()
+	}
+	switch {
+	case asksForJSON(cmd, args):
+		printProblem(stderr, operate.Problem(err, usage))
+	case usage:
+		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
+	default:
+		fmt.Fprintf(stderr, "jetmesh: %v\n", err)
+	}
+	return code
+}
+
+// asksForJSON looks at the arguments too: a flag that is wrong ends their parsing.
+func asksForJSON(cmd *cobra.Command, args []string) bool {
+	if cmd == nil || cmd.Flag(adminURLFlag) == nil {
+		return false
+	}
+	for i, arg := range args {
+		switch arg {
+		case "-ojson", "-o=json", "--output=json":
+			return true
+		case "-o", "--output":
+			return i+1 < len(args) && args[i+1] == "json"
+		}
+	}
+	return cmd.Flag("output").Value.String() == "json"
+}

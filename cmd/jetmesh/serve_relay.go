@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// runRelay runs the role relay over the losses of its connection.
+func runRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
+	own := s.as(mesh.RoleRelay, "")
+	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
+	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
+		relay, m, err := newRelay(ctx, s, pool, nc, topology, cfg, log)
+		if err != nil {
+			return err
+		}
+		monitor.relay.Store(relay)
+		done, err := monitor.watch(m, relay.Collector())
+		if err != nil {
+			return err
+		}
+		defer done()
+		started()
+		return relay.Run(ctx)
+	})
+}
+
+// newRelay prepares the streams and makes a relay that is ready to run, and its mesh.
+func newRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
+	if err != nil {
+		return nil, nil, s.explain(err)
+	}
+	if err := m.ApplyTopology(ctx, topology); err != nil {
+		return nil, nil, s.explain(err)
+	}
+	cfg.Schema, cfg.Logger = outbox.Schema(s.schema), log
+	relay, err := outbox.NewRelay(pool, m, cfg)
+	return relay, m, s.explain(err)
+}

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// meant adds the name that a misspelt one may stand for.
+func meant(err error, name, before string, known map[string]bool) error {
+	if near := nearest(name, known); near != "" {
+		return fmt.Errorf("%w; did you mean %s%s?", err, before, near)
+	}
+	return err
+}
+
+func commandNames(cmd *cobra.Command) map[string]bool {
+	names := map[string]bool{}
+	for _, c := range cmd.Commands() {
+		if c.IsAvailableCommand() {
+			names[c.Name()] = true
+		}
+	}
+	return names
+}
+
+func flagNames(cmd *cobra.Command) map[string]bool {
+	names := map[string]bool{}
+	add := func(f *pflag.Flag) { names[f.Name] = !f.Hidden }
+	cmd.LocalFlags().VisitAll(add)
+	cmd.InheritedFlags().VisitAll(add)
+	return names
+}
+
+// nearest is the known name that a misspelt one may stand for, "" if it resembles none.
+func nearest(name string, known map[string]bool) string {
+	best, least := "", 3
+	for _, k := range slices.Sorted(maps.Keys(known)) {
+		// Two letters of a short name are most of it.
+		if d := distance(flat(name), flat(k)); d < least && (d < 2 || len(k) > 5) {
+			best, least = k, d
+		}
+	}
+	return best
+}
+
+// flat makes maxLag, max_lag and max-lag one.
+func flat(name string) string {
+	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name))
+}
+
+// distance counts the letters to insert, delete or replace.
+func distance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0] = i + 1
+		for j := range len(b) {
+			change := diagonal
+			if a[i] != b[j] {
+				change++
+			}
+			diagonal = row[j+1]
+			row[j+1] = min(change, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// usageError marks an error of the command line, as against one of the work.
+type usageError struct{ error }
+
+// newUsageError marks err as a mistake in the command line or a setting. The command then exits with code 2.
+func newUsageError(err error) error { return usageError{err} }
+
+// isUsageError reports whether err is, or wraps, a usage error.
+func isUsageError(err error) bool { return errors.As(err, new(usageError)) }
+
+// usage turns the errors of an argument check into usage errors.
+func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		err := check(cmd, args)
+		if err == nil {
+			return nil
+		}
+		if cmd.HasAvailableSubCommands() && len(args) > 0 {
+			err = meant(err, args[0], "", commandNames(cmd))
+		}
+		return newUsageError(err)
+	}
+}
+
+// flagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
+func (s *settings) flagError(cmd *cobra.Command, err error) error {
+	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
+		err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
+	}
+	// Report errors in the settings at the same time.
+	if more := (usageError{}); errors.As(s.complete(cmd), &more) {
+		err = errors.Join(err, more.error)
+	}
+	return newUsageError(err)
+}
+
+// toldError is an error in words of its own, for a person.
+type toldError struct {
+	text string
+	err  error
+}
+
+// reword returns an error that prints text and wraps err.
+func reword(err error, text string) error { return &toldError{text, err} }
+
+func (e *toldError) Error() string { return e.text }
+
+func (e *toldError) Unwrap() error { return e.err }
+
+func clip(text string) string {
+	const most = 60
+	if len(text) > most {
+		return strings.ToValidUTF8(text[:most], "") + "…"
+	}
+	return text
+}
