@@ -6,16 +6,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// askSettings hold the admin API's address and token.
-type askSettings struct {
+// adminAPI hold the admin API's address and token.
+type adminAPI struct {
 	url, token, tokenFile string
 	timeout               time.Duration
-	output                format
+	output                outputFormat
 }
 
 const adminURLFlag = "admin-url"
 
-func (a *askSettings) register(flags *pflag.FlagSet) {
+func (a *adminAPI) register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.url, adminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
 	flags.StringVar(&a.token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
 	flags.StringVar(&a.tokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")

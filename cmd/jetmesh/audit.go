@@ -26,7 +26,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	var actor, target, outcome string
 	var since, until operate.Moment
 	outcomes := []string{"ok", "refused", "failed"}
-	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if strings.HasPrefix(target, endpointPrefix) {
 			var err error
@@ -64,7 +64,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	cmd.Flags().StringVar(&outcome, "outcome", "", "only actions with this outcome: "+oneOf(outcomes))
 	cmd.Flags().Var(&since, "since", "at or after this time (from): 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	cmd.Flags().Var(&until, "until", "before this time (to), in the same form")
-	argument(cmd, "actor", "target", "outcome", "since", "until")
+	commandLineOnly(cmd, "actor", "target", "outcome", "since", "until")
 	complete(cmd, "outcome", outcomes...)
 	return cmd
 }

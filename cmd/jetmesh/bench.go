@@ -62,7 +62,7 @@ take about 15 GB in the temporary folder, or on the given server.`
 	f.number(cmd, &f.rounds, "rounds", 0, 0, 100, "backlogs to drain afterwards, in the used outbox and in a new one")
 	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
 	cmd.Flags().Float64Var(&f.minutes, "minutes", 10, "duration of the run")
-	argument(cmd, "minutes")
+	commandLineOnly(cmd, "minutes")
 	f.span(cmd, &f.interval, "interval", time.Minute, time.Second, time.Hour, "length of each reported interval")
 	f.fit = func() error {
 		if f.minutes > 600 || f.duration() < 2*f.interval {
@@ -220,7 +220,7 @@ figures are per mesh. It needs Linux, about 20 MB for each database, and 3 MB fo
 // benchCommand makes a command that measures by run and shows what it measured.
 func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, bench.Config) (R, error)) *cobra.Command {
 	cmd := &cobra.Command{
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nats-url") {
 				return newUsageError(errors.New("--nats-url does not apply: bench starts its own NATS server"))
@@ -262,6 +262,6 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 	f.number(cmd, &f.sharedBuffers, "shared-buffers", 0, 0, 1<<20, "MiB of shared_buffers for the private Postgres; 0: its default")
 	f.span(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
 	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
-	argument(cmd, "profiles")
+	commandLineOnly(cmd, "profiles")
 	return cmd
 }

@@ -33,7 +33,7 @@ func newCommands(s *settings) *cobra.Command {
 func newCommandsList(s *settings) *cobra.Command {
 	var f recordFilter
 	var p paging
-	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Command]{
 			many: "commands",
@@ -55,7 +55,7 @@ func newCommandsList(s *settings) *cobra.Command {
 
 func newCommandsSummary(s *settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		var freshness client.Freshness
 		err := one(c, func(ctx context.Context) (client.CommandSummary, error) {

@@ -13,7 +13,7 @@ import (
 )
 
 func newConfig(s *settings) *cobra.Command {
-	var o format
+	var o outputFormat
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Print the effective settings for every command, and where each comes from",
@@ -26,11 +26,11 @@ either no file is read. If JETMESH_DATABASE_URL is not set, DATABASE_URL is used
 One file serves all commands. A key that no command knows is an error, and so is a variable that differs by a letter or
 two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. Flags
 for a single call, such as --yes or --force, are taken from the command line only.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		// Skip the root's check: this command prints the settings first, then their errors.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, unknown, wrong := settingsInForce(cmd)
+			list, unknown, wrong := listEffective(cmd)
 			if err := printSettings(cmd, o, list); err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ for a single call, such as --yes or --force, are taken from the command line onl
 	return cmd
 }
 
-func printSettings(cmd *cobra.Command, o format, list []*setting) error {
+func printSettings(cmd *cobra.Command, o outputFormat, list []*effective) error {
 	if o == "json" {
 		return printJSON(cmd.OutOrStdout(), list)
 	}
@@ -63,7 +63,7 @@ func printSettings(cmd *cobra.Command, o format, list []*setting) error {
 }
 
 // showSettings is the form for a terminal. It leaves out the commands, and has the value last, where it can be long.
-func showSettings(w io.Writer, list []*setting, width int) error {
+func showSettings(w io.Writer, list []*effective, width int) error {
 	longest := 0
 	for _, st := range list {
 		longest = max(longest, len(st.Name))

@@ -36,17 +36,17 @@ func settingsFile(t *testing.T, lines ...string) string {
 }
 
 // config decodes `jetmesh config -o json`.
-func config(t *testing.T, wantCode int, args ...string) (all map[string]setting, stdout, stderr string) {
+func config(t *testing.T, wantCode int, args ...string) (all map[string]effective, stdout, stderr string) {
 	t.Helper()
 	code, stdout, stderr := runCommand(t, append([]string{"config", "-o", "json"}, args...)...)
 	if code != wantCode {
 		t.Fatalf("config %q: code %d: %s", args, code, stderr)
 	}
-	var list []setting
+	var list []effective
 	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}
-	all = map[string]setting{}
+	all = map[string]effective{}
 	for _, s := range list {
 		all[s.Name] = s
 	}

@@ -18,7 +18,7 @@ import (
 // withMesh runs a command on a mesh.
 func withMesh(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
 	log := s.logger(cmd.ErrOrStderr())
-	connecting, cancel := context.WithTimeout(cmd.Context(), connectWithin)
+	connecting, cancel := context.WithTimeout(cmd.Context(), connectTimeout)
 	defer cancel()
 	nc, err := s.connectNATS(connecting, log)
 	if err != nil {

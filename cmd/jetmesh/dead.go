@@ -23,7 +23,7 @@ func (f *deadFilter) register(cmd *cobra.Command) {
 	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription, or of endpoint:NAME")
 	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
 	flags.StringVar(&f.kind, "type", "", "only this event type (eventType)")
-	argument(cmd, "subscription", "consumer", "type")
+	commandLineOnly(cmd, "subscription", "consumer", "type")
 	f.errorFilter.register(cmd)
 }
 
@@ -55,7 +55,7 @@ func newDeadList(s *settings) *cobra.Command {
 	var f deadFilter
 	var p paging
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		died := c.table().Text(operate.Worded{Terminal: "EXHAUSTED", Piped: "DIED"})
 		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,

@@ -34,7 +34,7 @@ relay, and an example service that places orders and books them.
 It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
 binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL is ignored). Data is
 kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags := cmd.Flags()
 			switch {
@@ -57,7 +57,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 				d.webhookSettings.cfg.Client.AllowedHosts = append(d.webhookSettings.cfg.Client.AllowedHosts, "127.0.0.1") // the demo's partners
 			}
 			d.settings = *s
-			if s.from["database-url"] == aliases["database-url"] {
+			if s.from["database-url"] == fallbackVariables["database-url"] {
 				// That may be the database of anything on a developer's machine.
 				d.databaseURL = ""
 			}

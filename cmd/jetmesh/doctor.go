@@ -18,7 +18,7 @@ import (
 )
 
 func newDoctor(s *settings) *cobra.Command {
-	var o format
+	var o outputFormat
 	var strict bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -32,7 +32,7 @@ tables, pg_monitor). Some NATS checks need the admin user.
 
 Exit codes: 0 no errors, 1 an error was found (with --strict, also a warning), 2 the command line
 or a setting is wrong.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if s.databaseURL == "" && s.natsURL == "" {
 				return newUsageError(errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL"))
@@ -56,7 +56,7 @@ or a setting is wrong.`,
 	o.register(cmd)
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 for warnings too")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout of each check")
-	argument(cmd, "strict", "timeout")
+	commandLineOnly(cmd, "strict", "timeout")
 	return cmd
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// A setting is one entry of `jetmesh config`. The JSON names are stable.
-type setting struct {
+// A effective is one entry of `jetmesh config`. The JSON names are stable.
+type effective struct {
 	Name     string   `json:"name"`     // of the flag, and the key in the file
 	Value    string   `json:"value"`    // in force; secrets are masked
 	From     string   `json:"from"`     // "default", "--name", the variable, or file:line
@@ -21,12 +21,12 @@ type setting struct {
 	Commands []string `json:"commands"` // that take it; empty: all
 }
 
-// settingsInForce gives the flags of every command their values, also those of commands that do not run.
-func settingsInForce(cmd *cobra.Command) (list []*setting, unknown []string, err error) {
+// listEffective gives the flags of every command their values, also those of commands that do not run.
+func listEffective(cmd *cobra.Command) (list []*effective, unknown []string, err error) {
 	root := cmd.Root()
 	src, err := readSources(root)
 	errs := []error{err}
-	byName := map[string]*setting{}
+	byName := map[string]*effective{}
 	reported := map[string]bool{} // shared flags are set once for each command
 	for _, c := range commandsOf(root) {
 		from, err := src.apply(c)
@@ -37,7 +37,7 @@ func settingsInForce(cmd *cobra.Command) (list []*setting, unknown []string, err
 		for name, f := range flagsOf(c) {
 			st := byName[name]
 			if st == nil {
-				st = &setting{Name: name, Value: inForce(f), From: cmp.Or(from[name], "default"), Variable: variableOf(name), Commands: []string{}}
+				st = &effective{Name: name, Value: effectiveValue(f), From: cmp.Or(from[name], "default"), Variable: variableOf(name), Commands: []string{}}
 				byName[name] = st
 			}
 			if root.PersistentFlags().Lookup(name) == nil && c.InheritedFlags().Lookup(name) == nil { // else its parent is listed
@@ -57,8 +57,8 @@ func settingsInForce(cmd *cobra.Command) (list []*setting, unknown []string, err
 
 var defaultInUsage = regexp.MustCompile(`[(; ]default:? ([^()]*)\)`)
 
-// inForce is a flag's value, as it may be shown. Where an empty one leaves the default to a library, the flag's help tells it.
-func inForce(f *pflag.Flag) string {
+// effectiveValue is a flag's value, as it may be shown. Where an empty one leaves the default to a library, the flag's help tells it.
+func effectiveValue(f *pflag.Flag) string {
 	if value := f.Value.String(); !slices.Contains([]string{"0", "", "0s", "[]"}, value) {
 		return mask(f.Name, value)
 	}

@@ -19,8 +19,8 @@ import (
 func newErase(s *settings) *cobra.Command {
 	var e admin.Eraser
 	var yes bool
-	var output format
-	cmd := &cobra.Command{Use: "erase AGGREGATE_TYPE AGGREGATE_ID", Short: "Forget a person: erase the payloads and headers of one aggregate", Args: usage(cobra.ExactArgs(2)),
+	var output outputFormat
+	cmd := &cobra.Command{Use: "erase AGGREGATE_TYPE AGGREGATE_ID", Short: "Forget a person: erase the payloads and headers of one aggregate", Args: checkArgs(cobra.ExactArgs(2)),
 		Long: `Erase the payloads, headers and error texts of one aggregate from the outbox and from NATS. Ids,
 keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
 
@@ -59,7 +59,7 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only report what would be erased")
 	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "skip events and commands that are not handled yet")
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
-	argument(cmd, "yes", "dry-run", "skip-unfinished", "reason")
+	commandLineOnly(cmd, "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
 }
 

@@ -34,7 +34,7 @@ func newEventsList(s *settings) *cobra.Command {
 	var sort string
 	var aggregateTypes repeated
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: checkArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
 --aggregate-type may be repeated.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
@@ -62,7 +62,7 @@ func newEventsList(s *settings) *cobra.Command {
 	f.register(cmd, eventStatuses)
 	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
-	argument(cmd, "sort")
+	commandLineOnly(cmd, "sort")
 	complete(cmd, "sort", "created", "failed")
 	p.register(cmd)
 	file.register(cmd)
@@ -72,9 +72,9 @@ func newEventsList(s *settings) *cobra.Command {
 
 func newEventsSummary(s *settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: checkArgs(cobra.NoArgs)}
 	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
-	argument(cmd, "errors")
+	commandLineOnly(cmd, "errors")
 	var text searchText
 	text.register(cmd)
 	var file exportFlags

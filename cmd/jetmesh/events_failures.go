@@ -37,7 +37,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	f.errorFilter.register(cmd)
 	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
-	argument(cmd, code, "exhausted", "failed-since")
+	commandLineOnly(cmd, code, "exhausted", "failed-since")
 }
 
 // given tells whether anything is chosen.

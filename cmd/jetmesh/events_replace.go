@@ -19,7 +19,7 @@ func newEventsReplace(s *settings) *cobra.Command {
 			return client.EventEdit{Reason: a.reason, PayloadBase64: base64.StdEncoding.EncodeToString(payload), ContentType: n.contentType, IdempotencyKey: n.key}
 		}),
 		told: func(answer any) string { return "was replaced by " + answer.(client.EventDetail).Id }}
-	cmd := &cobra.Command{Use: "replace ID --payload-file FILE --reason TEXT", Short: "Edit and replay: skip a failed event and write a corrected copy", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "replace ID --payload-file FILE --reason TEXT", Short: "Edit and replay: skip a failed event and write a corrected copy", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Edit and replay: skip a failed or skipped event, and write a copy with another payload in its place.
 
 The copy keeps the consumer, type, aggregate, headers and trace id. It follows all newer events, and taps get it too. A hidden field keeps its value if you leave it as "…". The original cannot be replayed afterwards.`}
@@ -38,6 +38,6 @@ The copy keeps the consumer, type, aggregate, headers and trace id. It follows a
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the new payload, sent byte for byte; - for stdin")
 	flags.StringVar(&n.contentType, "content-type", "", "content type of the new payload (default: the original's)")
 	flags.StringVar(&n.key, "key", "", "idempotency key of the copy (default: the original's, with a suffix)")
-	argument(cmd, "payload", "payload-file", "content-type", "key")
+	commandLineOnly(cmd, "payload", "payload-file", "content-type", "key")
 	return cmd
 }

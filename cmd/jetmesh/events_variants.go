@@ -22,7 +22,7 @@ func (f *errorFilter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.groups, "group", nil, "only this failure group, as events summary --errors shows it; may be repeated")
 	flags.StringArrayVar(&f.variants, "variant", nil, "only this variant of a failure group, such as 503; may be repeated")
-	argument(cmd, "group", "variant")
+	commandLineOnly(cmd, "group", "variant")
 	f.text.register(cmd)
 }
 
@@ -33,7 +33,7 @@ type searchText string
 
 func (t *searchText) register(cmd *cobra.Command) {
 	cmd.Flags().Var(t, "error-text", "only failures whose error contains this text, ignoring case")
-	argument(cmd, "error-text")
+	commandLineOnly(cmd, "error-text")
 }
 
 func (t *searchText) String() string { return string(*t) }

@@ -41,7 +41,7 @@ func readFile(path string) (file, error) {
 
 func (f file) add(key, value *yaml.Node) error {
 	wrong := func(format string, args ...any) error {
-		return fmt.Errorf("%s:%d: %s %s", f.path, key.Line, clip(key.Value), fmt.Sprintf(format, args...))
+		return fmt.Errorf("%s:%d: %s %s", f.path, key.Line, shorten(key.Value), fmt.Sprintf(format, args...))
 	}
 	e := entry{line: key.Line}
 	switch {
@@ -71,7 +71,7 @@ func (f file) checkKeys(known map[string]bool) error {
 		if known[key] && key != configFlag {
 			continue
 		}
-		err := fmt.Errorf("%s:%d: there is no setting %s", f.path, e.line, clip(key))
+		err := fmt.Errorf("%s:%d: there is no setting %s", f.path, e.line, shorten(key))
 		if near := nearest(key, known); near != "" && near != configFlag {
 			err = fmt.Errorf("%w; did you mean %s?", err, near)
 		}

@@ -39,7 +39,7 @@ func (c *adminCall) awaitOutcomes(job operate.Answer[client.Job]) operate.Answer
 
 func newJobsFailed(s *settings) *cobra.Command {
 	var p paging
-	cmd := &cobra.Command{Use: "failed ID", Short: "List the events or commands that failed again after a job replayed them", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "failed ID", Short: "List the events or commands that failed again after a job replayed them", Args: checkArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofJobs.ids(cmd, args)
 		if err != nil {

@@ -54,7 +54,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       version.Read().String(), // of --version
-		Args:          usage(cobra.NoArgs),
+		Args:          checkArgs(cobra.NoArgs),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("{{.Version}}\n")

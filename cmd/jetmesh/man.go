@@ -11,7 +11,7 @@ func newMan() *cobra.Command {
 		Use:    "man FOLDER",
 		Short:  "Write a man page for each command into a folder",
 		Hidden: true,
-		Args:   usage(cobra.ExactArgs(1)),
+		Args:   checkArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			root := cmd.Root()
 			root.DisableAutoGenTag = true

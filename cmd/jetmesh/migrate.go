@@ -16,7 +16,7 @@ import (
 )
 
 func newMigrate(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema up or down", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema up or down", Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	with := func(do func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error) func(*cobra.Command, []string) error {
 		return func(cmd *cobra.Command, _ []string) error {
@@ -29,7 +29,7 @@ func newMigrate(s *settings) *cobra.Command {
 		}
 	}
 	var source string
-	up := &cobra.Command{Use: "up", Short: "Create the schema and apply missing migrations; safe to run concurrently", Args: usage(cobra.NoArgs),
+	up := &cobra.Command{Use: "up", Short: "Create the schema and apply missing migrations; safe to run concurrently", Args: checkArgs(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
 			err := schema.Migrate(ctx, conn)
 			if errors.Is(err, outbox.ErrMetaEmpty) {
@@ -41,11 +41,11 @@ func newMigrate(s *settings) *cobra.Command {
 			return printStatus(ctx, cmd, conn, schema)
 		})}
 	up.Flags().StringVar(&source, "source", "", "to repair an emptied meta table: the former source id, or new")
-	argument(up, "source")
+	commandLineOnly(up, "source")
 
 	var target int
 	var force bool
-	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: usage(cobra.NoArgs),
+	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: checkArgs(cobra.NoArgs),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("to") {
 				return newUsageError(errors.New("migrate down: to which version? Give --to; 0 rolls back everything"))
@@ -60,10 +60,10 @@ func newMigrate(s *settings) *cobra.Command {
 		})}
 	down.Flags().IntVar(&target, "to", 0, "version to roll back to; 0 rolls back everything, events included")
 	down.Flags().BoolVar(&force, "force", false, "roll back even if the outbox holds unsettled events")
-	argument(down, "to", "force")
+	commandLineOnly(down, "to", "force")
 
-	status := &cobra.Command{Use: "status", Short: "List the migrations and when they were applied", Args: usage(cobra.NoArgs), RunE: with(printStatus)}
-	validate := &cobra.Command{Use: "validate", Short: "Fail unless this program can use the schema", Args: usage(cobra.NoArgs),
+	status := &cobra.Command{Use: "status", Short: "List the migrations and when they were applied", Args: checkArgs(cobra.NoArgs), RunE: with(printStatus)}
+	validate := &cobra.Command{Use: "validate", Short: "Fail unless this program can use the schema", Args: checkArgs(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
 			if err := schema.ValidateMigrations(ctx, conn); err != nil {
 				return err
@@ -81,7 +81,7 @@ func newMigrate(s *settings) *cobra.Command {
 		})}
 
 	var from int
-	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for your own migration tool", Args: usage(cobra.NoArgs),
+	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for your own migration tool", Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			text, err := outbox.Schema(s.schema).MigrationSQL(from)
 			if err != nil {
@@ -91,7 +91,7 @@ func newMigrate(s *settings) *cobra.Command {
 			return nil
 		}}
 	sql.Flags().IntVar(&from, "above", 0, "only migrations above this version")
-	argument(sql, "above")
+	commandLineOnly(sql, "above")
 	cmd.AddCommand(up, down, status, validate, sql)
 	return cmd
 }

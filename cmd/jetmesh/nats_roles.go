@@ -16,8 +16,8 @@ type roleKey struct{ flags, nkey, creds, inbox string }
 
 func (k *roleKey) given() bool { return k != nil && k.nkey+k.creds != "" }
 
-// registerRoles adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
-func (n *natsSettings) registerRoles(flags *pflag.FlagSet, roles map[string]mesh.Role) {
+// registerRoleKeys adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
+func (n *natsSettings) registerRoleKeys(flags *pflag.FlagSet, roles map[string]mesh.Role) {
 	n.roles = map[mesh.Role]*roleKey{}
 	for name, role := range roles {
 		k := &roleKey{flags: name + "-"}
@@ -43,8 +43,8 @@ func (n *natsSettings) checkRoles() error {
 	return nil
 }
 
-// as is the settings of a role of serve, which may have its own key, or a URL with its own user.
-func (s *settings) as(role mesh.Role, url string) *settings {
+// forRole is the settings of a role of serve, which may have its own key, or a URL with its own user.
+func (s *settings) forRole(role mesh.Role, url string) *settings {
 	own := *s
 	n := &own.nats
 	if url != "" {

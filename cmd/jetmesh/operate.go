@@ -80,7 +80,7 @@ func addAPIFlags(s *settings, cmd *cobra.Command) *cobra.Command {
 
 // newGroup is a command that only has others, which ask the admin API.
 func newGroup(s *settings, use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodes, Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodes, Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	s.admin.register(cmd.PersistentFlags())
 	completeOutput(cmd)

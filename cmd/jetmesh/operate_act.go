@@ -87,7 +87,7 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 			return nil, newUsageError(fmt.Errorf("%q is not an id", id))
 		}
 		if n, err := strconv.ParseInt(id, 10, 64); k.numbered && (err != nil || n < 1) {
-			return nil, newUsageError(fmt.Errorf("%s is a number, not %q", k.id, clip(id)))
+			return nil, newUsageError(fmt.Errorf("%s is a number, not %q", k.id, shorten(id)))
 		}
 	}
 	return distinct(ids), nil
@@ -115,19 +115,19 @@ func (a *actFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&a.reason, "reason", "", "reason, kept with the record and in the audit log")
 	flags.StringVar(&a.key, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
-	argument(cmd, "reason", "idempotency-key")
+	commandLineOnly(cmd, "reason", "idempotency-key")
 	if a.hasIfMatch {
 		flags.StringVar(&a.ifMatch, "if-match", "", "act only if the record still has this etag, as show prints it")
-		argument(cmd, "if-match")
+		commandLineOnly(cmd, "if-match")
 	}
 	if a.hasReset {
 		flags.BoolVar(&a.resetRetries, "reset-retries", false, "reset the retry count; otherwise an exhausted record gets one more attempt")
-		argument(cmd, "reset-retries")
+		commandLineOnly(cmd, "reset-retries")
 	}
 	if a.hasFailure {
 		flags.StringVar(&a.errorCode, "error-code", "", "error code of the failure")
 		flags.StringVar(&a.errorMessage, "error-message", "", "error message of the failure")
-		argument(cmd, "error-code", "error-message")
+		commandLineOnly(cmd, "error-code", "error-message")
 	}
 }
 

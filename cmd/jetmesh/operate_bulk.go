@@ -43,7 +43,7 @@ func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	flags.BoolVar(&b.dryRun, "dry-run", false, "show how many would be "+v.done+" and which would be refused; change nothing")
 	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
 	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
-	argument(cmd, "yes", "dry-run", "detach", "per-second")
+	commandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
 }
 
 // A batch does something by ids or by a filter.

@@ -52,7 +52,7 @@ func (n *newRecord) register(cmd *cobra.Command) {
 	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	n.notBefore.Ahead = true
 	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
-	argument(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
+	commandLineOnly(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
 }
 
 func (n *newRecord) retries() *int {
@@ -132,7 +132,7 @@ func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
 // newEnqueue is a command that writes a record.
 func newEnqueue(s *settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
 	var n newRecord
-	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: usage(noArgsBesideHeaders),
+	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: checkArgs(noArgsBesideHeaders),
 		Long: "Write a new " + noun + ` to be handled.
 
 If one with the same --key exists, that one is shown and nothing is written.`}

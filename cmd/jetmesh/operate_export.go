@@ -23,13 +23,13 @@ type exportFlags struct {
 
 func (e *exportFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&e.Format, "export", "", "write everything that matches to stdout, as csv or jsonl")
-	argument(cmd, "export")
+	commandLineOnly(cmd, "export")
 	complete(cmd, "export", "csv", "jsonl")
 }
 
 func (e *exportFlags) registerPayloads(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&e.Payloads, "payloads", false, "with --export: include payloads and headers")
-	argument(cmd, "payloads")
+	commandLineOnly(cmd, "payloads")
 }
 
 func (e *exportFlags) given() bool { return e.Format != "" || e.Payloads }
@@ -37,7 +37,7 @@ func (e *exportFlags) given() bool { return e.Format != "" || e.Payloads }
 // export streams a list. filters are the parameters of the list operation, which the export shares.
 func export[P any](c *adminCall, e exportFlags, filters any, start func(context.Context, ...P) (io.ReadCloser, error)) error {
 	if e.Format != string(client.ExportCSV) && e.Format != string(client.ExportJSONL) {
-		return newUsageError(fmt.Errorf("--export must be csv or jsonl, not %q", clip(e.Format)))
+		return newUsageError(fmt.Errorf("--export must be csv or jsonl, not %q", shorten(e.Format)))
 	}
 	if c.cmd.Flags().Changed("limit") || c.cmd.Flags().Changed("cursor") {
 		return newUsageError(errors.New("--export writes all pages: leave out --limit and --cursor"))

@@ -23,7 +23,7 @@ func (p *paging) register(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&p.limit, "limit", 50, "records per page, 1 to 200")
 	cmd.Flags().StringVar(&p.cursor, "cursor", "", "nextCursor of the previous page")
 	cmd.Flags().BoolVar(&p.all, "all", false, "list all pages")
-	argument(cmd, "limit", "cursor", "all")
+	commandLineOnly(cmd, "limit", "cursor", "all")
 }
 
 // A listing says how a list is asked for and shown.

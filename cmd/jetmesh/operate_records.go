@@ -25,7 +25,7 @@ func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
 	flags.StringVar(&f.kind, "type", "", "only this type ("+kind+")")
 	flags.StringVar(&f.aggregateType, "aggregate-type", "", "only this aggregate type")
-	argument(cmd, "consumer", "type", "aggregate-type")
+	commandLineOnly(cmd, "consumer", "type", "aggregate-type")
 }
 
 func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
@@ -37,7 +37,7 @@ func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []stri
 	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
 	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
-	argument(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
+	commandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
 	complete(cmd, "status", statuses...)
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 func newOutbox(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s))
 	return cmd
@@ -54,7 +54,7 @@ SOURCE names further ids under which this outbox has published. jetmesh doctor s
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	argument(cmd, "yes")
+	commandLineOnly(cmd, "yes")
 	return cmd
 }
 

@@ -11,7 +11,7 @@ import (
 
 func newOutboxDetach(s *settings) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: checkArgs(cobra.NoArgs),
 		Long: `Make a clone safe for tests: drop the original's unfinished work.
 
 It skips unsettled events, ends compensation commands, deletes scheduled events, unfinished sagas
@@ -37,7 +37,7 @@ recognise. Give the clone its own NATS server or --prefix.`,
 			return err
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	argument(cmd, "yes")
+	commandLineOnly(cmd, "yes")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 
 func newOutboxForget(s *settings) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Purge the outcomes of an outbox that is permanently gone, and delete its durable. Unread outcomes fill
 a stream that all outboxes share. jetmesh doctor shows their SOURCE as outboxes.unread.
 
@@ -44,6 +44,6 @@ all, its unsettled events are delivered again. If its database has moved, use je
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	argument(cmd, "yes")
+	commandLineOnly(cmd, "yes")
 	return cmd
 }

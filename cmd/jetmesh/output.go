@@ -9,19 +9,19 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// format is the flag -o.
-type format string
+// outputFormat is the flag -o.
+type outputFormat string
 
-func (o *format) register(cmd *cobra.Command) {
+func (o *outputFormat) register(cmd *cobra.Command) {
 	o.registerFlag(cmd.Flags())
 	cmd.PreRunE = func(*cobra.Command, []string) error { return o.check() }
 }
 
-func (o *format) registerFlag(flags *pflag.FlagSet) {
+func (o *outputFormat) registerFlag(flags *pflag.FlagSet) {
 	flags.StringVarP((*string)(o), "output", "o", "table", "table or json")
 }
 
-func (o *format) check() error {
+func (o *outputFormat) check() error {
 	if *o != "table" && *o != "json" {
 		return newUsageError(fmt.Errorf("-o must be table or json, not %q", string(*o)))
 	}

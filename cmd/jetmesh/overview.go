@@ -21,11 +21,11 @@ const (
 )
 
 func newOverview(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: checkArgs(cobra.NoArgs),
 		Long: `List current problems, and the command that shows each cause. Problems marked ! need attention.
 The others are being retried or will resolve on their own.`}
 	all := cmd.Flags().Bool("all", false, fmt.Sprintf("list up to 100 problems instead of %d", maxCausesShown))
-	argument(cmd, "all")
+	commandLineOnly(cmd, "all")
 	addAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })

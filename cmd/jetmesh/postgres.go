@@ -14,7 +14,7 @@ import (
 
 var errNoDatabase = newUsageError(errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL"))
 
-// connectDB opens one connection, and gives up after connectWithin. Errors do not show the URL, which may hold a password.
+// connectDB opens one connection, and gives up after connectTimeout. Errors do not show the URL, which may hold a password.
 func (s *settings) connectDB(ctx context.Context) (*pgx.Conn, error) {
 	cfg, err := s.database()
 	if err != nil {
@@ -23,7 +23,7 @@ func (s *settings) connectDB(ctx context.Context) (*pgx.Conn, error) {
 	return connectDatabase(ctx, cfg)
 }
 
-// pool opens a pool of at least least connections, and gives up after connectWithin when none can be had.
+// pool opens a pool of at least least connections, and gives up after connectTimeout when none can be had.
 func (s *settings) pool(ctx context.Context, least int32) (*pgxpool.Pool, error) {
 	cfg, err := s.database()
 	if err != nil {
@@ -43,8 +43,8 @@ const (
 	tooManyConnections = "53300"
 )
 
-// patientPool is pool for a process that goes on working without Postgres, and waits for it also at its start. A server that does not accept us is an error.
-func (s *settings) patientPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
+// lazyPool is pool for a process that goes on working without Postgres, and waits for it also at its start. A server that does not accept us is an error.
+func (s *settings) lazyPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
 	pool, err := s.pool(ctx, least)
 	refusal := (*pgconn.PgError)(nil)
 	if err == nil || ctx.Err() != nil || isUsageError(err) || errors.Is(err, errNoDatabase) ||
@@ -84,7 +84,7 @@ func (s *settings) database() (*pgxpool.Config, error) {
 }
 
 func connectDatabase(ctx context.Context, cfg *pgxpool.Config) (*pgx.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, cfg.ConnConfig.Copy())
 	if err != nil {

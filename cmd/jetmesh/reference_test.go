@@ -52,7 +52,7 @@ func TestReferenceOfSettings(t *testing.T) {
 
 func settingRow(f *pflag.Flag) string {
 	_, usage := pflag.UnquoteUsage(f)
-	value := inForce(f)
+	value := effectiveValue(f)
 	usage = strings.NewReplacer(" ("+variableOf(f.Name)+")", "", " (default "+value+")", "", " (default: "+value+")", "").Replace(usage)
 	return fmt.Sprintf("| `--%s`, `%s` | %s | %s |\n", f.Name, variableOf(f.Name), doctest.Cell(strings.Trim(value, "[]")), doctest.Cell(usage))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func newRelays(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: checkArgs(cobra.NoArgs)}
 	addAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {

@@ -58,7 +58,7 @@ func newRules(s *settings) *cobra.Command {
 }
 
 func newRulesList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List all rules, oldest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List all rules, oldest first", Args: checkArgs(cobra.NoArgs)}
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListNotificationRules, func(t *operate.Table, a operate.Answer[client.NotificationRuleList]) {
 			t.Header("ID", "NAME", "ENABLED", "SOURCE", "RECEIVERS", "CONSUMER", "TYPE", "WINDOW")
@@ -128,7 +128,7 @@ func receiverText(r client.NotificationReceiver) string {
 
 func newRulesTest(s *settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, even if it is disabled", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, even if it is disabled", Args: checkArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {

@@ -55,10 +55,10 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
 	flags.DurationVar(&f.window, "dedupe-window", 0, "minimum time between repeats, 1m to 168h (default 1h)")
 	flags.BoolVar(&f.disabled, "disabled", false, "disable the rule")
-	argument(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
+	commandLineOnly(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
 	if update {
 		flags.BoolVar(&f.enabled, "enabled", false, "enable the rule")
-		argument(cmd, "enabled")
+		commandLineOnly(cmd, "enabled")
 		f.act.hasIfMatch = true
 	}
 	f.act.register(cmd)
@@ -143,7 +143,7 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 
 func newRulesCreate(s *settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Create a rule", Long: "Create a rule." + ruleHelp, Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Create a rule", Long: "Create a rule." + ruleHelp, Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if f.name == "" {
 			return newUsageError(errors.New("give --name and --to"))
@@ -164,7 +164,7 @@ func newRulesCreate(s *settings) *cobra.Command {
 
 func newRulesUpdate(s *settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Change the given fields of a rule. --to replaces all receivers.
 It is refused if someone else changes the rule meanwhile.` + ruleHelp}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {

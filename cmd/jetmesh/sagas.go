@@ -27,7 +27,7 @@ func newSagasList(s *settings) *cobra.Command {
 	var p paging
 	var outcome, name, traceID string
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Saga]{
 			many: "sagas",
@@ -49,7 +49,7 @@ func newSagasList(s *settings) *cobra.Command {
 	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
 	flags.Var(&since, "since", "started at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&until, "until", "started before (createdTo), in the same form")
-	argument(cmd, "outcome", "name", "trace-id", "since", "until")
+	commandLineOnly(cmd, "outcome", "name", "trace-id", "since", "until")
 	complete(cmd, "outcome", sagaOutcomes...)
 	return cmd
 }
@@ -90,7 +90,7 @@ func newSagasSkipStep(s *settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.SkipSagaStep(ctx, id, client.SagaSkipStep{Step: step, Reason: a.reason}, client.SkipSagaStepParams{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
 		}}
-	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: usage(cobra.ExactArgs(2)),
+	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: checkArgs(cobra.ExactArgs(2)),
 		Long: `Skip the compensation of a step that you undid by hand, or whose effect may stay. If no other step
 is left to undo, the saga becomes compensated. STEP is the number that show prints.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
@@ -99,7 +99,7 @@ is left to undo, the saga becomes compensated. STEP is the number that show prin
 			return err
 		}
 		if step, err = strconv.Atoi(args[1]); err != nil || step < 1 {
-			return newUsageError(fmt.Errorf("STEP is a number, 1 or more, not %q", clip(args[1])))
+			return newUsageError(fmt.Errorf("STEP is a number, 1 or more, not %q", shorten(args[1])))
 		}
 		return c.act(ofSagas, ids, skip)
 	})

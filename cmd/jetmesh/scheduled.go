@@ -20,7 +20,7 @@ func newScheduled(s *settings) *cobra.Command {
 			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.keyOf(id)})
 		}})
 	move.Flags().Var(&to, "to", "a time like 2026-01-31T08:00:00Z, or from now: 0s, 90m, 7d")
-	argument(move, "to")
+	commandLineOnly(move, "to")
 	move.Args = cobra.MatchAll(ofScheduled.oneOrMore(), func(*cobra.Command, []string) error {
 		if to.Time.IsZero() {
 			return newUsageError(errors.New("give the new time with --to"))
@@ -37,7 +37,7 @@ func newScheduled(s *settings) *cobra.Command {
 func newScheduledList(s *settings) *cobra.Command {
 	var p paging
 	var f client.ListScheduledEventsParams
-	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: checkArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Event]{
 			many: "scheduled events",
@@ -56,6 +56,6 @@ func newScheduledList(s *settings) *cobra.Command {
 	cmd.Flags().StringVar(&f.EventType, "type", "", "only events of this type")
 	cmd.Flags().StringVar(&f.AggregateId, "aggregate-id", "", "only events of this aggregate")
 	cmd.Flags().StringVar(&f.IdempotencyKey, "key", "", "only the event with this idempotency key")
-	argument(cmd, "consumer", "type", "aggregate-id", "key")
+	commandLineOnly(cmd, "consumer", "type", "aggregate-id", "key")
 	return cmd
 }

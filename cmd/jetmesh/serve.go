@@ -47,7 +47,7 @@ create them. The relay user of nats.conf may not: run jetmesh topology apply fir
 (jetmesh migrate up). Several processes may serve the same outbox: one relay is active, the others stand by.
 
 Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx := cmd.Context()
 			defer runtime.KeepAlive(ballast())
@@ -64,7 +64,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			}
 			openPool := s.pool
 			if roles.has[serveAdmin] { // operators need the admin API during an outage
-				openPool = func(ctx context.Context, least int32) (*pgxpool.Pool, error) { return s.patientPool(ctx, least, log) }
+				openPool = func(ctx context.Context, least int32) (*pgxpool.Pool, error) { return s.lazyPool(ctx, least, log) }
 			}
 			pool, err := openPool(ctx, 8)
 			if err != nil {
@@ -111,12 +111,12 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags := cmd.Flags()
 	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they need no authentication (default: none)")
 	roles.register(flags)
-	s.nats.registerRoles(flags, map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin})
+	s.nats.registerRoleKeys(flags, map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin})
 	registerTopology(flags, &topology)
-	flags.DurationVar(&cfg.PollInterval, outboxFlags+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
-	flags.DurationVar(&cfg.Grace, outboxFlags+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
-	flags.IntVar(&cfg.BatchSize, outboxFlags+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
-	flags.IntVar(&cfg.MaxAttempts, outboxFlags+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
+	flags.DurationVar(&cfg.PollInterval, outboxFlagPrefix+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
+	flags.DurationVar(&cfg.Grace, outboxFlagPrefix+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
+	flags.IntVar(&cfg.BatchSize, outboxFlagPrefix+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
+	flags.IntVar(&cfg.MaxAttempts, outboxFlagPrefix+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
 	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per owner; above this limit its events wait in the table (default 100000)")
 	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
 	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events for late taps (default 1h)")
@@ -124,13 +124,13 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long inbox notes of Once handlers are kept; must exceed --retention (default 720h)")
 	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a CPU profile to, for go tool pprof")
 	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: publish its waiting events and compensate its running sagas")
-	argument(cmd, "cpu-profile", "adopt-copy")
+	commandLineOnly(cmd, "cpu-profile", "adopt-copy")
 	return cmd
 }
 
 // admitCopy refuses a copy of a database before any role starts, or adopts it.
 func admitCopy(ctx context.Context, s *settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	switch schema := outbox.Schema(s.schema); {
 	case adopt:

@@ -57,7 +57,7 @@ func (a *adminSettings) config() admin.Config {
 
 // runAdmin runs the role admin on a connection of its own, over its losses.
 func runAdmin(ctx context.Context, s *settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *monitor, log zerolog.Logger, say, started func()) error {
-	own := s.as(mesh.RoleAdmin, r.adminURL)
+	own := s.forRole(mesh.RoleAdmin, r.adminURL)
 	if r.admin.listen == "" || r.admin.listen == "none" {
 		return newUsageError(errors.New("the role admin needs an address: --admin-listen"))
 	}

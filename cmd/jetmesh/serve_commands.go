@@ -13,7 +13,7 @@ import (
 
 // runCommands runs the role commands on a connection of its own, over its losses.
 func runCommands(ctx context.Context, s *settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.as(mesh.RoleHandler, r.commandsURL)
+	own := s.forRole(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleHandler, Logger: log})

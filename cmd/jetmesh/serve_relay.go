@@ -13,7 +13,7 @@ import (
 
 // runRelay runs the role relay over the losses of its connection.
 func runRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.as(mesh.RoleRelay, "")
+	own := s.forRole(mesh.RoleRelay, "")
 	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		relay, m, err := newRelay(ctx, s, pool, nc, topology, cfg, log)

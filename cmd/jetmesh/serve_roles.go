@@ -51,7 +51,7 @@ func (r *serveRoles) complete(s *settings) error {
 		case serveRelay, serveCommands, serveSaga, serveWebhook, serveAdmin:
 			r.has[name] = true
 		default:
-			return newUsageError(fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.origin("roles"), clip(name)))
+			return newUsageError(fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.origin("roles"), shorten(name)))
 		}
 	}
 	if len(r.names) == 0 {

@@ -16,13 +16,13 @@ import (
 // webhooks deliver events to the endpoints of the settings, and to those that operators make.
 type webhooks struct {
 	configured *mesh.Mesh     // nil: there are none
-	settings   webhook.Config // of configured
+	config     webhook.Config // of configured
 	made       *endpoints.Runner
 }
 
 // newWebhooks makes them on a connection of the webhook role.
 func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config) (*webhooks, error) {
-	settings, err := w.config()
+	config, err := w.config()
 	if err != nil {
 		return nil, err
 	}
@@ -30,9 +30,9 @@ func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config
 	if err != nil {
 		return nil, s.explain(err)
 	}
-	works := &webhooks{made: made, settings: settings}
+	works := &webhooks{made: made, config: config}
 	if !w.enabled {
-		if settings.Endpoint.URL != "" || len(settings.Endpoints) > 0 {
+		if config.Endpoint.URL != "" || len(config.Endpoints) > 0 {
 			cfg.Logger.Warn().Msg("configured webhook endpoints get no events: --webhook-enabled is off")
 		}
 		return works, nil
@@ -40,8 +40,8 @@ func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config
 	if works.configured, err = mesh.New(nc, cfg); err != nil {
 		return nil, s.explain(err)
 	}
-	settings.Mesh, settings.Logger = works.configured, cfg.Logger
-	works.configured.Handle(webhook.Subscription(settings))
+	config.Mesh, config.Logger = works.configured, cfg.Logger
+	works.configured.Handle(webhook.Subscription(config))
 	return works, nil
 }
 
@@ -56,7 +56,7 @@ func (w *webhooks) meshes() []*mesh.Mesh {
 // checkConsumer waits for NATS and refuses a service's consumer. Other faults, such as missing streams, are Run's to mend or report.
 func (w *webhooks) checkConsumer(ctx context.Context) error {
 	for {
-		err := w.settings.CheckConsumer(ctx, w.configured)
+		err := w.config.CheckConsumer(ctx, w.configured)
 		if wrong := (*mesh.FieldError)(nil); errors.As(err, &wrong) {
 			return newUsageError(errors.New("--webhook-consumer " + wrong.Reason))
 		}
@@ -90,7 +90,7 @@ func (w *webhooks) run(ctx context.Context) error {
 
 // runWebhook runs the role webhook on a connection of its own, over its losses.
 func runWebhook(ctx context.Context, s *settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.as(mesh.RoleWebhook, r.webhookURL)
+	own := s.forRole(mesh.RoleWebhook, r.webhookURL)
 	if _, err := r.webhook.config(); err != nil { // before a server is waited for
 		return err
 	}

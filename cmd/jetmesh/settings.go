@@ -24,7 +24,7 @@ type settings struct {
 	logLevel    string
 	config      string
 	nats        natsSettings
-	admin       askSettings
+	admin       adminAPI
 
 	command string // such as "jetmesh serve"
 	level   zerolog.Level
@@ -62,7 +62,7 @@ func (s *settings) complete(cmd *cobra.Command) error {
 	}
 	level, err := zerolog.ParseLevel(s.logLevel)
 	if err != nil || level == zerolog.NoLevel {
-		errs = append(errs, fmt.Errorf("%s must be trace, debug, info, warn or error, not %q", s.origin("log-level"), clip(s.logLevel)))
+		errs = append(errs, fmt.Errorf("%s must be trace, debug, info, warn or error, not %q", s.origin("log-level"), shorten(s.logLevel)))
 	}
 	s.level = level
 	if err := errors.Join(errs...); err != nil {
@@ -76,7 +76,7 @@ func (s *settings) origin(name string) string {
 	switch from := s.from[name]; {
 	case from == "" || from == "--"+name:
 		return "--" + name
-	case from == variableOf(name) || from == aliases[name]:
+	case from == variableOf(name) || from == fallbackVariables[name]:
 		return from
 	default: // a line of the file
 		return from + ": " + name
@@ -103,7 +103,7 @@ func (s *settings) explain(err error) error {
 		}
 		return errors.Join(other...)
 	}
-	for _, name := range []string{flagOf(field.Field), outboxFlags + flagOf(field.Field)} {
+	for _, name := range []string{flagOf(field.Field), outboxFlagPrefix + flagOf(field.Field)} {
 		if s.from[name] != "" {
 			return newUsageError(fmt.Errorf("%s %s", s.origin(name), field.Reason))
 		}
@@ -119,8 +119,8 @@ func flagOf(field string) string {
 	return upperLetter.ReplaceAllStringFunc(field, func(c string) string { return "-" + strings.ToLower(c) })
 }
 
-// connectWithin bounds an interactive command's wait for a server.
-const connectWithin = 10 * time.Second
+// connectTimeout bounds an interactive command's wait for a server.
+const connectTimeout = 10 * time.Second
 
-// outboxFlags prefixes the relay's settings whose names would be ambiguous alone.
-const outboxFlags = "outbox-"
+// outboxFlagPrefix prefixes the relay's settings whose names would be ambiguous alone.
+const outboxFlagPrefix = "outbox-"

@@ -18,14 +18,14 @@ import (
 
 const variablePrefix = "JETMESH_"
 
-// aliases are variables that count where a setting's own is not there.
-var aliases = map[string]string{"database-url": "DATABASE_URL"}
+// fallbackVariables are variables that count where a setting's own is not there.
+var fallbackVariables = map[string]string{"database-url": "DATABASE_URL"}
 
 // annotationArgument marks flags that are no settings.
 const annotationArgument = "jetmesh_argument"
 
-// argument marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
-func argument(cmd *cobra.Command, names ...string) {
+// commandLineOnly marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
+func commandLineOnly(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		if err := cmd.Flags().SetAnnotation(name, annotationArgument, []string{"true"}); err != nil {
 			panic(err) // there is no such flag
@@ -172,7 +172,7 @@ func (src sources) lookUp(name string) (given, bool) {
 	if f := variableOf(name); src.env[f] != "" && !ofOthers(f, src.env[f]) {
 		return given{from: f, text: src.env[f]}, true
 	}
-	if alias := aliases[name]; src.env[alias] != "" {
+	if alias := fallbackVariables[name]; src.env[alias] != "" {
 		return given{from: alias, text: src.env[alias]}, true
 	}
 	e, ok := src.file.entries[name]
@@ -192,7 +192,7 @@ func (g given) set(f *pflag.Flag) error {
 		return fmt.Errorf("%s: %s takes one value, not a list", g.from, f.Name)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %s must be %s, not %q", g.from, f.Name, kindOf(f), mask(f.Name, clip(g.text)))
+		return fmt.Errorf("%s: %s must be %s, not %q", g.from, f.Name, kindOf(f), mask(f.Name, shorten(g.text)))
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 )
 
 func newSubs(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: checkArgs(cobra.NoArgs),
 		Long: "List and change subscriptions.\n\n" + exitCodes,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
@@ -28,7 +28,7 @@ func newSubs(s *settings) *cobra.Command {
 }
 
 func newSubsList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: checkArgs(cobra.NoArgs)}
 	return subsRead(s, cmd, listSubscriptions, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
@@ -90,7 +90,7 @@ func stateOf(s mesh.SubscriptionState) string {
 const maxBlockedShown = 1000
 
 func newSubsShow(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: checkArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
 	return subsRead(s, cmd, showOneSubscription, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
 		names := endpointNamesIn(ctx, m)
 		name, err := names.subscription(args[0])
@@ -161,7 +161,7 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 func newSubsRemove(s *settings) *cobra.Command {
 	var o mesh.RemoveOptions
 	var yes bool
-	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscription, and free its name and consumers", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscription, and free its name and consumers", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Remove a subscription, and free its name and consumers.
 
 The checkpoint stays, and a subscription of the same name resumes from there. Events for consumers that have no
@@ -195,13 +195,13 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "remove it even while processes consume it; running processes create it again")
 	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscription of this name starts at the oldest event")
-	argument(cmd, "yes", "force", "forget")
+	commandLineOnly(cmd, "yes", "force", "forget")
 	return cmd
 }
 
 func newSubsRename(s *settings) *cobra.Command {
 	var force bool
-	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: usage(cobra.ExactArgs(2)),
+	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: checkArgs(cobra.ExactArgs(2)),
 		Long: `Rename a subscription, keeping its position, failures and replays.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
@@ -231,14 +231,14 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 			})
 		}}
 	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes consume it; events in progress run again")
-	argument(cmd, "force")
+	commandLineOnly(cmd, "force")
 	return cmd
 }
 
 func newSubsFilter(s *settings) *cobra.Command {
 	var o mesh.RefilterOptions
 	var consumers []string
-	cmd := &cobra.Command{Use: "filter NAME --consumers A,B", Short: "Change the consumers whose events a subscription takes", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "filter NAME --consumers A,B", Short: "Change the consumers whose events a subscription takes", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Change the consumers whose events a subscription takes.
 
 Stop its processes, change it, and start processes whose code has the new consumers. The subscription
@@ -264,7 +264,7 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 	cmd.Flags().StringSliceVar(&consumers, "consumers", nil, "all consumers that it takes from now on, comma-separated")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "change it even while processes consume it")
 	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep the subscription's position, and skip earlier events of added consumers")
-	argument(cmd, "consumers", "force", "keep-place")
+	commandLineOnly(cmd, "consumers", "force", "keep-place")
 	return cmd
 }
 

@@ -14,7 +14,7 @@ func newSubsGiveUp(s *settings) *cobra.Command {
 	var u outbox.Unwanted
 	var before operate.Moment
 	var yes, dry bool
-	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Skip a consumer's unsettled events, and show which types are still written for it.
 
 Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
@@ -54,6 +54,6 @@ Scheduled events are cancelled permanently.`,
 	cmd.Flags().Var(&before, "before", "only events written before: 2026-01-31T08:00:00Z, or 7d ago")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the types")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	argument(cmd, "type", "before", "dry-run", "yes")
+	commandLineOnly(cmd, "type", "before", "dry-run", "yes")
 	return cmd
 }

@@ -19,7 +19,7 @@ func newSubsMove(s *settings) *cobra.Command {
 	var inbox, toInbox string
 	var outboxes []string
 	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give consumers to another owner: rename, split, merge, or move to another service",
-		Args: usage(cobra.ExactArgs(2)), ValidArgsFunction: completeSubscriptions(s),
+		Args: checkArgs(cobra.ExactArgs(2)), ValidArgsFunction: completeSubscriptions(s),
 		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
 
 Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
@@ -67,7 +67,7 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers do not use outbox.Once")
 	flags.StringArrayVar(&outboxes, "outbox-url", nil, "another database that writes events for FROM or TO; may be repeated")
 	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	argument(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
+	commandLineOnly(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
 	return cmd
 }
 
@@ -76,7 +76,7 @@ func newSubsSet(s *settings) *cobra.Command {
 	var ordered bool
 	var wait time.Duration
 	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
-		Args: usage(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
+		Args: checkArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscription while it runs.
 
 Its processes finish their handlers and continue with the new setting. Processes with an older jetmesh
@@ -104,6 +104,6 @@ without Ordered and then run the command.`,
 	cmd.Flags().DurationVar(&to.AckWait, "ack-wait", 0, "how long NATS waits for a silent process before it delivers again")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order")
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	argument(cmd, "ack-wait", "ordered", "wait")
+	commandLineOnly(cmd, "ack-wait", "ordered", "wait")
 	return cmd
 }

@@ -23,7 +23,7 @@ func newSubsPause(s *settings) *cobra.Command {
 		told: toldOfSubscription}
 	cmd := newAction(s, ofSubscriptions, pause)
 	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d (required)")
-	argument(cmd, "until")
+	commandLineOnly(cmd, "until")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := ofSubscriptions.oneOrMore()(cmd, args); err != nil {
 			return err

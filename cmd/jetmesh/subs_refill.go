@@ -19,7 +19,7 @@ func newSubsRefill(s *settings) *cobra.Command {
 	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
 	var owner, dismiss bool
-	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription again, from the outbox", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription again, from the outbox", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Publish a consumer's events to one subscription again, from the outbox.
 
 The events are those that were written before --to and published at --from or later. Their rows do
@@ -102,7 +102,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "handlers made with outbox.Once run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
 	flags.BoolVar(&dismiss, "dismiss", false, "publish nothing, and end doctor's advice to refill passed-over events")
-	argument(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
+	commandLineOnly(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
 	return cmd
 }
 
@@ -137,7 +137,7 @@ func parseTime(flag, text string, def time.Time) (time.Time, error) {
 	}
 	var at operate.Moment
 	if err := at.Set(text); err != nil {
-		return def, newUsageError(fmt.Errorf("%s %q %w", flag, clip(text), err))
+		return def, newUsageError(fmt.Errorf("%s %q %w", flag, shorten(text), err))
 	}
 	return at.Time, nil
 }

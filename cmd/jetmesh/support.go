@@ -26,7 +26,7 @@ type supportFile struct {
 	Doctor       doctor.Report       `json:"doctor"`
 	LastErrors   []lastError         `json:"lastErrors"`
 	Log          []string            `json:"log,omitempty"`
-	Settings     []*setting          `json:"settings"`
+	Settings     []*effective        `json:"settings"`
 	Metrics      map[string][]string `json:"metrics"` // lines, by URL
 }
 
@@ -44,7 +44,7 @@ The file has no payloads, and passwords, tokens and keys of the settings are mas
 hosts, users, consumers and event types: read it before you send it.
 
 ` + exitCodes,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		// A wrong setting is a finding here, and no reason to stop.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			c.wrongSettings = s.complete(cmd)
@@ -84,7 +84,7 @@ hosts, users, consumers and event types: read it before you send it.
 	flags.StringVar(&c.logPath, "log", "", "log file whose last 200 warnings and errors to include")
 	flags.BoolVar(&c.fullErrors, "full-errors", false, "keep numbers, ids, addresses and quoted values in handlers' errors")
 	flags.DurationVar(&c.timeout, "timeout", 5*time.Second, "timeout of each check and request")
-	argument(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
+	commandLineOnly(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
 	return addAPIFlags(s, cmd)
 }
 

@@ -65,7 +65,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 	}
 	part("some settings", func(context.Context) (err error) {
 		c.secrets.learn(cmd)
-		c.file.Settings, _, err = settingsInForce(cmd)
+		c.file.Settings, _, err = listEffective(cmd)
 		for _, other := range commandsOf(cmd.Root()) {
 			c.secrets.learn(other)
 		}

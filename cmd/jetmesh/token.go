@@ -18,7 +18,7 @@ import (
 )
 
 func newToken(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens for the admin API", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens for the admin API", Args: checkArgs(cobra.NoArgs),
 		Long: `Create, list and revoke tokens for the admin API.
 
 Tokens are kept in NATS, and these commands connect to it directly, as the admin user of nats.conf
@@ -79,7 +79,7 @@ func revokeTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *adm
 		return err
 	}
 	defer nc.Close()
-	connecting, cancel := context.WithTimeout(cmd.Context(), connectWithin)
+	connecting, cancel := context.WithTimeout(cmd.Context(), connectTimeout)
 	defer cancel()
 	if err := await(connecting); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -96,7 +96,7 @@ func newTokenCreate(s *settings) *cobra.Command {
 	var permissions []string
 	var tenant admin.Tenant
 	var lifetime time.Duration
-	var o format
+	var o outputFormat
 	cmd := &cobra.Command{
 		Use:     "create --name NAME --permission PERMISSION [--permission …] [--expires-in 720h]",
 		Short:   "Create a token and print it once",
@@ -120,7 +120,7 @@ Event permissions do not cover compensation commands. The token that starts a jo
 
 With --tenant the token is for a customer: it manages that tenant's webhook endpoints and sees their
 deliveries, and nothing else. It takes no --permission.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lifetime == 0 && cmd.Flags().Changed("expires-in") {
 				return newUsageError(errors.New("--expires-in must be more than 0; leave it out for a token that never expires"))
@@ -158,14 +158,14 @@ deliveries, and nothing else. It takes no --permission.`,
 	o.register(cmd)
 	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")
 	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "consumer whose events the tenant's endpoints may get; may be repeated (default webhook)")
-	argument(cmd, "tenant", "consumer", "name", "permission", "expires-in")
+	commandLineOnly(cmd, "tenant", "consumer", "name", "permission", "expires-in")
 	return cmd
 }
 
 func newTokenList(s *settings) *cobra.Command {
-	var o format
+	var o outputFormat
 	cmd := &cobra.Command{
-		Use: "ls", Short: "List tokens, including revoked and expired ones", Args: usage(cobra.NoArgs),
+		Use: "ls", Short: "List tokens, including revoked and expired ones", Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				list, err := tokens.List(ctx)
@@ -192,7 +192,7 @@ func newTokenList(s *settings) *cobra.Command {
 
 func newTokenRevoke(s *settings) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: usage(cobra.ExactArgs(1)),
+		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: checkArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return revokeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])

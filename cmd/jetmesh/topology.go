@@ -19,7 +19,7 @@ import (
 )
 
 func newTopology(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "topology", Short: "Set up the mesh's streams and permissions on a NATS server", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "topology", Short: "Set up the mesh's streams and permissions on a NATS server", Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newTopologyApply(s), newTopologyRestore(s), newTopologyCopy(s), newTopologyPermissions(s), newTopologyServer(s))
 	return cmd
@@ -43,7 +43,7 @@ With --change, existing streams get the replicas and sizes that are given. No me
 
 It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222.
 Relays and handlers only check that the streams exist.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(sizes) > 0 && !change {
 				return newUsageError(errors.New("--size needs --change"))
@@ -90,7 +90,7 @@ Relays and handlers only check that the streams exist.`,
 	cmd.Flags().Int64Var(&hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
 	cmd.Flags().Int64Var(&hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
 	cmd.Flags().Int64Var(&hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
-	argument(cmd, "change", "size")
+	commandLineOnly(cmd, "change", "size")
 	return cmd
 }
 
@@ -128,7 +128,7 @@ nats.conf holds the same for the prefix mesh. With --prefix, users and passwords
 A server reads only its last authorization block, so name every other mesh on it:
 
   jetmesh topology permissions --prefix shop --with mesh >> nats.conf`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var meshes []mesh.Names
 			for _, prefix := range append(with, s.prefix) {
@@ -153,7 +153,7 @@ A server reads only its last authorization block, so name every other mesh on it
 	}
 	cmd.Flags().StringSliceVar(&with, "with", nil, "prefixes of the other meshes on the server, comma-separated")
 	cmd.Flags().BoolVar(&receiver, "receiver", false, "add a user that receives notifications by subject")
-	argument(cmd, "with", "receiver")
+	commandLineOnly(cmd, "with", "receiver")
 	return cmd
 }
 
@@ -172,7 +172,7 @@ A machine that runs jetmesh needs a copy of ca.pem and of the keys of its roles;
 (mesh.KeyFrom). Point jetmesh to these files:
 
   export JETMESH_NATS_URL=tls://10.0.0.1:4222 JETMESH_NATS_KEYS=/etc/nats`,
-		Args: usage(cobra.ExactArgs(1)),
+		Args: checkArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(server.Hosts) == 0 {
 				return newUsageError(errors.New("--host is needed: the name or address by which clients reach the server"))
@@ -199,6 +199,6 @@ export JETMESH_NATS_URL=tls://%s JETMESH_NATS_KEYS=%s
 	cmd.Flags().StringSliceVar(&server.Hosts, "host", nil, "names and addresses by which clients reach the server, comma-separated")
 	cmd.Flags().IntVar(&server.Port, "port", 4222, "port that the server listens on, on all addresses")
 	cmd.Flags().StringVar(&server.Store, "store", "", "folder of its streams (default: jetstream in the new folder)")
-	argument(cmd, "host", "port", "store")
+	commandLineOnly(cmd, "host", "port", "store")
 	return cmd
 }

@@ -20,7 +20,7 @@ const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STRE
 func newTopologyCopy(s *settings) *cobra.Command {
 	var url, keys, creds, ca string
 	var opts upkeep.CopyOptions
-	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: checkArgs(cobra.NoArgs),
 		Long: `Copy all streams, buckets and durables to another NATS, which has none of them yet.
 
 Stop handlers, executors and jetmesh serve first. Services may go on writing to their outboxes.
@@ -35,7 +35,7 @@ During the copy, the admin user of both servers must also be allowed to publish 
 			if url == "" {
 				return newUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
 			}
-			target := s.as(mesh.RoleAdmin, url)
+			target := s.forRole(mesh.RoleAdmin, url)
 			target.nats.keys, target.nats.creds, target.nats.ca = keys, creds, ca
 			return withSubscriptions(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return withMesh(target, cmd, func(ctx context.Context, to *mesh.Mesh) error {
@@ -62,6 +62,6 @@ During the copy, the admin user of both servers must also be allowed to publish 
 	cmd.Flags().StringVar(&ca, "to-nats-ca", "", "as --nats-ca, for the new NATS")
 	cmd.Flags().IntVar(&opts.Replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
 	cmd.Flags().BoolVar(&opts.AllowRedelivery, "allow-redelivery", false, "copy from a cluster even if acked messages will be delivered again")
-	argument(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas", "allow-redelivery")
+	commandLineOnly(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas", "allow-redelivery")
 	return cmd
 }

@@ -33,7 +33,7 @@ Webhooks that were waiting are lost with the store: it prints the commands that 
 
 It needs the streams (jetmesh topology apply), the admin user of nats.conf, the owner of the schema in Postgres, and the
 admin server's --backup-key, which has encrypted the secrets.`,
-		Args: usage(cobra.NoArgs),
+		Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			pool, err := s.pool(cmd.Context(), 1)
 			if err != nil {
@@ -80,7 +80,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 	}
 	registerBackupKey(cmd.Flags(), &key)
 	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
-	argument(cmd, "without-secrets")
+	commandLineOnly(cmd, "without-secrets")
 	return cmd
 }
 

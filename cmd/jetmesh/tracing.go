@@ -60,7 +60,7 @@ func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 		return nil, nil
 	}
 	if kind != "" && !strings.Contains(kind, "otlp") {
-		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER must be otlp or none, not %q", clip(kind))
+		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER must be otlp or none, not %q", shorten(kind))
 	}
 	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("%s must be a URL such as http://collector:4318", name)
@@ -71,7 +71,7 @@ func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	case "grpc":
 		return otlptracegrpc.New(ctx)
 	default:
-		return nil, fmt.Errorf("%s must be http/protobuf, http/json or grpc, not %q", name, clip(protocol))
+		return nil, fmt.Errorf("%s must be http/protobuf, http/json or grpc, not %q", name, shorten(protocol))
 	}
 }
 

@@ -17,8 +17,8 @@ func newUsageError(err error) error { return usageError{err} }
 // isUsageError reports whether err is, or wraps, a usage error.
 func isUsageError(err error) bool { return errors.As(err, new(usageError)) }
 
-// usage turns the errors of an argument check into usage errors.
-func usage(check cobra.PositionalArgs) cobra.PositionalArgs {
+// checkArgs turns the errors of an argument check into usage errors.
+func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
 		if err == nil {
@@ -56,7 +56,7 @@ func (e *toldError) Error() string { return e.text }
 
 func (e *toldError) Unwrap() error { return e.err }
 
-func clip(text string) string {
+func shorten(text string) string {
 	const most = 60
 	if len(text) > most {
 		return strings.ToValidUTF8(text[:most], "") + "…"

@@ -9,11 +9,11 @@ import (
 )
 
 func newVersion() *cobra.Command {
-	var o format
+	var o outputFormat
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version, commit, newest migration and Go version",
-		Args:  usage(cobra.NoArgs),
+		Args:  checkArgs(cobra.NoArgs),
 		// Not that of the root: a wrong setting must not keep anybody from the version.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -57,11 +57,11 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 }
 
 func newWebhooksList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, oldest first", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, oldest first", Args: checkArgs(cobra.NoArgs),
 		Long: `List all endpoints, oldest first. Endpoints from a process's settings appear only after they failed or were disabled.`}
 	var p client.ListWebhookEndpointsParams
 	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
-	argument(cmd, "tenant")
+	commandLineOnly(cmd, "tenant")
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
@@ -139,7 +139,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 
 func newWebhooksPing(s *settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: checkArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if err := flags.prepare(1); err != nil {
 			return err

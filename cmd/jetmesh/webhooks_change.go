@@ -46,7 +46,7 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
 	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failed attempts before an event is exhausted (default 300: about a day; 10 for an owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
-	argument(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
+	commandLineOnly(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
 	complete(cmd, "signature-scheme", "sha256", "standard", "both")
 	complete(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
@@ -152,7 +152,7 @@ func newWebhooksCreate(s *settings) *cobra.Command {
 	var consumers []string
 	var owner, tenant string
 	var ordered bool
-	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: usage(noArgsBesideHeaders),
+	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: checkArgs(noArgsBesideHeaders),
 		Long: `Create an endpoint for events published from now on.
 
 Requests are signed: give the receiver the secret that is printed. It is shown only once.
@@ -188,7 +188,7 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
-	argument(cmd, "consumer", "owner", "tenant", "ordered")
+	commandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd
@@ -197,7 +197,7 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 func newWebhooksUpdate(s *settings) *cobra.Command {
 	f := hookFlags{act: actFlags{hasIfMatch: true}}
 	var secret string
-	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Change the given fields of an endpoint. It is refused if someone else changes the endpoint meanwhile.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(ofWebhooks, args)
@@ -233,7 +233,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 	f.register(cmd)
 	cmd.Flags().StringVar(&secret, "secret-file", "", "file with a signing secret that replaces all others at once; for an overlap use rotate (default: the secrets stay)")
 	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be repeated")
-	argument(cmd, "secret-file", "remove-header")
+	commandLineOnly(cmd, "secret-file", "remove-header")
 	return cmd
 }
 

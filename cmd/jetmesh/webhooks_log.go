@@ -21,7 +21,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 	var p paging
 	var q client.SearchWebhookDeliveriesParams
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: usage(cobra.MaximumNArgs(1)),
+	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: checkArgs(cobra.MaximumNArgs(1)),
 		Long: `Search the latest requests to an endpoint, or to all, newest first.
 
 --outcome failed searches the failure log, which reaches further back.
@@ -71,7 +71,7 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 	flags.StringVar(&q.EventType, "type", "", "type of the event")
 	flags.Var(&since, "since", "from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	flags.Var(&until, "until", "before this time")
-	argument(cmd, "outcome", "status", "event", "type", "since", "until")
+	commandLineOnly(cmd, "outcome", "status", "event", "type", "since", "until")
 	complete(cmd, "outcome", "succeeded", "failed")
 	p.register(cmd)
 	return cmd
@@ -96,7 +96,7 @@ func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
 	var act actFlags
 	var bulk bulkFlags
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: checkArgs(cobra.ExactArgs(1))}
 	when := "written"
 	if failedOnly {
 		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Resend an endpoint's exhausted events in a time range", "exhausted"
@@ -126,7 +126,7 @@ func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
 	})
 	cmd.Flags().Var(&since, "since", "events "+when+" from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	cmd.Flags().Var(&until, "until", "end of the range (default: now)")
-	argument(cmd, "since", "until")
+	commandLineOnly(cmd, "since", "until")
 	act.register(cmd)
 	bulk.register(cmd, toReplay)
 	return cmd

@@ -26,7 +26,7 @@ func (o *hookOptions) register(cmd *cobra.Command) {
 	flags.StringArrayVar(&o.match, "match", nil, "only events with this header, NAME=VALUE; may be given once for each name, and all must match")
 	flags.StringArrayVar(&o.scopes, "oauth-scope", nil, "OAuth scope to request; may be repeated")
 	flags.IntVar(&o.batch, "batch", 1, "events in one request, up to 100")
-	argument(cmd, "match", "oauth-scope", "batch")
+	commandLineOnly(cmd, "match", "oauth-scope", "batch")
 	for name, help := range map[string]string{
 		"transform":         "CEL expression over event and data, whose value is sent; null sends nothing",
 		"ca-file":           "PEM certificates to trust for this endpoint, in addition to the system's",
@@ -38,7 +38,7 @@ func (o *hookOptions) register(cmd *cobra.Command) {
 		"oauth-audience":    "OAuth audience to request",
 	} {
 		flags.String(name, "", help)
-		argument(cmd, name)
+		commandLineOnly(cmd, name)
 	}
 }
 

@@ -22,7 +22,7 @@ type secretFlag struct{ file string }
 
 func (f *secretFlag) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.file, "secret-file", "", "file that holds the secret to sign with (default: a new one is generated, and printed once)")
-	argument(cmd, "secret-file")
+	commandLineOnly(cmd, "secret-file")
 }
 
 // read returns the secret, and whether it is new to everybody.
@@ -66,7 +66,7 @@ func newWebhooksRotate(s *settings) *cobra.Command {
 	act := actFlags{hasIfMatch: true}
 	var secret secretFlag
 	var overlap time.Duration
-	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: usage(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: checkArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
@@ -98,7 +98,7 @@ func newWebhooksRotate(s *settings) *cobra.Command {
 		})
 	})
 	cmd.Flags().DurationVar(&overlap, "overlap", 0, "how long the old secrets keep signing, up to 720h; 0s ends them now (default 24h)")
-	argument(cmd, "overlap")
+	commandLineOnly(cmd, "overlap")
 	act.register(cmd)
 	secret.register(cmd)
 	return cmd

@@ -22,7 +22,7 @@ import (
 var ofEventTypes = kind{noun: "event type", command: "webhooks types", id: "NAME"}
 
 func newWebhooksTypes(s *settings) *cobra.Command {
-	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: checkArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		return one(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
 			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
 			for _, e := range a.Value.Items {
@@ -30,7 +30,7 @@ func newWebhooksTypes(s *settings) *cobra.Command {
 			}
 		})
 	})
-	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: usage(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: checkArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, c.GetWebhookAsyncAPI)
 		if err != nil {
 			return err
@@ -42,14 +42,14 @@ func newWebhooksTypes(s *settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
 			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.keyOf(name)})
 		}})
-	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: usage(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: checkArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(list, newWebhooksTypesApply(s), remove, document)
 	return cmd
 }
 
 func newWebhooksTypesApply(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: usage(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: checkArgs(cobra.ExactArgs(1)),
 		Long: `Add or replace the event types of a YAML or JSON file. Other types stay.
 
   order.paid:
@@ -117,7 +117,7 @@ func readEventTypes(path string) (map[string]client.WebhookEventTypeInput, error
 }
 
 func newWebhooksGuide(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: usage(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: checkArgs(cobra.NoArgs)}
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, c.ListWebhookEventTypes)
 		if err != nil {
