@@ -108,10 +108,10 @@ func (c *changingMesh) writeTo(d outbox.Database, consumer, eventType, aggregate
 
 // own is a pool of the writers, who must not wait for the connections of handlers.
 func (c *changingMesh) own(schema outbox.Schema) outbox.Database {
-	var dbs databases
-	d := dbs.open(c.t.Context(), new(settings), "", c.Pool.Config().ConnString()+"#"+string(schema))
-	c.check(dbs.err)
-	return d
+	s := settings{databaseURL: c.Pool.Config().ConnString()}
+	pool, err := s.pool(c.t.Context(), 1)
+	c.check(err)
+	return outbox.Database{DB: pool, Schema: schema}
 }
 
 func (c *changingMesh) write(consumer, eventType, aggregate string) string {

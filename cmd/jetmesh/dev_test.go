@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -13,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/testkit/meshtest"
@@ -153,37 +151,6 @@ func TestDevOnAGivenDatabaseLeavesItRunning(t *testing.T) {
 	}
 }
 
-func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {
-	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	taken := l.Addr().(*net.TCPAddr).Port
-	d := &dev{data: dataDir(t), log: zerolog.Nop()}
-	if err := d.openData(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	note := filepath.Join(d.data, "postgres.port")
-	if err := os.WriteFile(note, []byte(strconv.Itoa(taken)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		for _, stop := range d.stops {
-			if err := stop(); err != nil {
-				t.Error(err)
-			}
-		}
-	}()
-	if err := d.startPostgres(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if got := d.postgres.Port(); got == taken || got != readPort(note) {
-		t.Errorf("port %d, noted %d, taken is %d", got, readPort(note), taken)
-	}
-}
-
 func TestDevRefusesWrongFlags(t *testing.T) {
 	for _, test := range []struct{ flag, value, want string }{
 		{"--rate", "-1", "--rate must be 0, or between 0.01 and 1000"},
@@ -202,24 +169,6 @@ func TestDevRefusesWrongFlags(t *testing.T) {
 		}
 		if _, err := os.Stat(data); !os.IsNotExist(err) {
 			t.Errorf("%s %s: it made its folder", test.flag, test.value)
-		}
-	}
-}
-
-func TestStateDirIsTheUsersOwn(t *testing.T) {
-	t.Setenv("HOME", "/home/ada")
-	for _, test := range []struct {
-		root      bool
-		xdg, want string
-	}{
-		{true, "/home/ada/state", "/var/lib/jetmesh"},
-		{false, "/home/ada/state", "/home/ada/state/jetmesh"},
-		{false, "relative", "/home/ada/.local/state/jetmesh"},
-		{false, "", "/home/ada/.local/state/jetmesh"},
-	} {
-		t.Setenv("XDG_STATE_HOME", test.xdg)
-		if got, err := stateDir(test.root); got != test.want || err != nil {
-			t.Errorf("stateDir(%t) with XDG_STATE_HOME=%s is %s, %v", test.root, test.xdg, got, err)
 		}
 	}
 }

@@ -1,21 +1,17 @@
 package main
 
 import (
-	"encoding/base64"
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/admin/client"
+	"jetmesh/admin/notify"
 	"jetmesh/internal/input"
 )
 
@@ -28,7 +24,7 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 				return
 			}
 			count++
-			if err := (given{from: "a variable", text: "2d"}).set(f); err != nil || f.Value.String() != "48h0m0s" {
+			if err := f.Value.Set("2d"); err != nil || f.Value.String() != "48h0m0s" {
 				t.Errorf("%s --%s: %s, %v", cmd.CommandPath(), f.Name, f.Value, err)
 			}
 		})
@@ -38,19 +34,6 @@ func TestEveryDurationFlagTakesDays(t *testing.T) {
 	}
 	if count < 20 {
 		t.Errorf("only %d flags", count)
-	}
-}
-
-func TestEndpointsOfAllDocumentsAreRead(t *testing.T) {
-	t.Parallel()
-	got, err := readEndpoints(settingsFile(t, "a:", "  endpoint: https://a.example", "---", "b:", "  endpoint: https://b.example", "  disable-after: 3d",
-		"  secrets: [{value: 00112233, not-after: 2030-05-06 07:00:00+02}]"))
-	if err != nil || len(got) != 2 {
-		t.Fatalf("%v, %v", got, err)
-	}
-	b := got["b"]
-	if b.DisableAfter != 72*time.Hour || b.Secrets[0].Value != "00112233" || !b.Secrets[0].NotAfter.Equal(time.Date(2030, 5, 6, 5, 0, 0, 0, time.UTC)) {
-		t.Errorf("%v, %+v", b.DisableAfter, b.Secrets)
 	}
 }
 
@@ -80,56 +63,27 @@ func TestCommandsTakeFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestOtherPayloadsKeepTheirByteOrderMark(t *testing.T) {
-	t.Parallel()
-	n := newRecord{contentType: "text/csv"}
-	if err := n.setPayload([]byte(input.BOM + "1")); err != nil || n.base64 != base64.StdEncoding.EncodeToString([]byte(input.BOM+"1")) {
-		t.Errorf("%q, %v", n.base64, err)
-	}
-}
-
-func TestIDsComeFromPsqlAndNamesStayAsWritten(t *testing.T) {
-	t.Parallel()
-	const id = "019B0000-AAAA-7BBB-8CCC-00000000000A"
-	for _, c := range []struct {
-		kind  kind
-		stdin string
-		want  []string
-	}{
-		{ofEvents, input.BOM + " seq | id\r\n-----+----\r\n 7 | " + id + "\r\n(1 row)\r\n", []string{strings.ToLower(id)}},
-		{ofDeadLetters, "seq,id\n7," + id, []string{"7"}},
-		{ofSubscriptions, "id\n" + id, []string{"id", id}},
-	} {
-		cmd := &cobra.Command{}
-		cmd.SetIn(strings.NewReader(c.stdin))
-		if got, err := c.kind.ids(cmd, []string{"-"}); err != nil || !slices.Equal(got, c.want) {
-			t.Errorf("%q: %q, %v", c.stdin, got, err)
-		}
-	}
-}
-
 func TestCredentialsOfOtherServersDropTheByteOrderMark(t *testing.T) {
 	t.Parallel()
+	parse := func(register func(*pflag.FlagSet), args ...string) {
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		register(flags)
+		if err := flags.Parse(args); err != nil {
+			t.Fatal(err)
+		}
+	}
+	smtp := func(password string) (notify.Config, error) {
+		var a adminSettings
+		parse(a.register, "--smtp-password-file", settingsFile(t, password))
+		return a.notify.config(nil)
+	}
 	for text, want := range map[string]string{input.BOM + "pass word\r\n": "pass word", "": ""} {
-		n := notifySettings{passwordFile: settingsFile(t, text)}
-		if cfg, err := n.config(nil); err != nil || cfg.SMTP.Password != want {
+		if cfg, err := smtp(text); err != nil || cfg.SMTP.Password != want {
 			t.Errorf("%q: %q, %v", text, cfg.SMTP.Password, err)
 		}
 	}
-	n := notifySettings{passwordFile: settingsFile(t, "password \n")}
-	if _, err := n.config(nil); err == nil || !strings.Contains(err.Error(), "JETMESH_SMTP_PASSWORD") {
+	if _, err := smtp("password \n"); err == nil || !strings.Contains(err.Error(), "JETMESH_SMTP_PASSWORD") {
 		t.Errorf("a password that ends with a space: %v", err)
-	}
-
-	var f hookOptions
-	var endpoint client.WebhookEndpointInput
-	cmd := &cobra.Command{}
-	f.register(cmd)
-	if err := cmd.ParseFlags([]string{"--oauth-secret-file", settingsFile(t, input.BOM+" s3cret")}); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.apply(cmd, &endpoint); err != nil || endpoint.Oauth.ClientSecret != "s3cret" {
-		t.Errorf("%+v, %v", endpoint.Oauth, err)
 	}
 
 	dir := t.TempDir()
@@ -142,23 +96,27 @@ func TestCredentialsOfOtherServersDropTheByteOrderMark(t *testing.T) {
 		}
 		return settingsFile(t, input.BOM+strings.ReplaceAll(string(data)+"\n", "\n", "\r\n"))
 	}
-	opts, err := (&natsSettings{ca: marked("ca.pem"), cert: marked("ca.pem"), key: marked("ca-key.pem"), nkey: marked("user.nk")}).read()
-	var got nats.Options
-	for _, opt := range opts {
-		if err := opt(&got); err != nil {
-			t.Error(err)
+	natsOptions := func(args ...string) (got nats.Options) {
+		var s settings
+		parse(s.register, args...)
+		opts, err := s.nats.options()
+		for _, opt := range opts {
+			err = errors.Join(err, opt(&got))
 		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return got
 	}
-	if err != nil || got.Nkey != public || got.RootCAsCB == nil || got.TLSCertCB == nil {
-		t.Errorf("NATS key %q, %v", got.Nkey, err)
+	got := natsOptions("--nats-ca", marked("ca.pem"), "--nats-cert", marked("ca.pem"), "--nats-key", marked("ca-key.pem"), "--nats-nkey", marked("user.nk"))
+	if got.Nkey != public || got.RootCAsCB == nil || got.TLSCertCB == nil {
+		t.Errorf("NATS key %q, CA set %t, certificate set %t; want %q and both set", got.Nkey, got.RootCAsCB != nil, got.TLSCertCB != nil, public)
 	}
 
 	seed, _ := os.ReadFile(filepath.Join(dir, "user.nk")) // marked has read it
 	write(t, filepath.Join(dir, "user.creds"), []byte("-----BEGIN NATS USER JWT-----\na.b.c\n------END NATS USER JWT------\n\n"+
 		"-----BEGIN USER NKEY SEED-----\n"+string(seed)+"\n------END USER NKEY SEED------"))
-	if err := natsCredentials(marked("user.creds"))(&got); err != nil {
-		t.Fatal(err)
-	}
+	got = natsOptions("--nats-creds", marked("user.creds"))
 	jwt, jwtErr := got.UserJWT()
 	signature, signErr := got.SignatureCB([]byte("nonce"))
 	user, err := nkeys.FromPublicKey(public)

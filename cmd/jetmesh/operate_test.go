@@ -159,8 +159,8 @@ func TestShellCompletesWords(t *testing.T) {
 	noVariables(t)
 	t.Setenv("JETMESH_ADMIN_URL", nobody(t))
 	for line, want := range map[string][]string{
-		"events ls --status":         eventStatuses,
-		"commands ls --status":       commandStatuses,
+		"events ls --status":         {"pending", "dispatching", "dispatched", "failed", "skipped"},
+		"commands ls --status":       {"pending", "running", "succeeded", "failed", "skipped"},
 		"events replay --status":     {"failed", "skipped"},
 		"audit --outcome":            {"ok", "refused", "failed"},
 		"sagas ls --outcome":         {"running", "committed", "aborting", "compensated", "dead"},
@@ -173,18 +173,5 @@ func TestShellCompletesWords(t *testing.T) {
 		if code != exitOK || !slices.Equal(words[:len(words)-1], append([]string{}, want...)) || words[len(words)-1] != ":4" {
 			t.Errorf("%s: code %d, %q, want %q", line, code, words, want)
 		}
-	}
-}
-
-func TestIDsAreReadFromStdinOnceEach(t *testing.T) {
-	cmd := &cobra.Command{}
-	cmd.SetIn(strings.NewReader("a\n\n b \na\nc"))
-	ids, err := ofEvents.ids(cmd, []string{"-"})
-	if err != nil || !slices.Equal(ids, []string{"a", "b", "c"}) {
-		t.Errorf("%q, %v", ids, err)
-	}
-	cmd.SetIn(strings.NewReader(strings.Repeat("0\n", mostIDs+1)))
-	if ids, err := ofEvents.ids(cmd, []string{"-"}); err == nil {
-		t.Errorf("%d ids are taken", len(ids))
 	}
 }

@@ -27,3 +27,9 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 		t.Errorf("with --all:\n%s", all)
 	}
 }
+
+func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
+	if within, beyond := retries(10, 10), retries(11, 10); within != "10/10" || beyond != "11" {
+		t.Errorf("%q and %q", within, beyond)
+	}
+}

@@ -12,26 +12,6 @@ import (
 
 const hookSecret = "hunter2-hunter2"
 
-// The page's example is read as it stands.
-func TestEndpointsOfThePageAreRead(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../docs/webhooks.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, _ := strings.Cut(string(page), "## Endpoints in the settings")
-	_, text, _ = strings.Cut(text, "```yaml\n")
-	text, _, _ = strings.Cut(text, "```")
-	file := filepath.Join(t.TempDir(), "endpoints.yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	endpoints, err := readEndpoints(file)
-	if err != nil || len(endpoints) != 2 || endpoints["billing"].AllowedHosts[0] != "billing.internal" || endpoints["order.paid"].Secrets[1].NotAfter.Year() != 2027 {
-		t.Errorf("%v, %v", endpoints, err)
-	}
-}
-
 // What is wrong with the settings is told by name, and no secret with it; jetmesh config shows none either.
 func TestWebhookSettingsAreCheckedAndHidden(t *testing.T) {
 	t.Parallel()

@@ -206,9 +206,3 @@ func TestWebhookSettings(t *testing.T) {
 		}
 	}
 }
-
-func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
-	if within, beyond := retries(10, 10), retries(11, 10); within != "10/10" || beyond != "11" {
-		t.Errorf("%q and %q", within, beyond)
-	}
-}

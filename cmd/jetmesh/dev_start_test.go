@@ -1,0 +1,60 @@
+package main
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"github.com/rs/zerolog"
+)
+
+func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	taken := l.Addr().(*net.TCPAddr).Port
+	d := &dev{data: dataDir(t), log: zerolog.Nop()}
+	if err := d.openData(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	note := filepath.Join(d.data, "postgres.port")
+	if err := os.WriteFile(note, []byte(strconv.Itoa(taken)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		for _, stop := range d.stops {
+			if err := stop(); err != nil {
+				t.Error(err)
+			}
+		}
+	}()
+	if err := d.startPostgres(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.postgres.Port(); got == taken || got != readPort(note) {
+		t.Errorf("port %d, noted %d, taken is %d", got, readPort(note), taken)
+	}
+}
+
+func TestStateDirIsTheUsersOwn(t *testing.T) {
+	t.Setenv("HOME", "/home/ada")
+	for _, test := range []struct {
+		root      bool
+		xdg, want string
+	}{
+		{true, "/home/ada/state", "/var/lib/jetmesh"},
+		{false, "/home/ada/state", "/home/ada/state/jetmesh"},
+		{false, "relative", "/home/ada/.local/state/jetmesh"},
+		{false, "", "/home/ada/.local/state/jetmesh"},
+	} {
+		t.Setenv("XDG_STATE_HOME", test.xdg)
+		if got, err := stateDir(test.root); got != test.want || err != nil {
+			t.Errorf("stateDir(%t) with XDG_STATE_HOME=%s is %s, %v", test.root, test.xdg, got, err)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+)
+
+func TestAdminRoleStopsAfterTheOthersHaveDrained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		roles := serveRoles{has: map[string]bool{serveAdmin: true, serveRelay: true}}
+		ctx, interrupt := context.WithCancel(t.Context())
+		drained, adminStopped := make(chan struct{}), make(chan struct{})
+		go roles.serve(ctx, interrupt, map[string]role{
+			serveAdmin: func(ctx context.Context, started func()) error {
+				roles.applied()
+				started()
+				<-ctx.Done()
+				close(adminStopped)
+				return nil
+			},
+			serveRelay: func(_ context.Context, started func()) error {
+				started()
+				<-drained
+				return nil
+			},
+		})
+		synctest.Wait()
+		select {
+		case <-adminStopped:
+			t.Error("the admin role stopped while the relay was draining")
+		default:
+		}
+		close(drained)
+		<-adminStopped
+	})
+}
