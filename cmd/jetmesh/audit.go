@@ -9,24 +9,25 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // newAudit lists by itself too, as it did before it had ls.
-func newAudit(s *settings) *cobra.Command {
+func newAudit(s *settings.Settings) *cobra.Command {
 	cmd := newAuditList(s, "audit")
-	s.admin.register(cmd.PersistentFlags())
+	s.Admin.Register(cmd.PersistentFlags())
 	completeOutput(cmd)
 	cmd.AddCommand(newAuditList(s, "ls"))
 	return cmd
 }
 
-func newAuditList(s *settings, use string) *cobra.Command {
+func newAuditList(s *settings.Settings, use string) *cobra.Command {
 	var p paging
 	var file exportFlags
 	var actor, target, outcome string
 	var since, until operate.Moment
 	outcomes := []string{"ok", "refused", "failed"}
-	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if strings.HasPrefix(target, endpointPrefix) {
 			var err error
@@ -64,7 +65,7 @@ func newAuditList(s *settings, use string) *cobra.Command {
 	cmd.Flags().StringVar(&outcome, "outcome", "", "only actions with this outcome: "+oneOf(outcomes))
 	cmd.Flags().Var(&since, "since", "at or after this time (from): 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	cmd.Flags().Var(&until, "until", "before this time (to), in the same form")
-	commandLineOnly(cmd, "actor", "target", "outcome", "since", "until")
+	settings.CommandLineOnly(cmd, "actor", "target", "outcome", "since", "until")
 	complete(cmd, "outcome", outcomes...)
 	return cmd
 }

@@ -12,11 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/lab/bench"
 	"jetmesh/outbox"
 )
 
-func newBench(s *settings) *cobra.Command {
+func newBench(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.Run)
 	cmd.Use, cmd.Short = "bench", "Measure throughput, latency and memory on this machine"
@@ -51,7 +52,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
 	return cmd
 }
 
-func newBenchSteady(s *settings) *cobra.Command {
+func newBenchSteady(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSteady)
 	cmd.Use, cmd.Short = "steady", "Measure whether a mesh at half load stays as fast as it began"
@@ -62,7 +63,7 @@ take about 15 GB in the temporary folder, or on the given server.`
 	f.number(cmd, &f.rounds, "rounds", 0, 0, 100, "backlogs to drain afterwards, in the used outbox and in a new one")
 	f.number(cmd, &f.rate, "rate", 0, 0, 100_000, "events per second; 0: half of the measured full load")
 	cmd.Flags().Float64Var(&f.minutes, "minutes", 10, "duration of the run")
-	commandLineOnly(cmd, "minutes")
+	settings.CommandLineOnly(cmd, "minutes")
 	f.span(cmd, &f.interval, "interval", time.Minute, time.Second, time.Hour, "length of each reported interval")
 	f.fit = func() error {
 		if f.minutes > 600 || f.duration() < 2*f.interval {
@@ -73,7 +74,7 @@ take about 15 GB in the temporary folder, or on the given server.`
 	return cmd
 }
 
-func newBenchAged(s *settings) *cobra.Command {
+func newBenchAged(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAged)
 	cmd.Use, cmd.Short = "aged", "Measure whether many settled or waiting rows slow a backlog down"
@@ -87,7 +88,7 @@ payloads. Allow 1 GB for each million in the temporary folder, or on the given s
 	return cmd
 }
 
-func newBenchWriters(s *settings) *cobra.Command {
+func newBenchWriters(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunWriters)
 	cmd.Use, cmd.Short = "writers", "Measure how much waking the relay slows writers"
@@ -99,7 +100,7 @@ never notify, that notify while the relay sleeps, as the mesh's do, and that alw
 	return cmd
 }
 
-func newBenchAlways(s *settings) *cobra.Command {
+func newBenchAlways(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAlways)
 	cmd.Use, cmd.Short = "always", "Measure the relay with a NATS server that flushes before it acks"
@@ -110,7 +111,7 @@ plain publisher reaches with atomic batches and with single messages, and to a b
 	return cmd
 }
 
-func newBenchMemory(s *settings) *cobra.Command {
+func newBenchMemory(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunMemory)
 	cmd.Use, cmd.Short = "memory", "Measure the relay's memory with a small and with a large backlog"
@@ -121,7 +122,7 @@ run. A million events take about 4 GB in the temporary folder.`
 	return cmd
 }
 
-func newBenchBare(s *settings) *cobra.Command {
+func newBenchBare(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunBare)
 	cmd.Use, cmd.Short = "bare", "Measure the mesh next to bare loops without its guarantees"
@@ -133,7 +134,7 @@ publisher and the loops is the cost of table, stream and handlers. The gap betwe
 	return cmd
 }
 
-func newBenchAdmin(s *settings) *cobra.Command {
+func newBenchAdmin(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAdmin)
 	cmd.Use, cmd.Short = "admin", "Measure the admin API over a large outbox, and what it costs"
@@ -161,7 +162,7 @@ given server.`
 	return cmd
 }
 
-func newBenchSaga(s *settings) *cobra.Command {
+func newBenchSaga(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSaga)
 	cmd.Use, cmd.Short = "saga", "Measure a saga's overhead beyond its required commits"
@@ -177,7 +178,7 @@ written with the next commit.`
 	return cmd
 }
 
-func newBenchWebhook(s *settings) *cobra.Command {
+func newBenchWebhook(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunWebhook)
 	cmd.Use, cmd.Short = "webhook", "Measure deliveries by HTTP, and what an endpoint that hangs costs the others"
@@ -191,7 +192,7 @@ never does.`
 	return cmd
 }
 
-func newBenchSize(s *settings) *cobra.Command {
+func newBenchSize(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSize)
 	cmd.Use, cmd.Short = "size", "Measure what many subscriptions, processes and databases cost"
@@ -218,18 +219,18 @@ figures are per mesh. It needs Linux, about 20 MB for each database, and 3 MB fo
 }
 
 // benchCommand makes a command that measures by run and shows what it measured.
-func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, bench.Config) (R, error)) *cobra.Command {
+func benchCommand[R any](s *settings.Settings, f *benchFlags, run func(context.Context, bench.Config) (R, error)) *cobra.Command {
 	cmd := &cobra.Command{
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nats-url") {
-				return newUsageError(errors.New("--nats-url does not apply: bench starts its own NATS server"))
+				return settings.NewUsageError(errors.New("--nats-url does not apply: bench starts its own NATS server"))
 			}
-			if f.sharedBuffers != 0 && s.databaseURL != "" {
-				return newUsageError(errors.New("--shared-buffers sets up the private Postgres: leave out the database URL, or set shared_buffers on your server"))
+			if f.sharedBuffers != 0 && s.DatabaseURL != "" {
+				return settings.NewUsageError(errors.New("--shared-buffers sets up the private Postgres: leave out the database URL, or set shared_buffers on your server"))
 			}
 			if err := f.check(); err != nil {
-				return newUsageError(err)
+				return settings.NewUsageError(err)
 			}
 			// A reader that goes away, as head does, must not end the process before it has cleaned up.
 			broken := make(chan os.Signal, 1)
@@ -241,12 +242,12 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 			}
 			result, err := run(cmd.Context(), bench.Config{
 				Executable: exe, NATSConf: jetmesh.NATSConf,
-				DatabaseURL: s.databaseURL, Schema: outbox.Schema(s.schema), Prefix: s.prefix,
+				DatabaseURL: s.DatabaseURL, Schema: outbox.Schema(s.Schema), Prefix: s.Prefix,
 				Events: f.events, Payload: f.payload, Rate: f.rate, Duration: f.duration(), Interval: f.interval, Silence: f.silence,
 				Connections: f.connections, Rounds: f.rounds, Stored: f.stored, Failures: f.failures, Commands: f.commands, Requests: f.requests,
 				Subscriptions: f.subscriptions, Ordered: f.ordered, Processes: f.processes, Databases: f.databases,
 				Waiting: f.waiting, Phases: f.phases, Concurrency: f.concurrency, SharedBuffers: f.sharedBuffers,
-				RoundTrip: f.roundTrip, Profiles: f.profiles, Progress: cmd.ErrOrStderr(), Logger: s.logger(cmd.ErrOrStderr()),
+				RoundTrip: f.roundTrip, Profiles: f.profiles, Progress: cmd.ErrOrStderr(), Logger: s.Logger(cmd.ErrOrStderr()),
 			})
 			if err != nil {
 				return err
@@ -262,6 +263,6 @@ func benchCommand[R any](s *settings, f *benchFlags, run func(context.Context, b
 	f.number(cmd, &f.sharedBuffers, "shared-buffers", 0, 0, 1<<20, "MiB of shared_buffers for the private Postgres; 0: its default")
 	f.span(cmd, &f.roundTrip, "round-trip", 0, 0, 200*time.Millisecond, "delay that a proxy adds to each round trip to Postgres and NATS")
 	cmd.Flags().StringVar(&f.profiles, "profiles", "", "folder for CPU profiles of the relay and the handlers in each phase")
-	commandLineOnly(cmd, "profiles")
+	settings.CommandLineOnly(cmd, "profiles")
 	return cmd
 }

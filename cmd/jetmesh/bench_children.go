@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/lab/bench"
 )
@@ -38,7 +39,7 @@ func newBareRelay() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer runtime.KeepAlive(ballast()) // as serve
 			relay := bench.BareRelay{
-				DatabaseURL: os.Getenv(variableOf("database-url")), NATSURL: os.Getenv(variableOf("nats-url")), Output: cmd.OutOrStdout(),
+				DatabaseURL: os.Getenv(settings.VariableOf("database-url")), NATSURL: os.Getenv(settings.VariableOf("nats-url")), Output: cmd.OutOrStdout(),
 			}
 			return runBenchPart(cmd.Context(), &relay, args)
 		},
@@ -54,7 +55,7 @@ type benchPart interface {
 func runBenchPart(ctx context.Context, part benchPart, args []string) (err error) {
 	flags, profileFile := part.Flags()
 	if err := flags.Parse(args); err != nil {
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	}
 	stopProfile, err := profile(*profileFile)
 	if err != nil {
@@ -73,7 +74,7 @@ func newSizeHost() *cobra.Command {
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			host := bench.SizeHost{
-				DatabaseURL: os.Getenv(variableOf("database-url")), NATSURL: os.Getenv(variableOf("nats-url")), Output: cmd.OutOrStdout(),
+				DatabaseURL: os.Getenv(settings.VariableOf("database-url")), NATSURL: os.Getenv(settings.VariableOf("nats-url")), Output: cmd.OutOrStdout(),
 				Logger: zerolog.New(cmd.ErrOrStderr()).Level(zerolog.WarnLevel),
 			}
 			return runBenchPart(cmd.Context(), &host, args)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/lab/bench"
 )
 
@@ -34,19 +35,19 @@ type benchFlags struct {
 
 func (f *benchFlags) number(cmd *cobra.Command, value *int, name string, def, least, most int, usage string) {
 	cmd.Flags().IntVar(value, name, def, usage)
-	commandLineOnly(cmd, name)
+	settings.CommandLineOnly(cmd, name)
 	f.ranges = append(f.ranges, func() error { return within(name, *value, least, most) })
 }
 
 func (f *benchFlags) span(cmd *cobra.Command, value *time.Duration, name string, def, least, most time.Duration, usage string) {
 	cmd.Flags().DurationVar(value, name, def, usage)
-	commandLineOnly(cmd, name)
+	settings.CommandLineOnly(cmd, name)
 	f.ranges = append(f.ranges, func() error { return within(name, *value, least, most) })
 }
 
 func (f *benchFlags) choosePhases(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.phases, "phases", bench.DefaultPhases, "phases to run, or all")
-	commandLineOnly(cmd, "phases")
+	settings.CommandLineOnly(cmd, "phases")
 	f.ranges = append(f.ranges, func() error {
 		for _, name := range f.phases {
 			if name != "all" && !slices.Contains(bench.Phases, name) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -108,8 +109,8 @@ func (c *changingMesh) writeTo(d outbox.Database, consumer, eventType, aggregate
 
 // own is a pool of the writers, who must not wait for the connections of handlers.
 func (c *changingMesh) own(schema outbox.Schema) outbox.Database {
-	s := settings{databaseURL: c.Pool.Config().ConnString()}
-	pool, err := s.pool(c.t.Context(), 1)
+	s := settings.Settings{DatabaseURL: c.Pool.Config().ConnString()}
+	pool, err := s.Pool(c.t.Context(), 1)
 	c.check(err)
 	return outbox.Database{DB: pool, Schema: schema}
 }

@@ -7,11 +7,12 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var commandStatuses = []string{"pending", "running", "succeeded", "failed", "skipped"}
 
-func newCommands(s *settings) *cobra.Command {
+func newCommands(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetCommand
 	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).RunCommand, (*actFlags).plain)}
@@ -30,10 +31,10 @@ func newCommands(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsList(s *settings) *cobra.Command {
+func newCommandsList(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	var p paging
-	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Command]{
 			many: "commands",
@@ -53,9 +54,9 @@ func newCommandsList(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsSummary(s *settings) *cobra.Command {
+func newCommandsSummary(s *settings.Settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		var freshness client.Freshness
 		err := one(c, func(ctx context.Context) (client.CommandSummary, error) {
@@ -74,7 +75,7 @@ func newCommandsSummary(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsEnqueue(s *settings) *cobra.Command {
+func newCommandsEnqueue(s *settings.Settings) *cobra.Command {
 	return newEnqueue(s, "command", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
 		e, err := c.EnqueueCommand(ctx, client.CommandNew{Consumer: n.consumer, CommandType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
 			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},

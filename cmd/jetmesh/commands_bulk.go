@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var commandMarkable = []string{"failed", "pending", "running"}
@@ -22,7 +23,7 @@ func (f *recordFilter) commandBatch(r *bulkRequest) client.CommandBatch {
 	return client.CommandBatch{Ids: r.ids, Filter: f.commands(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 }
 
-func newCommandsReplay(s *settings) *cobra.Command {
+func newCommandsReplay(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "replay", flags: actFlags{hasIfMatch: true, hasReset: true}, do: onOne((*client.Client).ReplayCommand, (*actFlags).replay)}
 	cmd := newReplay(s, ofCommands, many{one: one, filtered: f.given, batch: onMany((*client.Client).PreviewReplayCommands, (*client.Client).ReplayCommands, func(r *bulkRequest) client.CommandReplayBatch {
@@ -32,7 +33,7 @@ func newCommandsReplay(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsSkip(s *settings) *cobra.Command {
+func newCommandsSkip(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "skip", short: "Skip commands, unless they are running or have succeeded", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipCommand, (*actFlags).plain)}
 	cmd := newMarks(s, ofCommands, many{verb: toSkip, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSkipCommands, (*client.Client).SkipCommands, f.commandBatch)})
@@ -40,7 +41,7 @@ func newCommandsSkip(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsFail(s *settings) *cobra.Command {
+func newCommandsFail(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "fail", short: "Mark commands failed; this counts as a failed attempt", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailCommand, (*actFlags).fail)}
 	cmd := newMarks(s, ofCommands, many{verb: toFail, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewFailCommands, (*client.Client).FailCommands, func(r *bulkRequest) client.CommandFailBatch {
@@ -50,7 +51,7 @@ func newCommandsFail(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsSucceed(s *settings) *cobra.Command {
+func newCommandsSucceed(s *settings.Settings) *cobra.Command {
 	var f recordFilter
 	one := action{name: "succeed", short: "Mark commands succeeded, unless they were skipped", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SucceedCommand, (*actFlags).plain)}
 	cmd := newMarks(s, ofCommands, many{verb: toSucceed, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSucceedCommands, (*client.Client).SucceedCommands, f.commandBatch)})

@@ -10,10 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-func newConfig(s *settings) *cobra.Command {
-	var o outputFormat
+func newConfig(s *settings.Settings) *cobra.Command {
+	var o settings.OutputFormat
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Print the effective settings for every command, and where each comes from",
@@ -26,11 +27,11 @@ either no file is read. If JETMESH_DATABASE_URL is not set, DATABASE_URL is used
 One file serves all commands. A key that no command knows is an error, and so is a variable that differs by a letter or
 two from that of a setting; other variables that begin with JETMESH_ are left alone, and listed here on stderr. Flags
 for a single call, such as --yes or --force, are taken from the command line only.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		// Skip the root's check: this command prints the settings first, then their errors.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, unknown, wrong := listEffective(cmd)
+			list, unknown, wrong := settings.ListEffective(cmd)
 			if err := printSettings(cmd, o, list); err != nil {
 				return err
 			}
@@ -38,18 +39,18 @@ for a single call, such as --yes or --force, are taken from the command line onl
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s is not a jetmesh setting\n", name)
 			}
 			if wrong != nil {
-				return newUsageError(wrong)
+				return settings.NewUsageError(wrong)
 			}
 			return nil
 		},
 	}
-	o.register(cmd)
+	o.Register(cmd)
 	return cmd
 }
 
-func printSettings(cmd *cobra.Command, o outputFormat, list []*effective) error {
+func printSettings(cmd *cobra.Command, o settings.OutputFormat, list []*settings.Effective) error {
 	if o == "json" {
-		return printJSON(cmd.OutOrStdout(), list)
+		return settings.PrintJSON(cmd.OutOrStdout(), list)
 	}
 	if width := operate.Width(cmd.OutOrStdout()); width > 0 {
 		return showSettings(cmd.OutOrStdout(), list, width)
@@ -63,7 +64,7 @@ func printSettings(cmd *cobra.Command, o outputFormat, list []*effective) error 
 }
 
 // showSettings is the form for a terminal. It leaves out the commands, and has the value last, where it can be long.
-func showSettings(w io.Writer, list []*effective, width int) error {
+func showSettings(w io.Writer, list []*settings.Effective, width int) error {
 	longest := 0
 	for _, st := range list {
 		longest = max(longest, len(st.Name))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -20,7 +21,7 @@ import (
 func noVariables(t *testing.T) {
 	t.Helper()
 	for _, v := range os.Environ() {
-		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, variablePrefix) || name == "DATABASE_URL" {
+		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, settings.VariablePrefix) || name == "DATABASE_URL" {
 			t.Setenv(name, "")
 		}
 	}
@@ -36,17 +37,17 @@ func settingsFile(t *testing.T, lines ...string) string {
 }
 
 // config decodes `jetmesh config -o json`.
-func config(t *testing.T, wantCode int, args ...string) (all map[string]effective, stdout, stderr string) {
+func config(t *testing.T, wantCode int, args ...string) (all map[string]settings.Effective, stdout, stderr string) {
 	t.Helper()
 	code, stdout, stderr := runCommand(t, append([]string{"config", "-o", "json"}, args...)...)
 	if code != wantCode {
 		t.Fatalf("config %q: code %d: %s", args, code, stderr)
 	}
-	var list []effective
+	var list []settings.Effective
 	if err := json.Unmarshal([]byte(stdout), &list); err != nil {
 		t.Fatalf("%v: %s", err, stdout)
 	}
-	all = map[string]effective{}
+	all = map[string]settings.Effective{}
 	for _, s := range list {
 		all[s.Name] = s
 	}
@@ -187,8 +188,8 @@ func TestVariablesOfOthersAreLeftAlone(t *testing.T) {
 // A variable that is meant for serve must not decide what bench measures, or answer a question.
 func TestWhatIsMeantForOneCallIsNoSetting(t *testing.T) {
 	names := map[string]string{}
-	for _, cmd := range commandsOf(newRoot()) {
-		for name, f := range flagsOf(cmd) {
+	for _, cmd := range settings.CommandsOf(newRoot()) {
+		for name, f := range settings.FlagsOf(cmd) {
 			kind := fmt.Sprint(f.Value.Type(), " ", f.DefValue)
 			if before := names[name]; before != "" && before != kind {
 				t.Errorf("--%s of %s is %s, elsewhere %s: one variable cannot mean both", name, cmd.Name(), kind, before)
@@ -239,12 +240,12 @@ func TestSecretsAreMasked(t *testing.T) {
 		"nats://127.0.0.1:4222":                                      "nats://127.0.0.1:4222",
 		"SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY": "xxxxx",
 	} {
-		if got := mask("nats-url", value); got != want {
+		if got := settings.Mask("nats-url", value); got != want {
 			t.Errorf("%s is shown as %s, want %s", value, got, want)
 		}
 	}
 	for name, want := range map[string]string{"nats-creds": "/run/nats.creds", "nats-key": "/run/key.pem"} {
-		if got := mask(name, want); got != want {
+		if got := settings.Mask(name, want); got != want {
 			t.Errorf("%s is shown as %s", name, got)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // confirm asks, and is satisfied with nothing but yes.
@@ -18,7 +20,7 @@ func confirm(cmd *cobra.Command, question string) error {
 		return nil
 	case "":
 		if err != nil {
-			return newUsageError(errors.New("no answer on stdin: give --yes"))
+			return settings.NewUsageError(errors.New("no answer on stdin: give --yes"))
 		}
 	}
 	return errors.New("not confirmed, nothing was changed")

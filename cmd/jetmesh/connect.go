@@ -11,21 +11,22 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // withMesh runs a command on a mesh.
-func withMesh(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
-	log := s.logger(cmd.ErrOrStderr())
-	connecting, cancel := context.WithTimeout(cmd.Context(), connectTimeout)
+func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+	log := s.Logger(cmd.ErrOrStderr())
+	connecting, cancel := context.WithTimeout(cmd.Context(), settings.ConnectTimeout)
 	defer cancel()
-	nc, err := s.connectNATS(connecting, log)
+	nc, err := s.ConnectNATS(connecting, log)
 	if err != nil {
 		return err
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Logger: log})
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Logger: log})
 	if err != nil {
 		return err
 	}
@@ -41,7 +42,7 @@ func asAdminUser(err error) error {
 }
 
 // withSubscriptions is withMesh with the exit codes of the admin API, so that scripts need not know which server answered.
-func withSubscriptions(s *settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
+func withSubscriptions(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Context, m *mesh.Mesh) error) error {
 	return asTheAPI(withMesh(s, cmd, do))
 }
 
@@ -55,7 +56,7 @@ func asTheAPI(err error) error {
 	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
 		return operate.Conflict(err.Error())
 	case errors.As(err, new(*mesh.FieldError)):
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrPermissionViolation):
 		return operate.Denied(err.Error())
 	case mesh.Unreachable(err):
@@ -65,14 +66,14 @@ func asTheAPI(err error) error {
 }
 
 // withOperator runs a command on the outbox and the mesh of the settings.
-func withOperator(s *settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
-	pool, err := s.pool(cmd.Context(), 1)
+func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
+	pool, err := s.Pool(cmd.Context(), 1)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
 	return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.schema)})
+		return do(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)})
 	})
 }
 
@@ -83,16 +84,16 @@ type databases struct {
 }
 
 // open takes URL, URL#SCHEMA or #SCHEMA. Omitted parts stay zero.
-func (all *databases) open(ctx context.Context, s *settings, flag, value string) (d outbox.Database) {
+func (all *databases) open(ctx context.Context, s *settings.Settings, flag, value string) (d outbox.Database) {
 	other := *s
-	other.databaseURL = value
+	other.DatabaseURL = value
 	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
-		other.databaseURL, d.Schema = value[:i], outbox.Schema(value[i+1:])
+		other.DatabaseURL, d.Schema = value[:i], outbox.Schema(value[i+1:])
 	}
-	if other.databaseURL == "" {
+	if other.DatabaseURL == "" {
 		return d
 	}
-	pool, err := other.pool(ctx, 1)
+	pool, err := other.Pool(ctx, 1)
 	if err != nil {
 		all.err = errors.Join(all.err, fmt.Errorf("%s: %w", flag, err))
 		return d

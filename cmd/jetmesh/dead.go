@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // deadFilter are the flags that choose dead letters.
@@ -23,7 +24,7 @@ func (f *deadFilter) register(cmd *cobra.Command) {
 	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription, or of endpoint:NAME")
 	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
 	flags.StringVar(&f.kind, "type", "", "only this event type (eventType)")
-	commandLineOnly(cmd, "subscription", "consumer", "type")
+	settings.CommandLineOnly(cmd, "subscription", "consumer", "type")
 	f.errorFilter.register(cmd)
 }
 
@@ -37,7 +38,7 @@ func seqOf(id string) int64 {
 	return seq
 }
 
-func newDead(s *settings) *cobra.Command {
+func newDead(s *settings.Settings) *cobra.Command {
 	get := func(c *client.Client, ctx context.Context, id string) (client.DeadLetter, error) {
 		return c.GetDeadLetter(ctx, seqOf(id))
 	}
@@ -51,11 +52,11 @@ func newDead(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newDeadList(s *settings) *cobra.Command {
+func newDeadList(s *settings.Settings) *cobra.Command {
 	var f deadFilter
 	var p paging
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		died := c.table().Text(operate.Worded{Terminal: "EXHAUSTED", Piped: "DIED"})
 		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.kind,
@@ -82,7 +83,7 @@ func newDeadList(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newDeadReplay(s *settings) *cobra.Command {
+func newDeadReplay(s *settings.Settings) *cobra.Command {
 	var f deadFilter
 	replayOne := action{name: "replay", flags: actFlags{hasReset: true},
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
@@ -99,7 +100,7 @@ func newDeadReplay(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newDeadDiscard(s *settings) *cobra.Command {
+func newDeadDiscard(s *settings.Settings) *cobra.Command {
 	var f deadFilter
 	one := action{name: "discard", short: "Remove dead letters; the events' rows and failure records stay",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {

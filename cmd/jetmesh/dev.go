@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -23,7 +24,7 @@ import (
 // Bounds of --rate. More than that is the work of `jetmesh bench`.
 const minRate, maxRate = 0.01, 1000
 
-func newDev(s *settings) *cobra.Command {
+func newDev(s *settings.Settings) *cobra.Command {
 	d := &dev{}
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -34,41 +35,41 @@ relay, and an example service that places orders and books them.
 It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
 binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL is ignored). Data is
 kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags := cmd.Flags()
 			switch {
 			case d.rate != 0 && !(d.rate >= minRate && d.rate <= maxRate): // not a number is neither
-				return newUsageError(fmt.Errorf("%s must be 0, or between %v and %v, not %v", s.origin("rate"), minRate, maxRate, d.rate))
+				return settings.NewUsageError(fmt.Errorf("%s must be 0, or between %v and %v, not %v", s.Origin("rate"), minRate, maxRate, d.rate))
 			case d.natsPort < 0 || d.natsPort > 65535:
-				return newUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("nats-port"), d.natsPort))
+				return settings.NewUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.Origin("nats-port"), d.natsPort))
 			case d.postgresPort < 0 || d.postgresPort > 65535:
-				return newUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.origin("postgres-port"), d.postgresPort))
+				return settings.NewUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.Origin("postgres-port"), d.postgresPort))
 			case flags.Changed("nats-url"):
-				return newUsageError(errors.New("--nats-url is not for dev, which runs its own NATS server: use jetmesh serve with an existing one"))
+				return settings.NewUsageError(errors.New("--nats-url is not for dev, which runs its own NATS server: use jetmesh serve with an existing one"))
 			}
 			if d.demo {
-				if s.schema != string(outbox.DefaultSchema) {
-					return newUsageError(fmt.Errorf("%s: the demo uses the schema %s", s.origin("schema"), outbox.DefaultSchema))
+				if s.Schema != string(outbox.DefaultSchema) {
+					return settings.NewUsageError(fmt.Errorf("%s: the demo uses the schema %s", s.Origin("schema"), outbox.DefaultSchema))
 				}
-				if s.from["rate"] == "" {
+				if s.From["rate"] == "" {
 					d.rate = 1
 				}
 				d.webhookSettings.cfg.Client.AllowedHosts = append(d.webhookSettings.cfg.Client.AllowedHosts, "127.0.0.1") // the demo's partners
 			}
-			d.settings = *s
-			if s.from["database-url"] == fallbackVariables["database-url"] {
+			d.Settings = *s
+			if s.From["database-url"] == settings.FallbackVariables["database-url"] {
 				// That may be the database of anything on a developer's machine.
-				d.databaseURL = ""
+				d.DatabaseURL = ""
 			}
-			if d.databaseURL != "" && flags.Changed("postgres-port") {
-				return newUsageError(fmt.Errorf("--postgres-port is for the Postgres that dev starts, but %s names another: leave one of them out", s.origin("database-url")))
+			if d.DatabaseURL != "" && flags.Changed("postgres-port") {
+				return settings.NewUsageError(fmt.Errorf("--postgres-port is for the Postgres that dev starts, but %s names another: leave one of them out", s.Origin("database-url")))
 			}
 			d.screen = newScreen(cmd.OutOrStdout())
 			d.log = d.screen.logger(s, cmd.ErrOrStderr())
-			logVersion(d.log)
-			defer startTracing(cmd.Context(), d.log)()
-			d.mustListen = s.from["admin-listen"] != "" // the default's port may be another program's
+			settings.LogVersion(d.log)
+			defer settings.StartTracing(cmd.Context(), d.log)()
+			d.mustListen = s.From["admin-listen"] != "" // the default's port may be another program's
 			return d.run(cmd.Context())
 		},
 	}
@@ -87,15 +88,15 @@ kept for the next start. Interrupt to drain and stop everything that was started
 
 // dev holds the settings and running components of `jetmesh dev`.
 type dev struct {
-	settings // with the URLs of the servers that were started
-	data     string
-	demo     bool
-	rate     float64
-	seed     uint64
-	natsPort int
-	metrics  string // its own address
-	screen   *screen
-	log      zerolog.Logger
+	settings.Settings // with the URLs of the servers that were started
+	data              string
+	demo              bool
+	rate              float64
+	seed              uint64
+	natsPort          int
+	metrics           string // its own address
+	screen            *screen
+	log               zerolog.Logger
 
 	postgresPort int
 	postgres     *postgres.Server // nil: the database is the user's
@@ -148,22 +149,22 @@ func (d *dev) onStop(stop func() error) { d.stops = append(d.stops, stop) }
 func (d *dev) printReady(w io.Writer) {
 	fmt.Fprintf(w, "jetmesh dev: ready\n\nFor a program of yours, in another terminal:\n\n")
 	if d.postgres != nil {
-		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL='%s'\n", d.databaseURL)
+		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL='%s'\n", d.DatabaseURL)
 	} else {
 		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL=…    # the one given to this command\n")
 	}
 	fmt.Fprintf(w, "  export JETMESH_NATS_URL='%s'\n\n", d.roleURL(mesh.RoleHandler))
-	export := func(name, value string) { fmt.Fprintf(w, "  export %s='%s'\n", variableOf(name), value) }
+	export := func(name, value string) { fmt.Fprintf(w, "  export %s='%s'\n", settings.VariableOf(name), value) }
 	fmt.Fprintf(w, "To operate, for example with `jetmesh subs ls`, add these:\n\n")
 	export("nats-url", d.roleURL(mesh.RoleAdmin))
 	if d.adminListener != nil {
-		export(adminURLFlag, "http://"+d.adminListener.Addr().String())
+		export(settings.AdminURLFlag, "http://"+d.adminListener.Addr().String())
 	}
-	if d.from["schema"] != "" {
-		export("schema", d.schema)
+	if d.From["schema"] != "" {
+		export("schema", d.Schema)
 	}
-	if d.from["prefix"] != "" {
-		export("prefix", d.prefix)
+	if d.From["prefix"] != "" {
+		export("prefix", d.Prefix)
 	}
 	fmt.Fprintf(w, "\nFor a relay or a webhook sender of your own:\n\n  %s\n  %s\n\n", d.roleURL(mesh.RoleRelay), d.roleURL(mesh.RoleWebhook))
 	if d.adminListener == nil {

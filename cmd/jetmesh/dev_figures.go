@@ -65,7 +65,7 @@ func (d *dev) figures(ctx context.Context) (string, error) {
 			(select count(*) from (select from {{schema}}.outbox where tracked_status in ('pending', 'dispatching') limit $1) waiting) +
 			(select count(*) from (
 				select status, tracked_status from {{schema}}.outbox where seq >= (select relay_low from {{schema}}.meta) order by seq desc limit $1
-			) latest where status in ('pending', 'dispatching') and tracked_status is null)`, "{{schema}}", pgx.Identifier{d.schema}.Sanitize())
+			) latest where status in ('pending', 'dispatching') and tracked_status is null)`, "{{schema}}", pgx.Identifier{d.Schema}.Sanitize())
 	if err := d.pool.QueryRow(ctx, query, mostRows).Scan(&f.failed, &f.pending); err != nil {
 		return "", err
 	}

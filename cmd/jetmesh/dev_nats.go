@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
 	"jetmesh/mesh"
@@ -21,9 +22,9 @@ import (
 
 // startNATS runs the server of nats.conf, with passwords that are the same at each start: URLs that users noted stay valid.
 func (d *dev) startNATS(context.Context) error {
-	names, err := mesh.NewNames(d.prefix)
+	names, err := mesh.NewNames(d.Prefix)
 	if err != nil {
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	}
 	byDefault, err := mesh.NewNames("")
 	if err != nil {
@@ -86,9 +87,9 @@ func (d *dev) roleURL(role mesh.Role) string {
 
 // connectAs connects as a program of that role does, over TCP.
 func (d *dev) connectAs(ctx context.Context, role mesh.Role) (*nats.Conn, error) {
-	s := d.settings
-	s.natsURL, s.nats = d.roleURL(role), natsSettings{}
-	return s.connectNATS(ctx, d.log)
+	s := d.Settings
+	s.NATSURL, s.NATS = d.roleURL(role), settings.NATSSettings{}
+	return s.ConnectNATS(ctx, d.log)
 }
 
 // applyTopology makes the streams, as an operator would.
@@ -101,7 +102,7 @@ func (d *dev) applyTopology(ctx context.Context) error {
 		nc.SetDisconnectErrHandler(nil)
 		nc.Close()
 	}()
-	m, err := mesh.New(nc, mesh.Config{Prefix: d.prefix, Logger: d.log})
+	m, err := mesh.New(nc, mesh.Config{Prefix: d.Prefix, Logger: d.log})
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func newBookedOrders(ctx context.Context, d *dev) (example, error) {
 	if err := orders.Prepare(ctx, d.pool); err != nil {
 		return nil, err
 	}
-	o := &bookedOrders{orders.New(d.pool, outbox.Schema(d.schema)), d.services, d.rate, d.log}
+	o := &bookedOrders{orders.New(d.pool, outbox.Schema(d.Schema)), d.services, d.rate, d.log}
 	o.mesh.Handle(o.Subscription())
 	return o, nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // A screen shows one line of figures that changes, beneath everything else that is
@@ -74,11 +75,11 @@ func (s *screen) above(w io.Writer, p []byte) (int, error) {
 }
 
 // logger is the settings' logger, but keeps clear of the line of figures.
-func (s *screen) logger(set *settings, stderr io.Writer) zerolog.Logger {
+func (s *screen) logger(set *settings.Settings, stderr io.Writer) zerolog.Logger {
 	if !operate.IsTerminal(stderr) {
-		return set.logger(stderr)
+		return set.Logger(stderr)
 	}
-	return set.logger(stderr).Output(zerolog.ConsoleWriter{
+	return set.Logger(stderr).Output(zerolog.ConsoleWriter{
 		Out: aboveLine{s, operate.Unescaped(stderr)}, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
 	})
 }

@@ -94,7 +94,7 @@ func makeDataDir(dir string, root bool) error {
 // startPostgres runs the private server on the given port, else on the one it had before, if that is still free:
 // URLs that users noted stay valid.
 func (d *dev) startPostgres(ctx context.Context) error {
-	if d.databaseURL != "" {
+	if d.DatabaseURL != "" {
 		return nil
 	}
 	note := filepath.Join(d.data, "postgres.port")
@@ -112,7 +112,7 @@ func (d *dev) startPostgres(ctx context.Context) error {
 		return err
 	}
 	d.onStop(server.Stop)
-	d.postgres, d.databaseURL = server, server.URL("postgres")
+	d.postgres, d.DatabaseURL = server, server.URL("postgres")
 	if err := os.WriteFile(note, fmt.Appendln(nil, server.Port()), 0o600); err != nil {
 		return fmt.Errorf("save the Postgres port: %w", err)
 	}
@@ -134,7 +134,7 @@ func readPort(note string) int {
 
 // connect connects relay and handlers, each as a program of its own does.
 func (d *dev) connect(ctx context.Context) (err error) {
-	if d.pool, err = d.settings.pool(ctx, 16); err != nil {
+	if d.pool, err = d.Settings.Pool(ctx, 16); err != nil {
 		return err
 	}
 	d.onStop(func() error { d.pool.Close(); return nil })
@@ -157,25 +157,25 @@ func (d *dev) migrate(ctx context.Context) error {
 		return fmt.Errorf("connect to Postgres: %w", err)
 	}
 	defer conn.Release()
-	return outbox.Schema(d.schema).Migrate(ctx, conn.Conn())
+	return outbox.Schema(d.Schema).Migrate(ctx, conn.Conn())
 }
 
 // assemble builds the components without starting them.
 func (d *dev) assemble(ctx context.Context) (err error) {
-	if d.relay, d.relayMesh, err = newRelay(ctx, &d.settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
+	if d.relay, d.relayMesh, err = newRelay(ctx, &d.Settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err
 	}
-	if d.sagas, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.schema), OrphanAfter: defaultOrphanAfter, Logger: d.log}); err != nil {
-		return d.explain(err)
+	if d.sagas, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: defaultOrphanAfter, Logger: d.log}); err != nil {
+		return d.Explain(err)
 	}
-	if d.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.prefix, Logger: d.log}); err != nil {
+	if d.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
-	if d.webhooks, err = newWebhooks(&d.settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.prefix, Logger: d.log}); err != nil {
+	if d.webhooks, err = newWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
 	d.handlers.Handle(command.Bridge(command.Commands{Mesh: d.handlers}))
-	if d.services, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.prefix, Logger: d.log}); err != nil {
+	if d.services, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
 	make := newBookedOrders
@@ -188,11 +188,11 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 
 // observe takes the addresses, or does without that of the admin API, and shows what is going to run.
 func (d *dev) observe(context.Context) (err error) {
-	d.monitor = newMonitor(d.pool, d.schema, d.log)
+	d.monitor = newMonitor(d.pool, d.Schema, d.log)
 	if err := d.monitor.listen(d.metrics); err != nil {
 		return err
 	}
-	if d.adminMesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.prefix, Logger: d.log}); err != nil {
+	if d.adminMesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
 	client, err := d.webhookSettings.client()
@@ -205,11 +205,11 @@ func (d *dev) observe(context.Context) (err error) {
 		return err
 	}
 	cfg := d.adminSettings.config()
-	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.schema), d.adminMesh, true
+	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.Schema), d.adminMesh, true
 	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.reach(), d.monitor.registry, d.log
 	d.admin, err = admin.New(cfg)
 	if err != nil {
-		return d.explain(err)
+		return d.Explain(err)
 	}
 	if d.listen != "" && d.listen != "none" {
 		l, err := net.Listen("tcp", d.listen)

@@ -13,12 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/outbox"
 )
 
-func newDoctor(s *settings) *cobra.Command {
-	var o outputFormat
+func newDoctor(s *settings.Settings) *cobra.Command {
+	var o settings.OutputFormat
 	var strict bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -32,38 +33,38 @@ tables, pg_monitor). Some NATS checks need the admin user.
 
 Exit codes: 0 no errors, 1 an error was found (with --strict, also a warning), 2 the command line
 or a setting is wrong.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.databaseURL == "" && s.natsURL == "" {
-				return newUsageError(errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL"))
+			if s.DatabaseURL == "" && s.NATSURL == "" {
+				return settings.NewUsageError(errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL"))
 			}
 			if timeout < 100*time.Millisecond || timeout > time.Minute {
-				return newUsageError(fmt.Errorf("--timeout must be between 100ms and 1m, not %s", timeout))
+				return settings.NewUsageError(fmt.Errorf("--timeout must be between 100ms and 1m, not %s", timeout))
 			}
-			if _, err := s.nats.options(); err != nil {
+			if _, err := s.NATS.Options(); err != nil {
 				return err
 			}
 			report := doctor.Run(cmd.Context(), doctorConfig(s, timeout))
 			var err error
 			if o == "json" {
-				err = printJSON(cmd.OutOrStdout(), report)
+				err = settings.PrintJSON(cmd.OutOrStdout(), report)
 			} else {
 				err = printReport(cmd.OutOrStdout(), report)
 			}
 			return errors.Join(err, verdict(report, strict))
 		},
 	}
-	o.register(cmd)
+	o.Register(cmd)
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 for warnings too")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout of each check")
-	commandLineOnly(cmd, "strict", "timeout")
+	settings.CommandLineOnly(cmd, "strict", "timeout")
 	return cmd
 }
 
-func doctorConfig(s *settings, timeout time.Duration) doctor.Config {
-	cfg := doctor.Config{DatabaseURL: s.databaseURL, Schema: outbox.Schema(s.schema), Prefix: s.prefix, Timeout: timeout}
-	if s.natsURL != "" {
-		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.connectNATS(ctx, zerolog.Nop()) }
+func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
+	cfg := doctor.Config{DatabaseURL: s.DatabaseURL, Schema: outbox.Schema(s.Schema), Prefix: s.Prefix, Timeout: timeout}
+	if s.NATSURL != "" {
+		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.ConnectNATS(ctx, zerolog.Nop()) }
 	}
 	return cfg
 }

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -77,7 +78,7 @@ func (n *endpointNames) id(given string) (string, error) {
 	case len(ids) == 1:
 		return ids[0], nil
 	case len(ids) > 1:
-		return "", newUsageError(fmt.Errorf("%d endpoints are named %q; give one of their ids: %s", len(ids), name, operate.Clip(strings.Join(ids, ", "), 400)))
+		return "", settings.NewUsageError(fmt.Errorf("%d endpoints are named %q; give one of their ids: %s", len(ids), name, operate.Clip(strings.Join(ids, ", "), 400)))
 	}
 	return name, nil // for the server to refuse
 }

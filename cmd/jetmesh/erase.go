@@ -12,22 +12,23 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newErase(s *settings) *cobra.Command {
+func newErase(s *settings.Settings) *cobra.Command {
 	var e admin.Eraser
 	var yes bool
-	var output outputFormat
-	cmd := &cobra.Command{Use: "erase AGGREGATE_TYPE AGGREGATE_ID", Short: "Forget a person: erase the payloads and headers of one aggregate", Args: checkArgs(cobra.ExactArgs(2)),
+	var output settings.OutputFormat
+	cmd := &cobra.Command{Use: "erase AGGREGATE_TYPE AGGREGATE_ID", Short: "Forget a person: erase the payloads and headers of one aggregate", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Erase the payloads, headers and error texts of one aggregate from the outbox and from NATS. Ids,
 keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. It cannot be undone,
 and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6: partly erased.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if e.DB, err = s.pool(cmd.Context(), 2); err != nil {
+			if e.DB, err = s.Pool(cmd.Context(), 2); err != nil {
 				return err
 			}
 			defer e.DB.Close()
@@ -37,7 +38,7 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 				}
 			}
 			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				e.Mesh, e.Schema, e.By = m, outbox.Schema(s.schema), "shell:"+cmp.Or(os.Getenv("USER"), "unknown")
+				e.Mesh, e.Schema, e.By = m, outbox.Schema(s.Schema), "shell:"+cmp.Or(os.Getenv("USER"), "unknown")
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
 				case errors.Is(err, admin.ErrUnfinished):
@@ -49,17 +50,17 @@ and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6:
 					err = operate.Partial("partly erased, run the command again: " + err.Error())
 				}
 				if output == "json" {
-					return cmp.Or(err, printJSON(cmd.OutOrStdout(), report))
+					return cmp.Or(err, settings.PrintJSON(cmd.OutOrStdout(), report))
 				}
 				return cmp.Or(err, printErasure(cmd.OutOrStdout(), report, e.DryRun))
 			})
 		}}
-	output.register(cmd)
+	output.Register(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&e.DryRun, "dry-run", false, "only report what would be erased")
 	cmd.Flags().BoolVar(&e.SkipUnfinished, "skip-unfinished", false, "skip events and commands that are not handled yet")
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
-	commandLineOnly(cmd, "yes", "dry-run", "skip-unfinished", "reason")
+	settings.CommandLineOnly(cmd, "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
 }
 

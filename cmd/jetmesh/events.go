@@ -7,11 +7,12 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var eventStatuses = []string{"pending", "dispatching", "dispatched", "failed", "skipped"}
 
-func newEvents(s *settings) *cobra.Command {
+func newEvents(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetEvent
 	cmd := newGroup(s, "events", "Inspect, replay and skip the outbox's events",
 		newEventsList(s),
@@ -28,13 +29,13 @@ func newEvents(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newEventsList(s *settings) *cobra.Command {
+func newEventsList(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	var p paging
 	var sort string
 	var aggregateTypes repeated
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: checkArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
 --aggregate-type may be repeated.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
@@ -62,7 +63,7 @@ func newEventsList(s *settings) *cobra.Command {
 	f.register(cmd, eventStatuses)
 	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
-	commandLineOnly(cmd, "sort")
+	settings.CommandLineOnly(cmd, "sort")
 	complete(cmd, "sort", "created", "failed")
 	p.register(cmd)
 	file.register(cmd)
@@ -70,11 +71,11 @@ func newEventsList(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newEventsSummary(s *settings) *cobra.Command {
+func newEventsSummary(s *settings.Settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
 	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
-	commandLineOnly(cmd, "errors")
+	settings.CommandLineOnly(cmd, "errors")
 	var text searchText
 	text.register(cmd)
 	var file exportFlags
@@ -110,7 +111,7 @@ func (c *adminCall) noteFreshness(err error, f client.Freshness) {
 	}
 }
 
-func newEventsEnqueue(s *settings) *cobra.Command {
+func newEventsEnqueue(s *settings.Settings) *cobra.Command {
 	return newEnqueue(s, "event", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
 		e, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: n.consumer, EventType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
 			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},

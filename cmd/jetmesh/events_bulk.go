@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var (
@@ -13,7 +14,7 @@ var (
 	eventMarkable = []string{"failed", "pending", "dispatching"}
 )
 
-func newEventsReplay(s *settings) *cobra.Command {
+func newEventsReplay(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "replay", flags: actFlags{hasIfMatch: true, hasReset: true}, do: onOne((*client.Client).ReplayEvent, (*actFlags).replay)}
 	cmd := newReplay(s, ofEvents, many{one: one, filtered: f.given, batch: onMany((*client.Client).PreviewReplayEvents, (*client.Client).ReplayEvents, func(r *bulkRequest) client.EventReplayBatch {
@@ -28,7 +29,7 @@ func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
 	return client.EventBatch{Ids: r.ids, Filter: f.body(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 }
 
-func newEventsSkip(s *settings) *cobra.Command {
+func newEventsSkip(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).SkipEvent, (*actFlags).plain)}
 	cmd := newMarks(s, ofEvents, many{verb: toSkip, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
@@ -36,7 +37,7 @@ func newEventsSkip(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newEventsFail(s *settings) *cobra.Command {
+func newEventsFail(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "fail", short: "Mark events failed; this counts as a failed attempt", flags: actFlags{hasIfMatch: true, hasFailure: true}, do: onOne((*client.Client).FailEvent, (*actFlags).fail)}
 	cmd := newMarks(s, ofEvents, many{verb: toFail, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
@@ -47,14 +48,14 @@ func newEventsFail(s *settings) *cobra.Command {
 }
 
 // newEventsDispatch keeps the earlier name, which reads as if it sent events.
-func newEventsDispatch(s *settings) *cobra.Command {
+func newEventsDispatch(s *settings.Settings) *cobra.Command {
 	cmd := newEventsMarkDispatched(s)
 	cmd.Use = strings.Replace(cmd.Use, cmd.Name(), "dispatch", 1)
 	cmd.Short = "Former name of mark-dispatched"
 	return cmd
 }
 
-func newEventsMarkDispatched(s *settings) *cobra.Command {
+func newEventsMarkDispatched(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "mark-dispatched", short: "Mark events handled without running their handler", flags: actFlags{hasIfMatch: true}, do: onOne((*client.Client).DispatchEvent, (*actFlags).plain)}
 	cmd := newMarks(s, ofEvents, many{verb: toDispatch, one: one, filtered: f.given, batch: onMany((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // eventFilter are the flags that choose events.
@@ -37,7 +38,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	f.errorFilter.register(cmd)
 	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
-	commandLineOnly(cmd, code, "exhausted", "failed-since")
+	settings.CommandLineOnly(cmd, code, "exhausted", "failed-since")
 }
 
 // given tells whether anything is chosen.

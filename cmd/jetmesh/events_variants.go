@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // errorFilter are the flags that choose events and dead letters by their error.
@@ -22,7 +23,7 @@ func (f *errorFilter) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.groups, "group", nil, "only this failure group, as events summary --errors shows it; may be repeated")
 	flags.StringArrayVar(&f.variants, "variant", nil, "only this variant of a failure group, such as 503; may be repeated")
-	commandLineOnly(cmd, "group", "variant")
+	settings.CommandLineOnly(cmd, "group", "variant")
 	f.text.register(cmd)
 }
 
@@ -33,7 +34,7 @@ type searchText string
 
 func (t *searchText) register(cmd *cobra.Command) {
 	cmd.Flags().Var(t, "error-text", "only failures whose error contains this text, ignoring case")
-	commandLineOnly(cmd, "error-text")
+	settings.CommandLineOnly(cmd, "error-text")
 }
 
 func (t *searchText) String() string { return string(*t) }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodes.
@@ -19,7 +20,7 @@ const (
 
 // printError prints err to stderr and returns the exit code. With -o json, commands of the admin API use the API's error format.
 func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) int {
-	usage := isUsageError(err)
+	usage := settings.IsUsageError(err)
 	code := exitFailure
 	if coder := (interface{ ExitCode() int })(nil); usage {
 		code = exitUsage
@@ -39,7 +40,7 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 
 // asksForJSON looks at the arguments too: a flag that is wrong ends their parsing.
 func asksForJSON(cmd *cobra.Command, args []string) bool {
-	if cmd == nil || cmd.Flag(adminURLFlag) == nil {
+	if cmd == nil || cmd.Flag(settings.AdminURLFlag) == nil {
 		return false
 	}
 	for i, arg := range args {

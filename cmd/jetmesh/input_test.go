@@ -12,13 +12,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/admin/notify"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
 func TestEveryDurationFlagTakesDays(t *testing.T) {
 	t.Parallel()
 	count := 0
-	for _, cmd := range commandsOf(newRoot()) {
+	for _, cmd := range settings.CommandsOf(newRoot()) {
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if f.Value.Type() != "duration" {
 				return
@@ -97,9 +98,9 @@ func TestCredentialsOfOtherServersDropTheByteOrderMark(t *testing.T) {
 		return settingsFile(t, input.BOM+strings.ReplaceAll(string(data)+"\n", "\n", "\r\n"))
 	}
 	natsOptions := func(args ...string) (got nats.Options) {
-		var s settings
-		parse(s.register, args...)
-		opts, err := s.nats.options()
+		var s settings.Settings
+		parse(s.Register, args...)
+		opts, err := s.NATS.Options()
 		for _, opt := range opts {
 			err = errors.Join(err, opt(&got))
 		}

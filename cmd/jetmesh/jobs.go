@@ -8,9 +8,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-func newJobs(s *settings) *cobra.Command {
+func newJobs(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetJob
 	told := func(answer any) string {
 		job := answer.(client.Job)
@@ -31,7 +32,7 @@ func newJobs(s *settings) *cobra.Command {
 			return c.ResumeJob(ctx, id, client.Action{Reason: a.reason}, client.ResumeJobParams{IdempotencyKey: a.keyOf(id)})
 		},
 		told: told}
-	wait := &cobra.Command{Use: "wait ID", Short: "Wait for a job and show its progress; ctrl-C leaves the job running", Args: checkArgs(cobra.ExactArgs(1))}
+	wait := &cobra.Command{Use: "wait ID", Short: "Wait for a job and show its progress; ctrl-C leaves the job running", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, wait, func(c *adminCall, args []string) error {
 		ids, err := ofJobs.ids(wait, args)
 		if err != nil {
@@ -49,9 +50,9 @@ func newJobs(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newJobsList(s *settings) *cobra.Command {
+func newJobsList(s *settings.Settings) *cobra.Command {
 	var p paging
-	cmd := &cobra.Command{Use: "ls", Short: "List the latest jobs, newest first", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List the latest jobs, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Job]{
 			many: "jobs",

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/retry"
 )
 
@@ -37,9 +38,9 @@ func (c *adminCall) awaitOutcomes(job operate.Answer[client.Job]) operate.Answer
 	return job
 }
 
-func newJobsFailed(s *settings) *cobra.Command {
+func newJobsFailed(s *settings.Settings) *cobra.Command {
 	var p paging
-	cmd := &cobra.Command{Use: "failed ID", Short: "List the events or commands that failed again after a job replayed them", Args: checkArgs(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "failed ID", Short: "List the events or commands that failed again after a job replayed them", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofJobs.ids(cmd, args)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/obs/version"
 )
 
@@ -39,7 +40,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 func newRoot() *cobra.Command {
-	var s settings
+	var s settings.Settings
 	root := &cobra.Command{
 		Use:   "jetmesh",
 		Short: "The event mesh for Go services on Postgres and NATS JetStream",
@@ -54,17 +55,17 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       version.Read().String(), // of --version
-		Args:          checkArgs(cobra.NoArgs),
+		Args:          settings.CheckArgs(cobra.NoArgs),
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.SetFlagErrorFunc(s.flagError)
-	s.register(root.PersistentFlags())
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.complete(cmd) }
+	root.SetFlagErrorFunc(s.FlagError)
+	s.Register(root.PersistentFlags())
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.Complete(cmd) }
 	root.AddCommand(newServe(&s), newMigrate(&s), newOutbox(&s), newDev(&s), newBench(&s), newSubs(&s), newTopology(&s), newToken(&s), newDoctor(&s), newSupport(&s), newConfig(&s), newNATSServer(), newBareRelay(), newSizeHost(),
 		newOverview(&s), newEvents(&s), newScheduled(&s), newErase(&s), newCommands(&s), newDead(&s), newSagas(&s), newRelays(&s), newAudit(&s), newJobs(&s), newTrace(&s), newRules(&s), newWebhooksGroup(&s), newVersion())
 	root.AddCommand(newMan())
-	acceptDays(root)
+	settings.AcceptDays(root)
 	wrapHelp(root)
 	return root
 }

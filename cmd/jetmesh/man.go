@@ -3,6 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // newMan writes the manual that packages install. It is hidden: `jetmesh help` is what a person reads here.
@@ -11,7 +13,7 @@ func newMan() *cobra.Command {
 		Use:    "man FOLDER",
 		Short:  "Write a man page for each command into a folder",
 		Hidden: true,
-		Args:   checkArgs(cobra.ExactArgs(1)),
+		Args:   settings.CheckArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			root := cmd.Root()
 			root.DisableAutoGenTag = true

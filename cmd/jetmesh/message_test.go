@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -97,7 +98,7 @@ func TestConfigTellsTheDefaultsOfLibraries(t *testing.T) {
 	if got := all["saga-retention"].Value; got != "168h" {
 		t.Errorf("saga-retention is %q", got)
 	}
-	for _, cmd := range commandsOf(newRoot()) {
+	for _, cmd := range settings.CommandsOf(newRoot()) {
 		cmd.Flags().VisitAll(func(f *pflag.Flag) {
 			if st, is := all[f.Name]; is && strings.Contains(f.Usage, "default") && !strings.Contains(f.Usage, "default: none") && slices.Contains([]string{"", "0", "0s", "[]"}, st.Value) {
 				t.Errorf("%s is %q, and its help says: %s", f.Name, st.Value, f.Usage)

@@ -11,25 +11,26 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newMigrate(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema up or down", Args: checkArgs(cobra.NoArgs),
+func newMigrate(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema up or down", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	with := func(do func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error) func(*cobra.Command, []string) error {
 		return func(cmd *cobra.Command, _ []string) error {
-			conn, err := s.connectDB(cmd.Context())
+			conn, err := s.ConnectDB(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer conn.Close(context.Background())
-			return do(cmd.Context(), cmd, conn, outbox.Schema(s.schema))
+			return do(cmd.Context(), cmd, conn, outbox.Schema(s.Schema))
 		}
 	}
 	var source string
-	up := &cobra.Command{Use: "up", Short: "Create the schema and apply missing migrations; safe to run concurrently", Args: checkArgs(cobra.NoArgs),
+	up := &cobra.Command{Use: "up", Short: "Create the schema and apply missing migrations; safe to run concurrently", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
 			err := schema.Migrate(ctx, conn)
 			if errors.Is(err, outbox.ErrMetaEmpty) {
@@ -41,14 +42,14 @@ func newMigrate(s *settings) *cobra.Command {
 			return printStatus(ctx, cmd, conn, schema)
 		})}
 	up.Flags().StringVar(&source, "source", "", "to repair an emptied meta table: the former source id, or new")
-	commandLineOnly(up, "source")
+	settings.CommandLineOnly(up, "source")
 
 	var target int
 	var force bool
-	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: checkArgs(cobra.NoArgs),
+	down := &cobra.Command{Use: "down", Short: "Roll back the migrations above a version", Args: settings.CheckArgs(cobra.NoArgs),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("to") {
-				return newUsageError(errors.New("migrate down: to which version? Give --to; 0 rolls back everything"))
+				return settings.NewUsageError(errors.New("migrate down: to which version? Give --to; 0 rolls back everything"))
 			}
 			return nil
 		},
@@ -60,10 +61,10 @@ func newMigrate(s *settings) *cobra.Command {
 		})}
 	down.Flags().IntVar(&target, "to", 0, "version to roll back to; 0 rolls back everything, events included")
 	down.Flags().BoolVar(&force, "force", false, "roll back even if the outbox holds unsettled events")
-	commandLineOnly(down, "to", "force")
+	settings.CommandLineOnly(down, "to", "force")
 
-	status := &cobra.Command{Use: "status", Short: "List the migrations and when they were applied", Args: checkArgs(cobra.NoArgs), RunE: with(printStatus)}
-	validate := &cobra.Command{Use: "validate", Short: "Fail unless this program can use the schema", Args: checkArgs(cobra.NoArgs),
+	status := &cobra.Command{Use: "status", Short: "List the migrations and when they were applied", Args: settings.CheckArgs(cobra.NoArgs), RunE: with(printStatus)}
+	validate := &cobra.Command{Use: "validate", Short: "Fail unless this program can use the schema", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: with(func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error {
 			if err := schema.ValidateMigrations(ctx, conn); err != nil {
 				return err
@@ -81,9 +82,9 @@ func newMigrate(s *settings) *cobra.Command {
 		})}
 
 	var from int
-	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for your own migration tool", Args: checkArgs(cobra.NoArgs),
+	sql := &cobra.Command{Use: "sql", Short: "Print the SQL of the migrations, for your own migration tool", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			text, err := outbox.Schema(s.schema).MigrationSQL(from)
+			text, err := outbox.Schema(s.Schema).MigrationSQL(from)
 			if err != nil {
 				return err
 			}
@@ -91,15 +92,15 @@ func newMigrate(s *settings) *cobra.Command {
 			return nil
 		}}
 	sql.Flags().IntVar(&from, "above", 0, "only migrations above this version")
-	commandLineOnly(sql, "above")
+	settings.CommandLineOnly(sql, "above")
 	cmd.AddCommand(up, down, status, validate, sql)
 	return cmd
 }
 
 // restoreMeta repairs an emptied table meta and finishes the migration. If no source id is known it returns empty.
-func restoreMeta(s *settings, cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
-	schema := outbox.Schema(s.schema)
-	if source == "" && s.natsURL != "" {
+func restoreMeta(s *settings.Settings, cmd *cobra.Command, conn *pgx.Conn, source string, empty error) (err error) {
+	schema := outbox.Schema(s.Schema)
+	if source == "" && s.NATSURL != "" {
 		err = withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
 			source, err = schema.LostSource(ctx, conn, m)
 			return err
@@ -113,7 +114,7 @@ func restoreMeta(s *settings, cmd *cobra.Command, conn *pgx.Conn, source string,
 	}
 	err = schema.RestoreMeta(cmd.Context(), conn, source)
 	if errors.As(err, new(*mesh.FieldError)) {
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	}
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/admin/notify"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -33,14 +34,14 @@ func (n *notifySettings) config(client notify.HTTPClient) (notify.Config, error)
 		return cfg, nil
 	}
 	if n.smtp.Password != "" {
-		return cfg, newUsageError(errors.New("--smtp-password and --smtp-password-file are both set: give only one"))
+		return cfg, settings.NewUsageError(errors.New("--smtp-password and --smtp-password-file are both set: give only one"))
 	}
 	password, err := input.ReadSecret(n.passwordFile, input.Password)
 	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
-		return cfg, newUsageError(fmt.Errorf("--smtp-password-file: %w", err))
+		return cfg, settings.NewUsageError(fmt.Errorf("--smtp-password-file: %w", err))
 	}
 	if err != nil && !errors.Is(err, input.ErrNoSecret) { // a server without login needs none
-		return cfg, newUsageError(fmt.Errorf("--smtp-password-file: %w.\nJETMESH_SMTP_PASSWORD takes a password exactly as it is", err))
+		return cfg, settings.NewUsageError(fmt.Errorf("--smtp-password-file: %w.\nJETMESH_SMTP_PASSWORD takes a password exactly as it is", err))
 	}
 	cfg.SMTP.Password = password
 	return cfg, nil

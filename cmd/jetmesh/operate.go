@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -47,8 +48,8 @@ func (c *adminCall) note(format string, args ...any) {
 }
 
 // withAPI makes a command one that asks the admin API. Its settings are its group's, or else registered by alone.
-func withAPI(s *settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
-	cmd.PreRunE = func(*cobra.Command, []string) error { return s.admin.output.check() }
+func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
+	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
 	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + exitCodes
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		seen := newReads()
@@ -57,7 +58,7 @@ func withAPI(s *settings, cmd *cobra.Command, do func(c *adminCall, args []strin
 			return err
 		}
 		defer asked.Close()
-		c := &adminCall{Client: asked, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.admin.output == "json"}
+		c := &adminCall{Client: asked, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.Admin.Output == "json"}
 		c.endpoints.list = c.listEndpointNames
 		if err := c.resolveSubscriptionFlag(); err != nil {
 			return err
@@ -72,17 +73,17 @@ func withAPI(s *settings, cmd *cobra.Command, do func(c *adminCall, args []strin
 }
 
 // addAPIFlags gives the settings to a command that is in no group of its kind.
-func addAPIFlags(s *settings, cmd *cobra.Command) *cobra.Command {
-	s.admin.register(cmd.Flags())
+func addAPIFlags(s *settings.Settings, cmd *cobra.Command) *cobra.Command {
+	s.Admin.Register(cmd.Flags())
 	completeOutput(cmd)
 	return cmd
 }
 
 // newGroup is a command that only has others, which ask the admin API.
-func newGroup(s *settings, use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodes, Args: checkArgs(cobra.NoArgs),
+func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodes, Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	s.admin.register(cmd.PersistentFlags())
+	s.Admin.Register(cmd.PersistentFlags())
 	completeOutput(cmd)
 	cmd.AddCommand(commands...)
 	return cmd
@@ -90,37 +91,37 @@ func newGroup(s *settings, use, short string, commands ...*cobra.Command) *cobra
 
 func completeOutput(cmd *cobra.Command) { complete(cmd, "output", "table", "json") }
 
-func newClient(s *settings, transport http.RoundTripper) (*client.Client, error) {
+func newClient(s *settings.Settings, transport http.RoundTripper) (*client.Client, error) {
 	token, err := adminToken(s)
 	if err != nil {
 		return nil, err
 	}
-	if s.admin.timeout < 0 {
-		return nil, newUsageError(fmt.Errorf("%s must not be negative", s.origin("admin-timeout")))
+	if s.Admin.Timeout < 0 {
+		return nil, settings.NewUsageError(fmt.Errorf("%s must not be negative", s.Origin("admin-timeout")))
 	}
-	c, err := client.New(client.Config{URL: s.admin.url, Token: token, Timeout: s.admin.timeout, Transport: transport})
+	c, err := client.New(client.Config{URL: s.Admin.URL, Token: token, Timeout: s.Admin.Timeout, Transport: transport})
 	if wrong, ok := errors.AsType[*client.Error](err); ok {
 		field := wrong.Errors[0]
-		return nil, newUsageError(fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail))
+		return nil, settings.NewUsageError(fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail))
 	}
 	return c, err
 }
 
 // adminToken returns the token. Flags override variables and the file.
-func adminToken(s *settings) (string, error) {
-	a := s.admin
+func adminToken(s *settings.Settings) (string, error) {
+	a := s.Admin
 	switch {
-	case a.tokenFile == "", a.token != "" && s.from["token"] == "--token" && s.from["token-file"] != "--token-file":
-		return a.token, nil
-	case a.token != "" && (s.from["token-file"] != "--token-file" || s.from["token"] == "--token"):
-		return "", newUsageError(fmt.Errorf("%s and %s are both set: give only one", s.origin("token"), s.origin("token-file")))
+	case a.TokenFile == "", a.Token != "" && s.From["token"] == "--token" && s.From["token-file"] != "--token-file":
+		return a.Token, nil
+	case a.Token != "" && (s.From["token-file"] != "--token-file" || s.From["token"] == "--token"):
+		return "", settings.NewUsageError(fmt.Errorf("%s and %s are both set: give only one", s.Origin("token"), s.Origin("token-file")))
 	}
-	token, err := input.ReadSecret(a.tokenFile, input.Token)
+	token, err := input.ReadSecret(a.TokenFile, input.Token)
 	if errors.Is(err, input.ErrNoSecret) {
-		err = fmt.Errorf("%s holds no token", a.tokenFile)
+		err = fmt.Errorf("%s holds no token", a.TokenFile)
 	}
 	if err != nil {
-		return "", newUsageError(fmt.Errorf("%s: %w", s.origin("token-file"), err))
+		return "", settings.NewUsageError(fmt.Errorf("%s: %w", s.Origin("token-file"), err))
 	}
 	return token, nil
 }

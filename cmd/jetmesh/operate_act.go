@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -38,7 +39,7 @@ var (
 func (k kind) oneOrMore() cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return newUsageError(fmt.Errorf("which %s? Give one %s or more, or - for stdin", k.noun, k.id))
+			return settings.NewUsageError(fmt.Errorf("which %s? Give one %s or more, or - for stdin", k.noun, k.id))
 		}
 		return nil
 	}
@@ -68,10 +69,10 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 	if len(args) == 1 && args[0] == "-" {
 		var err error
 		if ids, err = k.readIDs(cmd.InOrStdin()); err != nil {
-			return nil, newUsageError(fmt.Errorf("read ids from stdin: %w", err))
+			return nil, settings.NewUsageError(fmt.Errorf("read ids from stdin: %w", err))
 		}
 		if len(ids) == 0 {
-			return nil, newUsageError(errors.New("there is no id on stdin"))
+			return nil, settings.NewUsageError(errors.New("there is no id on stdin"))
 		}
 	} else if !k.named() {
 		for i, id := range ids {
@@ -79,15 +80,15 @@ func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
 		}
 	}
 	if len(ids) > mostIDs {
-		return nil, newUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs)))
+		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs)))
 	}
 	for _, id := range ids {
 		// The last two would be another path.
 		if id == "" || id == "." || id == ".." {
-			return nil, newUsageError(fmt.Errorf("%q is not an id", id))
+			return nil, settings.NewUsageError(fmt.Errorf("%q is not an id", id))
 		}
 		if n, err := strconv.ParseInt(id, 10, 64); k.numbered && (err != nil || n < 1) {
-			return nil, newUsageError(fmt.Errorf("%s is a number, not %q", k.id, shorten(id)))
+			return nil, settings.NewUsageError(fmt.Errorf("%s is a number, not %q", k.id, settings.Shorten(id)))
 		}
 	}
 	return distinct(ids), nil
@@ -115,19 +116,19 @@ func (a *actFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&a.reason, "reason", "", "reason, kept with the record and in the audit log")
 	flags.StringVar(&a.key, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
-	commandLineOnly(cmd, "reason", "idempotency-key")
+	settings.CommandLineOnly(cmd, "reason", "idempotency-key")
 	if a.hasIfMatch {
 		flags.StringVar(&a.ifMatch, "if-match", "", "act only if the record still has this etag, as show prints it")
-		commandLineOnly(cmd, "if-match")
+		settings.CommandLineOnly(cmd, "if-match")
 	}
 	if a.hasReset {
 		flags.BoolVar(&a.resetRetries, "reset-retries", false, "reset the retry count; otherwise an exhausted record gets one more attempt")
-		commandLineOnly(cmd, "reset-retries")
+		settings.CommandLineOnly(cmd, "reset-retries")
 	}
 	if a.hasFailure {
 		flags.StringVar(&a.errorCode, "error-code", "", "error code of the failure")
 		flags.StringVar(&a.errorMessage, "error-message", "", "error message of the failure")
-		commandLineOnly(cmd, "error-code", "error-message")
+		settings.CommandLineOnly(cmd, "error-code", "error-message")
 	}
 }
 
@@ -135,7 +136,7 @@ func (a *actFlags) register(cmd *cobra.Command) {
 func (a *actFlags) prepare(n int) error {
 	if a.ifMatch != "" {
 		if n > 1 {
-			return newUsageError(errors.New("--if-match applies to one record: give one id"))
+			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
 		}
 		if !strings.HasPrefix(a.ifMatch, `"`) && !strings.HasPrefix(a.ifMatch, "W/") && a.ifMatch != "*" {
 			a.ifMatch = `"` + a.ifMatch + `"` // shells eat quotes

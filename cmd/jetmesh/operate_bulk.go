@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // asJob is how many ids are more than a person names: a job replays them.
@@ -43,7 +44,7 @@ func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	flags.BoolVar(&b.dryRun, "dry-run", false, "show how many would be "+v.done+" and which would be refused; change nothing")
 	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
 	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
-	commandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
+	settings.CommandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
 }
 
 // A batch does something by ids or by a filter.
@@ -56,10 +57,10 @@ type batch struct {
 // batch previews, asks, starts the job and follows it. again says that the key was used before: then the request must be the same, too.
 func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, again bool) error {
 	if bulk.perSecond < 0 {
-		return newUsageError(errors.New("--per-second must be 1 or more"))
+		return settings.NewUsageError(errors.New("--per-second must be 1 or more"))
 	}
 	if !bulk.yes && !bulk.dryRun && !c.asksPerson() {
-		return newUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun))
+		return settings.NewUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun))
 	}
 	shown := ""
 	if bulk.dryRun || !bulk.yes {
@@ -179,7 +180,7 @@ func (c *adminCall) ask(question string) error {
 			return nil
 		case "":
 			if errors.Is(answer.err, io.EOF) {
-				return newUsageError(errors.New("no answer on stdin: give --yes"))
+				return settings.NewUsageError(errors.New("no answer on stdin: give --yes"))
 			}
 		}
 		return operate.Failed("not confirmed, nothing was changed", operate.ExitFailed)
@@ -231,7 +232,7 @@ type many struct {
 }
 
 // newReplay is the command that replays.
-func newReplay(s *settings, k kind, m many) *cobra.Command {
+func newReplay(s *settings.Settings, k kind, m many) *cobra.Command {
 	m.verb, m.asJob = toReplay, asJob
 	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
 	m.long = `Retry counts are kept, so an exhausted record gets one more attempt; --reset-retries resets them.
@@ -245,7 +246,7 @@ and is required without a terminal. Ctrl-C leaves the job running. --dry-run cha
 }
 
 // newMarks is a command that decides about records in another way.
-func newMarks(s *settings, k kind, m many) *cobra.Command {
+func newMarks(s *settings.Settings, k kind, m many) *cobra.Command {
 	m.asJob, m.short = mostIDs, m.one.short
 	m.long = `Ids are processed one by one; - reads them from stdin, one per line. A filter starts a job on the
 admin server. The command shows the count and asks first; --yes skips the question and is required
@@ -256,15 +257,15 @@ without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	return newMany(s, k, m)
 }
 
-func newMany(s *settings, k kind, m many) *cobra.Command {
+func newMany(s *settings.Settings, k kind, m many) *cobra.Command {
 	var bulk bulkFlags
 	cmd := &cobra.Command{Use: m.one.name + " (" + k.id + "... | filter)", Short: m.short, Long: m.short + ".\n\n" + m.long}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		switch {
 		case len(args) > 0 && m.filtered():
-			return newUsageError(errors.New("give ids or a filter, not both"))
+			return settings.NewUsageError(errors.New("give ids or a filter, not both"))
 		case len(args) == 0 && !m.filtered():
-			return newUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun))
+			return settings.NewUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun))
 		}
 		ids, err := k.ids(cmd, args)
 		if err != nil {
@@ -275,7 +276,7 @@ func newMany(s *settings, k kind, m many) *cobra.Command {
 		}
 		flags := m.one.flags
 		if flags.ifMatch != "" {
-			return newUsageError(errors.New("--if-match applies to one record: give one id"))
+			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
 		}
 		again := flags.key != ""
 		if err := flags.prepare(1); err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // completeWithin bounds how long shell completion waits for the admin server.
@@ -36,7 +37,7 @@ func completeBy(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
 }
 
 // completeNames gives the names of consumers and subscriptions to the flags of a command's commands.
-func completeNames(s *settings, cmd *cobra.Command) {
+func completeNames(s *settings.Settings, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		if c.Flags().Lookup("consumer") != nil {
 			completeBy(c, "consumer", completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers }))
@@ -47,11 +48,11 @@ func completeNames(s *settings, cmd *cobra.Command) {
 	}
 }
 
-func completeSubscriptions(s *settings) cobra.CompletionFunc {
+func completeSubscriptions(s *settings.Settings) cobra.CompletionFunc {
 	return completeFromSubscriptions(s, func(sub client.Subscription) []string { return []string{sub.Name} })
 }
 
-func completeFromSubscriptions(s *settings, names func(client.Subscription) []string) cobra.CompletionFunc {
+func completeFromSubscriptions(s *settings.Settings, names func(client.Subscription) []string) cobra.CompletionFunc {
 	return completeFrom(s, func(ctx context.Context, c *client.Client) (all []string, err error) {
 		list, err := c.ListSubscriptions(ctx)
 		for _, sub := range list.Items {
@@ -61,7 +62,7 @@ func completeFromSubscriptions(s *settings, names func(client.Subscription) []st
 	})
 }
 
-func completeJobs(s *settings) cobra.CompletionFunc {
+func completeJobs(s *settings.Settings) cobra.CompletionFunc {
 	return completeFrom(s, func(ctx context.Context, c *client.Client) (ids []string, err error) {
 		page, err := c.ListJobs(ctx, client.ListJobsParams{Limit: 50})
 		for _, job := range page.Items {
@@ -72,13 +73,13 @@ func completeJobs(s *settings) cobra.CompletionFunc {
 }
 
 // completeFrom completes from a list of the admin server. If the server does not answer, it silently offers nothing.
-func completeFrom(s *settings, list func(context.Context, *client.Client) ([]string, error)) cobra.CompletionFunc {
+func completeFrom(s *settings.Settings, list func(context.Context, *client.Client) ([]string, error)) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 		const nothing = cobra.ShellCompDirectiveNoFileComp
-		if s.complete(cmd) != nil {
+		if s.Complete(cmd) != nil {
 			return nil, nothing
 		}
-		s.admin.timeout = completeWithin
+		s.Admin.Timeout = completeWithin
 		c, err := newClient(s, nil)
 		if err != nil {
 			return nil, nothing

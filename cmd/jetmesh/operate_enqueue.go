@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -52,7 +53,7 @@ func (n *newRecord) register(cmd *cobra.Command) {
 	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	n.notBefore.Ahead = true
 	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
-	commandLineOnly(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
+	settings.CommandLineOnly(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
 }
 
 func (n *newRecord) retries() *int {
@@ -85,7 +86,7 @@ func (n *newRecord) read(stdin io.Reader) error {
 	}
 	errs = append(errs, err)
 	if err := errors.Join(errs...); err != nil {
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	}
 	return nil
 }
@@ -130,9 +131,9 @@ func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
 }
 
 // newEnqueue is a command that writes a record.
-func newEnqueue(s *settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
+func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
 	var n newRecord
-	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: checkArgs(noArgsBesideHeaders),
+	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: "Write a new " + noun + ` to be handled.
 
 If one with the same --key exists, that one is shown and nothing is written.`}

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // exportFlags turn a list into an export with the same filters.
@@ -23,13 +24,13 @@ type exportFlags struct {
 
 func (e *exportFlags) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&e.Format, "export", "", "write everything that matches to stdout, as csv or jsonl")
-	commandLineOnly(cmd, "export")
+	settings.CommandLineOnly(cmd, "export")
 	complete(cmd, "export", "csv", "jsonl")
 }
 
 func (e *exportFlags) registerPayloads(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&e.Payloads, "payloads", false, "with --export: include payloads and headers")
-	commandLineOnly(cmd, "payloads")
+	settings.CommandLineOnly(cmd, "payloads")
 }
 
 func (e *exportFlags) given() bool { return e.Format != "" || e.Payloads }
@@ -37,10 +38,10 @@ func (e *exportFlags) given() bool { return e.Format != "" || e.Payloads }
 // export streams a list. filters are the parameters of the list operation, which the export shares.
 func export[P any](c *adminCall, e exportFlags, filters any, start func(context.Context, ...P) (io.ReadCloser, error)) error {
 	if e.Format != string(client.ExportCSV) && e.Format != string(client.ExportJSONL) {
-		return newUsageError(fmt.Errorf("--export must be csv or jsonl, not %q", shorten(e.Format)))
+		return settings.NewUsageError(fmt.Errorf("--export must be csv or jsonl, not %q", settings.Shorten(e.Format)))
 	}
 	if c.cmd.Flags().Changed("limit") || c.cmd.Flags().Changed("cursor") {
-		return newUsageError(errors.New("--export writes all pages: leave out --limit and --cursor"))
+		return settings.NewUsageError(errors.New("--export writes all pages: leave out --limit and --cursor"))
 	}
 	var params P
 	for _, part := range []any{filters, e} {

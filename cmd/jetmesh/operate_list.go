@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // paging are the flags of a list.
@@ -23,7 +24,7 @@ func (p *paging) register(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&p.limit, "limit", 50, "records per page, 1 to 200")
 	cmd.Flags().StringVar(&p.cursor, "cursor", "", "nextCursor of the previous page")
 	cmd.Flags().BoolVar(&p.all, "all", false, "list all pages")
-	commandLineOnly(cmd, "limit", "cursor", "all")
+	settings.CommandLineOnly(cmd, "limit", "cursor", "all")
 }
 
 // A listing says how a list is asked for and shown.
@@ -54,7 +55,7 @@ func read[Row any](c *adminCall, fetch func(context.Context, paging) (any, error
 // run prints one page, or with --all one after the other, so that a long list needs no memory.
 func (l listing[Row]) run(c *adminCall, p paging) error {
 	if p.limit < 1 || p.limit > 200 {
-		return newUsageError(fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit))
+		return settings.NewUsageError(fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit))
 	}
 	if c.json {
 		return l.printJSON(c, p)
@@ -92,7 +93,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 	}
 }
 
-// printJSON prints the API's page; with --all its items are those of all pages, and nothing follows them.
+// PrintJSON prints the API's page; with --all its items are those of all pages, and nothing follows them.
 func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 	for first := true; ; first = false {
 		body, page, err := read[json.RawMessage](c, l.fetch, p)

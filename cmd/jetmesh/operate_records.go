@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // recordFilter are the flags that choose events or commands.
@@ -25,7 +26,7 @@ func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
 	flags.StringVar(&f.kind, "type", "", "only this type ("+kind+")")
 	flags.StringVar(&f.aggregateType, "aggregate-type", "", "only this aggregate type")
-	commandLineOnly(cmd, "consumer", "type", "aggregate-type")
+	settings.CommandLineOnly(cmd, "consumer", "type", "aggregate-type")
 }
 
 func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
@@ -37,7 +38,7 @@ func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []stri
 	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
 	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
-	commandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
+	settings.CommandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
 	complete(cmd, "status", statuses...)
 }
 
@@ -82,7 +83,7 @@ func standing(status string, count, most int, next time.Time) string {
 }
 
 // newAction is the command of an action on one or more records.
-func newAction(s *settings, k kind, a action) *cobra.Command {
+func newAction(s *settings.Settings, k kind, a action) *cobra.Command {
 	cmd := &cobra.Command{Use: a.name + " " + k.id + "...", Short: a.short, Args: k.oneOrMore(),
 		Long: a.short + `.
 
@@ -130,7 +131,7 @@ func (k kind) advice(id string) string {
 }
 
 // newShow is the command that shows one record or more.
-func newShow[T any](s *settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
+func newShow[T any](s *settings.Settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
 	cmd := &cobra.Command{Use: "show " + k.id + "...", Short: short, Args: k.oneOrMore()}
 	return withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(k, args)

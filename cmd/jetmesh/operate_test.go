@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/freeport"
 )
 
@@ -24,7 +25,7 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 	t.Helper()
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
-		if cmd.Flag(adminURLFlag) != nil && !cmd.HasSubCommands() {
+		if cmd.Flag(settings.AdminURLFlag) != nil && !cmd.HasSubCommands() {
 			list = append(list, cmd)
 		}
 		for _, c := range cmd.Commands() {
@@ -40,7 +41,7 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 
 func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 	for _, cmd := range adminCommands(t) {
-		for _, name := range []string{adminURLFlag, "token", "token-file", "admin-timeout", "output"} {
+		for _, name := range []string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "output"} {
 			if cmd.Flag(name) == nil {
 				t.Errorf("%s has no --%s", cmd.CommandPath(), name)
 			}
@@ -48,8 +49,8 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 		if !strings.Contains(cmd.Long, exitCodes) {
 			t.Errorf("%s does not tell its exit codes", cmd.CommandPath())
 		}
-		for name := range flagsOf(cmd) {
-			if cmd.LocalNonPersistentFlags().Lookup(name) != nil && !slices.Contains([]string{adminURLFlag, "token", "token-file", "admin-timeout", "output"}, name) {
+		for name := range settings.FlagsOf(cmd) {
+			if cmd.LocalNonPersistentFlags().Lookup(name) != nil && !slices.Contains([]string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "output"}, name) {
 				t.Errorf("%s takes --%s from variables and files", cmd.CommandPath(), name)
 			}
 		}
@@ -147,10 +148,10 @@ func TestTokensAreNeverShown(t *testing.T) {
 	t.Setenv("JETMESH_TOKEN", "s3cret")
 	t.Setenv("JETMESH_TOKEN_FILE", "/etc/jetmesh/token")
 	all, out, _ := config(t, exitOK)
-	if strings.Contains(out, "s3cret") || all["token"].Value != masked || all["token"].From != "JETMESH_TOKEN" || all["token-file"].Value != "/etc/jetmesh/token" {
+	if strings.Contains(out, "s3cret") || all["token"].Value != settings.Masked || all["token"].From != "JETMESH_TOKEN" || all["token-file"].Value != "/etc/jetmesh/token" {
 		t.Errorf("%+v", all)
 	}
-	if got := all[adminURLFlag]; !slices.Contains(got.Commands, "events") || slices.Contains(got.Commands, "events ls") || !slices.Contains(got.Commands, "subs pause") {
+	if got := all[settings.AdminURLFlag]; !slices.Contains(got.Commands, "events") || slices.Contains(got.Commands, "events ls") || !slices.Contains(got.Commands, "subs pause") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -8,17 +8,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
 )
 
-func newOutbox(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: checkArgs(cobra.NoArgs),
+func newOutbox(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s))
 	return cmd
 }
 
-func newOutboxAdopt(s *settings) *cobra.Command {
+func newOutboxAdopt(s *settings.Settings) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "adopt [SOURCE...]", Short: "Let a copied database replace its original, as after pg_upgrade",
 		Long: `Let a copied database replace an original that is gone: after pg_upgrade, a restored dump, or a move by logical
@@ -54,7 +55,7 @@ SOURCE names further ids under which this outbox has published. jetmesh doctor s
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	commandLineOnly(cmd, "yes")
+	settings.CommandLineOnly(cmd, "yes")
 	return cmd
 }
 

@@ -6,12 +6,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
 )
 
-func newOutboxDetach(s *settings) *cobra.Command {
+func newOutboxDetach(s *settings.Settings) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: checkArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `Make a clone safe for tests: drop the original's unfinished work.
 
 It skips unsettled events, ends compensation commands, deletes scheduled events, unfinished sagas
@@ -19,7 +20,7 @@ and the backup of tokens, rules and webhook endpoints, and gives the outbox a ne
 as the schema's owner before anything starts on the clone, also on a snapshot, which relays cannot
 recognise. Give the clone its own NATS server or --prefix.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			pool, err := s.pool(cmd.Context(), 1)
+			pool, err := s.Pool(cmd.Context(), 1)
 			if err != nil {
 				return err
 			}
@@ -29,7 +30,7 @@ recognise. Give the clone its own NATS server or --prefix.`,
 					return err
 				}
 			}
-			done, err := outbox.Schema(s.schema).Detach(cmd.Context(), pool)
+			done, err := outbox.Schema(s.Schema).Detach(cmd.Context(), pool)
 			if err != nil {
 				return asTheAPI(err)
 			}
@@ -37,14 +38,14 @@ recognise. Give the clone its own NATS server or --prefix.`,
 			return err
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	commandLineOnly(cmd, "yes")
+	settings.CommandLineOnly(cmd, "yes")
 	return cmd
 }
 
 // adoptSagas adopts a copy whose original had no relay of events. That needs no NATS.
-func adoptSagas(s *settings, cmd *cobra.Command, yes bool) (done bool, err error) {
-	ctx, schema := cmd.Context(), outbox.Schema(s.schema)
-	pool, err := s.pool(ctx, 1)
+func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, err error) {
+	ctx, schema := cmd.Context(), outbox.Schema(s.Schema)
+	pool, err := s.Pool(ctx, 1)
 	if err != nil {
 		return false, err
 	}

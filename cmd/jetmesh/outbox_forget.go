@@ -8,14 +8,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
 )
 
-func newOutboxForget(s *settings) *cobra.Command {
+func newOutboxForget(s *settings.Settings) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Purge the outcomes of an outbox that is permanently gone, and delete its durable. Unread outcomes fill
 a stream that all outboxes share. jetmesh doctor shows their SOURCE as outboxes.unread.
 
@@ -44,6 +45,6 @@ all, its unsettled events are delivered again. If its database has moved, use je
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	commandLineOnly(cmd, "yes")
+	settings.CommandLineOnly(cmd, "yes")
 	return cmd
 }

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // The overview fits a screen or two, whatever the size of the mesh.
@@ -20,12 +21,12 @@ const (
 	maxOutboxesShown = 3
 )
 
-func newOverview(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: checkArgs(cobra.NoArgs),
+func newOverview(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List current problems, and the command that shows each cause. Problems marked ! need attention.
 The others are being retried or will resolve on their own.`}
 	all := cmd.Flags().Bool("all", false, fmt.Sprintf("list up to 100 problems instead of %d", maxCausesShown))
-	commandLineOnly(cmd, "all")
+	settings.CommandLineOnly(cmd, "all")
 	addAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/testkit/doctest"
 )
 
@@ -18,8 +19,8 @@ func TestReferenceOfSettings(t *testing.T) {
 	t.Parallel()
 	root := newRoot()
 	commands := map[string][]string{} // by row
-	for _, c := range commandsOf(root) {
-		for name, f := range flagsOf(c) {
+	for _, c := range settings.CommandsOf(root) {
+		for name, f := range settings.FlagsOf(c) {
 			if !f.Hidden && c.InheritedFlags().Lookup(name) == nil {
 				row := settingRow(f)
 				commands[row] = append(commands[row], strings.TrimPrefix(c.CommandPath(), root.Name()+" "))
@@ -52,7 +53,7 @@ func TestReferenceOfSettings(t *testing.T) {
 
 func settingRow(f *pflag.Flag) string {
 	_, usage := pflag.UnquoteUsage(f)
-	value := effectiveValue(f)
-	usage = strings.NewReplacer(" ("+variableOf(f.Name)+")", "", " (default "+value+")", "", " (default: "+value+")", "").Replace(usage)
-	return fmt.Sprintf("| `--%s`, `%s` | %s | %s |\n", f.Name, variableOf(f.Name), doctest.Cell(strings.Trim(value, "[]")), doctest.Cell(usage))
+	value := settings.EffectiveValue(f)
+	usage = strings.NewReplacer(" ("+settings.VariableOf(f.Name)+")", "", " (default "+value+")", "", " (default: "+value+")", "").Replace(usage)
+	return fmt.Sprintf("| `--%s`, `%s` | %s | %s |\n", f.Name, settings.VariableOf(f.Name), doctest.Cell(strings.Trim(value, "[]")), doctest.Cell(usage))
 }

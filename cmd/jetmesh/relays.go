@@ -7,10 +7,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-func newRelays(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: checkArgs(cobra.NoArgs)}
+func newRelays(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "relays", Short: "Show the outbox's relay, its lease and the backlog", Args: settings.CheckArgs(cobra.NoArgs)}
 	addAPIFlags(s, cmd)
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListRelays, func(t *operate.Table, a operate.Answer[client.RelayList]) {

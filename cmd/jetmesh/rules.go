@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var ofRules = kind{noun: "rule", command: "rules", id: "NAME"}
@@ -43,7 +44,7 @@ func getRule(c *client.Client, ctx context.Context, name string) (client.Notific
 	return c.GetNotificationRule(ctx, id)
 }
 
-func newRules(s *settings) *cobra.Command {
+func newRules(s *settings.Settings) *cobra.Command {
 	rm := action{name: "rm", short: "Remove rules, and drop their unsent messages", flags: actFlags{hasIfMatch: true},
 		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
 			id, err := ruleID(ctx, c, name)
@@ -57,8 +58,8 @@ func newRules(s *settings) *cobra.Command {
 		newRulesList(s), newShow(s, ofRules, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ofRules, rm), newRulesTest(s))
 }
 
-func newRulesList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List all rules, oldest first", Args: checkArgs(cobra.NoArgs)}
+func newRulesList(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "ls", Short: "List all rules, oldest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return one(c, c.ListNotificationRules, func(t *operate.Table, a operate.Answer[client.NotificationRuleList]) {
 			t.Header("ID", "NAME", "ENABLED", "SOURCE", "RECEIVERS", "CONSUMER", "TYPE", "WINDOW")
@@ -126,9 +127,9 @@ func receiverText(r client.NotificationReceiver) string {
 	return kind + ":" + r.Target
 }
 
-func newRulesTest(s *settings) *cobra.Command {
+func newRulesTest(s *settings.Settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, even if it is disabled", Args: checkArgs(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "test NAME", Short: "Send a test to each receiver of a rule, even if it is disabled", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := ofRules.ids(cmd, args)
 		if err != nil {

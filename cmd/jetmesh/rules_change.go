@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -55,10 +56,10 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
 	flags.DurationVar(&f.window, "dedupe-window", 0, "minimum time between repeats, 1m to 168h (default 1h)")
 	flags.BoolVar(&f.disabled, "disabled", false, "disable the rule")
-	commandLineOnly(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
+	settings.CommandLineOnly(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
 	if update {
 		flags.BoolVar(&f.enabled, "enabled", false, "enable the rule")
-		commandLineOnly(cmd, "enabled")
+		settings.CommandLineOnly(cmd, "enabled")
 		f.act.hasIfMatch = true
 	}
 	f.act.register(cmd)
@@ -99,7 +100,7 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 	}
 	errs = append(errs, setSecret(r, "--secret-file", f.secretFile, input.SigningKey, "webhook", "alert"), setSecret(r, "--pagerduty-key-file", f.keyFile, input.Token, "pagerduty"))
 	if err := errors.Join(errs...); err != nil {
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	}
 	return nil
 }
@@ -141,12 +142,12 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 	return r, nil
 }
 
-func newRulesCreate(s *settings) *cobra.Command {
+func newRulesCreate(s *settings.Settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Create a rule", Long: "Create a rule." + ruleHelp, Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "create --name NAME --to RECEIVER...", Short: "Create a rule", Long: "Create a rule." + ruleHelp, Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if f.name == "" {
-			return newUsageError(errors.New("give --name and --to"))
+			return settings.NewUsageError(errors.New("give --name and --to"))
 		}
 		r := client.NotificationRuleInput{Enabled: true, Source: "all", Receivers: []client.NotificationReceiver{}}
 		if err := errors.Join(f.apply(cmd, &r), f.act.prepare(1)); err != nil {
@@ -162,9 +163,9 @@ func newRulesCreate(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newRulesUpdate(s *settings) *cobra.Command {
+func newRulesUpdate(s *settings.Settings) *cobra.Command {
 	var f ruleFlags
-	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "update NAME", Short: "Change the given fields of a rule", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Change the given fields of a rule. --to replaces all receivers.
 It is refused if someone else changes the rule meanwhile.` + ruleHelp}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {

@@ -9,13 +9,14 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var ofSagas = kind{noun: "saga", command: "sagas", id: "ID"}
 
 var sagaOutcomes = []string{"running", "committed", "aborting", "compensated", "dead"}
 
-func newSagas(s *settings) *cobra.Command {
+func newSagas(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetSaga
 	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actFlags{hasIfMatch: true},
 		do: onOne((*client.Client).ReplaySaga, (*actFlags).plain), told: toldOutcome}
@@ -23,11 +24,11 @@ func newSagas(s *settings) *cobra.Command {
 		newSagasList(s), newShow(s, ofSagas, "Show sagas in full, with their steps", get, showSaga), newAction(s, ofSagas, replay), newSagasSkipStep(s))
 }
 
-func newSagasList(s *settings) *cobra.Command {
+func newSagasList(s *settings.Settings) *cobra.Command {
 	var p paging
 	var outcome, name, traceID string
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List sagas, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Saga]{
 			many: "sagas",
@@ -49,7 +50,7 @@ func newSagasList(s *settings) *cobra.Command {
 	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
 	flags.Var(&since, "since", "started at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&until, "until", "started before (createdTo), in the same form")
-	commandLineOnly(cmd, "outcome", "name", "trace-id", "since", "until")
+	settings.CommandLineOnly(cmd, "outcome", "name", "trace-id", "since", "until")
 	complete(cmd, "outcome", sagaOutcomes...)
 	return cmd
 }
@@ -84,13 +85,13 @@ func showSaga(t *operate.Table, a operate.Answer[client.SagaDetail]) {
 	}
 }
 
-func newSagasSkipStep(s *settings) *cobra.Command {
+func newSagasSkipStep(s *settings.Settings) *cobra.Command {
 	var step int
 	skip := action{flags: actFlags{hasIfMatch: true}, told: toldOutcome,
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.SkipSagaStep(ctx, id, client.SagaSkipStep{Step: step, Reason: a.reason}, client.SkipSagaStepParams{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
 		}}
-	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: checkArgs(cobra.ExactArgs(2)),
+	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Skip the compensation of a step that you undid by hand, or whose effect may stay. If no other step
 is left to undo, the saga becomes compensated. STEP is the number that show prints.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
@@ -99,7 +100,7 @@ is left to undo, the saga becomes compensated. STEP is the number that show prin
 			return err
 		}
 		if step, err = strconv.Atoi(args[1]); err != nil || step < 1 {
-			return newUsageError(fmt.Errorf("STEP is a number, 1 or more, not %q", shorten(args[1])))
+			return settings.NewUsageError(fmt.Errorf("STEP is a number, 1 or more, not %q", settings.Shorten(args[1])))
 		}
 		return c.act(ofSagas, ids, skip)
 	})

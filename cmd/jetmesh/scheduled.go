@@ -8,11 +8,12 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var ofScheduled = kind{noun: "event", command: "scheduled", id: "ID"}
 
-func newScheduled(s *settings) *cobra.Command {
+func newScheduled(s *settings.Settings) *cobra.Command {
 	to := operate.Moment{Ahead: true}
 	move := newAction(s, ofScheduled, action{name: "move", short: "Reschedule events",
 		told: func(answer any) string { return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore) },
@@ -20,10 +21,10 @@ func newScheduled(s *settings) *cobra.Command {
 			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.keyOf(id)})
 		}})
 	move.Flags().Var(&to, "to", "a time like 2026-01-31T08:00:00Z, or from now: 0s, 90m, 7d")
-	commandLineOnly(move, "to")
+	settings.CommandLineOnly(move, "to")
 	move.Args = cobra.MatchAll(ofScheduled.oneOrMore(), func(*cobra.Command, []string) error {
 		if to.Time.IsZero() {
-			return newUsageError(errors.New("give the new time with --to"))
+			return settings.NewUsageError(errors.New("give the new time with --to"))
 		}
 		return nil
 	})
@@ -34,10 +35,10 @@ func newScheduled(s *settings) *cobra.Command {
 	return newGroup(s, "scheduled", "List, move and cancel scheduled events", newScheduledList(s), move, cancel)
 }
 
-func newScheduledList(s *settings) *cobra.Command {
+func newScheduledList(s *settings.Settings) *cobra.Command {
 	var p paging
 	var f client.ListScheduledEventsParams
-	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: checkArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Event]{
 			many: "scheduled events",
@@ -56,6 +57,6 @@ func newScheduledList(s *settings) *cobra.Command {
 	cmd.Flags().StringVar(&f.EventType, "type", "", "only events of this type")
 	cmd.Flags().StringVar(&f.AggregateId, "aggregate-id", "", "only events of this aggregate")
 	cmd.Flags().StringVar(&f.IdempotencyKey, "key", "", "only the event with this idempotency key")
-	commandLineOnly(cmd, "consumer", "type", "aggregate-id", "key")
+	settings.CommandLineOnly(cmd, "consumer", "type", "aggregate-id", "key")
 	return cmd
 }

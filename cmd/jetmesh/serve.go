@@ -13,11 +13,12 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newServe(s *settings) *cobra.Command {
+func newServe(s *settings.Settings) *cobra.Command {
 	var topology mesh.Topology
 	var cfg outbox.RelayConfig
 	var profileFile string
@@ -47,13 +48,13 @@ create them. The relay user of nats.conf may not: run jetmesh topology apply fir
 (jetmesh migrate up). Several processes may serve the same outbox: one relay is active, the others stand by.
 
 Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx := cmd.Context()
 			defer runtime.KeepAlive(ballast())
-			log := s.logger(cmd.ErrOrStderr())
-			logVersion(log)
-			defer startTracing(ctx, log)()
+			log := s.Logger(cmd.ErrOrStderr())
+			settings.LogVersion(log)
+			defer settings.StartTracing(ctx, log)()
 			stopProfile, err := profile(profileFile)
 			if err != nil {
 				return err
@@ -62,9 +63,9 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			if err := roles.complete(s); err != nil {
 				return err
 			}
-			openPool := s.pool
+			openPool := s.Pool
 			if roles.has[serveAdmin] { // operators need the admin API during an outage
-				openPool = func(ctx context.Context, least int32) (*pgxpool.Pool, error) { return s.lazyPool(ctx, least, log) }
+				openPool = func(ctx context.Context, least int32) (*pgxpool.Pool, error) { return s.LazyPool(ctx, least, log) }
 			}
 			pool, err := openPool(ctx, 8)
 			if err != nil {
@@ -75,7 +76,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
-			monitor := newMonitor(pool, s.schema, log)
+			monitor := newMonitor(pool, s.Schema, log)
 			monitor.health.Roles = slices.Collect(maps.Keys(roles.has))
 			if !roles.needNATS() {
 				monitor.health.Conn = nil
@@ -111,12 +112,12 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags := cmd.Flags()
 	flags.StringVar(&listen, "listen", "", "address of GET /metrics, /livez and /readyz, such as 127.0.0.1:9464; they need no authentication (default: none)")
 	roles.register(flags)
-	s.nats.registerRoleKeys(flags, map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin})
-	registerTopology(flags, &topology)
-	flags.DurationVar(&cfg.PollInterval, outboxFlagPrefix+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
-	flags.DurationVar(&cfg.Grace, outboxFlagPrefix+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
-	flags.IntVar(&cfg.BatchSize, outboxFlagPrefix+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
-	flags.IntVar(&cfg.MaxAttempts, outboxFlagPrefix+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
+	s.NATS.RegisterRoleKeys(flags, map[string]mesh.Role{serveCommands: mesh.RoleHandler, serveWebhook: mesh.RoleWebhook, serveAdmin: mesh.RoleAdmin})
+	settings.RegisterTopology(flags, &topology)
+	flags.DurationVar(&cfg.PollInterval, settings.OutboxFlagPrefix+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
+	flags.DurationVar(&cfg.Grace, settings.OutboxFlagPrefix+"grace", 0, "how long the relay waits for a publish ack before it publishes again (default 10s)")
+	flags.IntVar(&cfg.BatchSize, settings.OutboxFlagPrefix+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
+	flags.IntVar(&cfg.MaxAttempts, settings.OutboxFlagPrefix+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
 	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per owner; above this limit its events wait in the table (default 100000)")
 	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
 	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events for late taps (default 1h)")
@@ -124,15 +125,15 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long inbox notes of Once handlers are kept; must exceed --retention (default 720h)")
 	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a CPU profile to, for go tool pprof")
 	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: publish its waiting events and compensate its running sagas")
-	commandLineOnly(cmd, "cpu-profile", "adopt-copy")
+	settings.CommandLineOnly(cmd, "cpu-profile", "adopt-copy")
 	return cmd
 }
 
 // admitCopy refuses a copy of a database before any role starts, or adopts it.
-func admitCopy(ctx context.Context, s *settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+func admitCopy(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, roles *serveRoles, adopt bool, log zerolog.Logger) error {
+	ctx, cancel := context.WithTimeout(ctx, settings.ConnectTimeout)
 	defer cancel()
-	switch schema := outbox.Schema(s.schema); {
+	switch schema := outbox.Schema(s.Schema); {
 	case adopt:
 		adopted, err := schema.AdoptCopy(ctx, pool)
 		if adopted {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -44,7 +45,7 @@ func (a *adminSettings) register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&a.hidden, "admin-hide-fields", nil, "names of JSON fields whose values are hidden in all payloads that the admin API shows (default: none)")
 	flags.StringVar(&a.userHeader, "admin-proxy-user-header", "", "header by which a trusted proxy names the user for the audit log, such as X-Forwarded-User (default: none)")
 	flags.StringSliceVar(&a.proxies, "admin-trusted-proxies", nil, "networks of the proxies that may name the user, such as 10.0.0.0/8 (default: none)")
-	registerBackupKey(flags, &a.backupKey)
+	settings.RegisterBackupKey(flags, &a.backupKey)
 	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is kept after an operator skipped it or marked it succeeded (default 720h)")
 	a.notify.register(flags)
 }
@@ -56,10 +57,10 @@ func (a *adminSettings) config() admin.Config {
 }
 
 // runAdmin runs the role admin on a connection of its own, over its losses.
-func runAdmin(ctx context.Context, s *settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *monitor, log zerolog.Logger, say, started func()) error {
-	own := s.forRole(mesh.RoleAdmin, r.adminURL)
+func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *monitor, log zerolog.Logger, say, started func()) error {
+	own := s.ForRole(mesh.RoleAdmin, r.adminURL)
 	if r.admin.listen == "" || r.admin.listen == "none" {
-		return newUsageError(errors.New("the role admin needs an address: --admin-listen"))
+		return settings.NewUsageError(errors.New("the role admin needs an address: --admin-listen"))
 	}
 	client, err := r.webhook.client()
 	if err != nil {
@@ -75,20 +76,20 @@ func runAdmin(ctx context.Context, s *settings, r *serveRoles, pool *pgxpool.Poo
 	}
 	var await func(context.Context) error
 	connect := func() (nc *nats.Conn, err error) {
-		nc, await, err = own.openNATS(log)
+		nc, await, err = own.OpenNATS(log)
 		return nc, err
 	}
 	// The API starts before NATS is connected, so that it can report the outage.
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleAdmin, Logger: log})
+		m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleAdmin, Logger: log})
 		if err != nil {
-			return s.explain(err)
+			return s.Explain(err)
 		}
 		cfg := r.admin.config()
-		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.schema), m, notifying, r.webhook.reach(), monitor.registry, log
+		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifying, r.webhook.reach(), monitor.registry, log
 		a, err := admin.New(cfg)
 		if err != nil {
-			return s.explain(err)
+			return s.Explain(err)
 		}
 		show := func() (func(), error) { return monitor.show(a.Collector()) }
 		if !r.has[serveRelay] && !r.has[serveCommands] && !r.has[serveWebhook] {
@@ -112,7 +113,7 @@ func runAdmin(ctx context.Context, s *settings, r *serveRoles, pool *pgxpool.Poo
 				return err
 			}
 			if err := m.ApplyTopology(ctx, topology); err != nil {
-				return s.explain(err)
+				return s.Explain(err)
 			}
 			r.applied()
 			started()

@@ -7,18 +7,19 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
 
 // runCommands runs the role commands on a connection of its own, over its losses.
-func runCommands(ctx context.Context, s *settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.forRole(mesh.RoleHandler, r.commandsURL)
-	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
+func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
+	own := s.ForRole(mesh.RoleHandler, r.commandsURL)
+	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleHandler, Logger: log})
+		m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleHandler, Logger: log})
 		if err != nil {
-			return s.explain(err)
+			return s.Explain(err)
 		}
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))
 		defer monitor.handle(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 func TestEndpointsOfAllDocumentsAreRead(t *testing.T) {
@@ -76,12 +78,12 @@ func TestDamagedFilesAreNamedWithLineAndRemedy(t *testing.T) {
 
 // loadSettings reads a settings file as a command with --config does.
 func loadSettings(path string) error {
-	var s settings
+	var s settings.Settings
 	root, cmd := &cobra.Command{Use: "jetmesh"}, &cobra.Command{Use: "serve"}
 	root.AddCommand(cmd)
-	s.register(root.PersistentFlags())
+	s.Register(root.PersistentFlags())
 	if err := root.PersistentFlags().Set("config", path); err != nil {
 		return err
 	}
-	return s.complete(cmd)
+	return s.Complete(cmd)
 }

@@ -7,14 +7,15 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 // runRelay runs the role relay over the losses of its connection.
-func runRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.forRole(mesh.RoleRelay, "")
-	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
+func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
+	own := s.ForRole(mesh.RoleRelay, "")
+	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
 		relay, m, err := newRelay(ctx, s, pool, nc, topology, cfg, log)
 		if err != nil {
@@ -32,15 +33,15 @@ func runRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, topology mes
 }
 
 // newRelay prepares the streams and makes a relay that is ready to run, and its mesh.
-func newRelay(ctx context.Context, s *settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
+func newRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {
-		return nil, nil, s.explain(err)
+		return nil, nil, s.Explain(err)
 	}
 	if err := m.ApplyTopology(ctx, topology); err != nil {
-		return nil, nil, s.explain(err)
+		return nil, nil, s.Explain(err)
 	}
-	cfg.Schema, cfg.Logger = outbox.Schema(s.schema), log
+	cfg.Schema, cfg.Logger = outbox.Schema(s.Schema), log
 	relay, err := outbox.NewRelay(pool, m, cfg)
-	return relay, m, s.explain(err)
+	return relay, m, s.Explain(err)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 )
 
@@ -44,19 +45,19 @@ func (r *serveRoles) register(flags *pflag.FlagSet) {
 	r.webhook.register(flags)
 }
 
-func (r *serveRoles) complete(s *settings) error {
+func (r *serveRoles) complete(s *settings.Settings) error {
 	r.has = map[string]bool{}
 	for _, name := range r.names {
 		switch name = strings.TrimSpace(name); name {
 		case serveRelay, serveCommands, serveSaga, serveWebhook, serveAdmin:
 			r.has[name] = true
 		default:
-			return newUsageError(fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.origin("roles"), shorten(name)))
+			return settings.NewUsageError(fmt.Errorf("%s must be a comma-separated list of relay, commands, saga, webhook and admin, not %q", s.Origin("roles"), settings.Shorten(name)))
 		}
 	}
 	if len(r.names) == 0 {
 		r.has[serveRelay] = true
-		if r.commandsURL != "" || s.nats.hasRoleKey(mesh.RoleHandler) || !s.mayBeRelayUser() {
+		if r.commandsURL != "" || s.NATS.HasRoleKey(mesh.RoleHandler) || !s.MayBeRelayUser() {
 			r.has[serveCommands] = true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/pflag"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -24,10 +25,10 @@ func (c *sagaSettings) register(flags *pflag.FlagSet) {
 }
 
 // runSaga runs the role saga. It has no actions: it only gives up and reports the sagas of services that are gone.
-func runSaga(ctx context.Context, s *settings, c sagaSettings, pool *pgxpool.Pool, monitor *monitor, log zerolog.Logger, started func()) error {
-	relay, err := saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: outbox.Schema(s.schema), OrphanAfter: c.orphanAfter, Retention: c.retention, Logger: log})
+func runSaga(ctx context.Context, s *settings.Settings, c sagaSettings, pool *pgxpool.Pool, monitor *monitor, log zerolog.Logger, started func()) error {
+	relay, err := saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: outbox.Schema(s.Schema), OrphanAfter: c.orphanAfter, Retention: c.retention, Logger: log})
 	if err != nil {
-		return s.explain(err)
+		return s.Explain(err)
 	}
 	done, err := monitor.show(relay.Collector())
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -21,14 +22,14 @@ type webhooks struct {
 }
 
 // newWebhooks makes them on a connection of the webhook role.
-func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config) (*webhooks, error) {
+func newWebhooks(s *settings.Settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config) (*webhooks, error) {
 	config, err := w.config()
 	if err != nil {
 		return nil, err
 	}
 	made, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.reach(), Metrics: w.cfg.Metrics})
 	if err != nil {
-		return nil, s.explain(err)
+		return nil, s.Explain(err)
 	}
 	works := &webhooks{made: made, config: config}
 	if !w.enabled {
@@ -38,7 +39,7 @@ func newWebhooks(s *settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config
 		return works, nil
 	}
 	if works.configured, err = mesh.New(nc, cfg); err != nil {
-		return nil, s.explain(err)
+		return nil, s.Explain(err)
 	}
 	config.Mesh, config.Logger = works.configured, cfg.Logger
 	works.configured.Handle(webhook.Subscription(config))
@@ -58,7 +59,7 @@ func (w *webhooks) checkConsumer(ctx context.Context) error {
 	for {
 		err := w.config.CheckConsumer(ctx, w.configured)
 		if wrong := (*mesh.FieldError)(nil); errors.As(err, &wrong) {
-			return newUsageError(errors.New("--webhook-consumer " + wrong.Reason))
+			return settings.NewUsageError(errors.New("--webhook-consumer " + wrong.Reason))
 		}
 		if !mesh.Unreachable(err) || w.configured.Conn().IsClosed() {
 			return nil
@@ -89,14 +90,14 @@ func (w *webhooks) run(ctx context.Context) error {
 }
 
 // runWebhook runs the role webhook on a connection of its own, over its losses.
-func runWebhook(ctx context.Context, s *settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
-	own := s.forRole(mesh.RoleWebhook, r.webhookURL)
+func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
+	own := s.ForRole(mesh.RoleWebhook, r.webhookURL)
 	if _, err := r.webhook.config(); err != nil { // before a server is waited for
 		return err
 	}
-	connect := func() (*nats.Conn, error) { return own.connectNATS(ctx, log) }
+	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		works, err := newWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
+		works, err := newWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
 		if err != nil {
 			return err
 		}

@@ -13,13 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newSubs(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: checkArgs(cobra.NoArgs),
+func newSubs(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: "List and change subscriptions.\n\n" + exitCodes,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
@@ -27,15 +28,15 @@ func newSubs(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newSubsList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: checkArgs(cobra.NoArgs)}
+func newSubsList(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: settings.CheckArgs(cobra.NoArgs)}
 	return subsRead(s, cmd, listSubscriptions, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
 			return err
 		}
-		if s.admin.output == "json" {
-			return printJSON(out, list)
+		if s.Admin.Output == "json" {
+			return settings.PrintJSON(out, list)
 		}
 		table := operate.NewTable(out, "NAME", "KIND", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
 		table.Label = endpointNamesIn(ctx, m).label
@@ -89,8 +90,8 @@ func stateOf(s mesh.SubscriptionState) string {
 // maxBlockedShown is the limit of the admin API.
 const maxBlockedShown = 1000
 
-func newSubsShow(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: checkArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
+func newSubsShow(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
 	return subsRead(s, cmd, showOneSubscription, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
 		names := endpointNamesIn(ctx, m)
 		name, err := names.subscription(args[0])
@@ -111,8 +112,8 @@ func newSubsShow(s *settings) *cobra.Command {
 		for i := range min(len(blocked), maxBlockedShown) {
 			keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
 		}
-		if s.admin.output == "json" {
-			return printJSON(out, struct {
+		if s.Admin.Output == "json" {
+			return settings.PrintJSON(out, struct {
 				mesh.SubscriptionState
 				BlockedKeys []string `json:"blockedKeys,omitempty"`
 			}{sub, keys})
@@ -158,10 +159,10 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
 	}
 }
 
-func newSubsRemove(s *settings) *cobra.Command {
+func newSubsRemove(s *settings.Settings) *cobra.Command {
 	var o mesh.RemoveOptions
 	var yes bool
-	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscription, and free its name and consumers", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscription, and free its name and consumers", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Remove a subscription, and free its name and consumers.
 
 The checkpoint stays, and a subscription of the same name resumes from there. Events for consumers that have no
@@ -195,13 +196,13 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "remove it even while processes consume it; running processes create it again")
 	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscription of this name starts at the oldest event")
-	commandLineOnly(cmd, "yes", "force", "forget")
+	settings.CommandLineOnly(cmd, "yes", "force", "forget")
 	return cmd
 }
 
-func newSubsRename(s *settings) *cobra.Command {
+func newSubsRename(s *settings.Settings) *cobra.Command {
 	var force bool
-	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: checkArgs(cobra.ExactArgs(2)),
+	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Rename a subscription, keeping its position, failures and replays.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
@@ -214,13 +215,13 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 					return err
 				}
 				inbox := ""
-				if s.databaseURL != "" {
-					pool, err := s.pool(ctx, 1)
+				if s.DatabaseURL != "" {
+					pool, err := s.Pool(ctx, 1)
 					if err != nil {
 						return err
 					}
 					defer pool.Close()
-					n, err := outbox.Schema(s.schema).RenameInbox(ctx, pool, args[0], args[1])
+					n, err := outbox.Schema(s.Schema).RenameInbox(ctx, pool, args[0], args[1])
 					if err != nil {
 						return err
 					}
@@ -231,14 +232,14 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 			})
 		}}
 	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes consume it; events in progress run again")
-	commandLineOnly(cmd, "force")
+	settings.CommandLineOnly(cmd, "force")
 	return cmd
 }
 
-func newSubsFilter(s *settings) *cobra.Command {
+func newSubsFilter(s *settings.Settings) *cobra.Command {
 	var o mesh.RefilterOptions
 	var consumers []string
-	cmd := &cobra.Command{Use: "filter NAME --consumers A,B", Short: "Change the consumers whose events a subscription takes", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "filter NAME --consumers A,B", Short: "Change the consumers whose events a subscription takes", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Change the consumers whose events a subscription takes.
 
 Stop its processes, change it, and start processes whose code has the new consumers. The subscription
@@ -249,7 +250,7 @@ the earlier events of added consumers. An owner still gets those that only taps 
 To pass a consumer from one owner to another, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(consumers) == 0 || slices.Contains(consumers, "") {
-				return newUsageError(errors.New("which consumers? Give --consumers a,b"))
+				return settings.NewUsageError(errors.New("which consumers? Give --consumers a,b"))
 			}
 			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				again, err := m.RefilterSubscription(ctx, args[0], consumers, o)
@@ -264,13 +265,13 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 	cmd.Flags().StringSliceVar(&consumers, "consumers", nil, "all consumers that it takes from now on, comma-separated")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "change it even while processes consume it")
 	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep the subscription's position, and skip earlier events of added consumers")
-	commandLineOnly(cmd, "consumers", "force", "keep-place")
+	settings.CommandLineOnly(cmd, "consumers", "force", "keep-place")
 	return cmd
 }
 
 // subsRead builds a command that reads subscriptions. With a NATS URL it reads from NATS, which also has gaps and former names, and
 // needs no admin server. Otherwise it uses the admin API, which needs only a token.
-func subsRead(s *settings, cmd *cobra.Command, useAPI func(*settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
+func subsRead(s *settings.Settings, cmd *cobra.Command, useAPI func(*settings.Settings, *cobra.Command), read func(context.Context, *mesh.Mesh, io.Writer, []string) error) *cobra.Command {
 	cmd.Long = cmd.Short + `.
 
 With --nats-url the command reads from NATS, as the admin user of nats.conf. Otherwise it uses the
@@ -278,7 +279,7 @@ admin API, which reports neither gaps nor former names.`
 	useAPI(s, cmd)
 	ask := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if s.natsURL == "" {
+		if s.NATSURL == "" {
 			return ask(cmd, args)
 		}
 		return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })

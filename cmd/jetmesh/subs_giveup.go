@@ -7,14 +7,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
 )
 
-func newSubsGiveUp(s *settings) *cobra.Command {
+func newSubsGiveUp(s *settings.Settings) *cobra.Command {
 	var u outbox.Unwanted
 	var before operate.Moment
 	var yes, dry bool
-	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Skip a consumer's unsettled events, and show which types are still written for it.
 
 Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
@@ -54,6 +55,6 @@ Scheduled events are cancelled permanently.`,
 	cmd.Flags().Var(&before, "before", "only events written before: 2026-01-31T08:00:00Z, or 7d ago")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the types")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	commandLineOnly(cmd, "type", "before", "dry-run", "yes")
+	settings.CommandLineOnly(cmd, "type", "before", "dry-run", "yes")
 	return cmd
 }

@@ -9,17 +9,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newSubsMove(s *settings) *cobra.Command {
+func newSubsMove(s *settings.Settings) *cobra.Command {
 	var mv mesh.Move
 	var opts outbox.MoveOptions
 	var inbox, toInbox string
 	var outboxes []string
 	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give consumers to another owner: rename, split, merge, or move to another service",
-		Args: checkArgs(cobra.ExactArgs(2)), ValidArgsFunction: completeSubscriptions(s),
+		Args: settings.CheckArgs(cobra.ExactArgs(2)), ValidArgsFunction: completeSubscriptions(s),
 		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
 
 Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
@@ -33,10 +34,10 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mv.From, mv.To = args[0], args[1]
 			if opts.NoInbox && inbox+toInbox != "" {
-				return newUsageError(errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out"))
+				return settings.NewUsageError(errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out"))
 			}
 			if cmd.Flags().Changed("consumers") && len(mv.Consumers) == 0 {
-				return newUsageError(errors.New("--consumers is empty: name some, or leave it out to move all"))
+				return settings.NewUsageError(errors.New("--consumers is empty: name some, or leave it out to move all"))
 			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				var dbs databases
@@ -67,16 +68,16 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers do not use outbox.Once")
 	flags.StringArrayVar(&outboxes, "outbox-url", nil, "another database that writes events for FROM or TO; may be repeated")
 	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	commandLineOnly(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
+	settings.CommandLineOnly(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
 	return cmd
 }
 
-func newSubsSet(s *settings) *cobra.Command {
+func newSubsSet(s *settings.Settings) *cobra.Command {
 	var to mesh.Settings
 	var ordered bool
 	var wait time.Duration
 	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
-		Args: checkArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
+		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscription while it runs.
 
 Its processes finish their handlers and continue with the new setting. Processes with an older jetmesh
@@ -91,7 +92,7 @@ without Ordered and then run the command.`,
 				to.Ordered, now = &ordered, append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
 			}
 			if len(now) == 0 {
-				return newUsageError(errors.New("which setting? Give --ack-wait, --ordered or --ordered=false"))
+				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered or --ordered=false"))
 			}
 			return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				if err := m.SetSubscription(ctx, args[0], to, wait); err != nil {
@@ -104,6 +105,6 @@ without Ordered and then run the command.`,
 	cmd.Flags().DurationVar(&to.AckWait, "ack-wait", 0, "how long NATS waits for a silent process before it delivers again")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "handle the events of each aggregate in order")
 	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	commandLineOnly(cmd, "ack-wait", "ordered", "wait")
+	settings.CommandLineOnly(cmd, "ack-wait", "ordered", "wait")
 	return cmd
 }

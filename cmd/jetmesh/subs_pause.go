@@ -10,11 +10,12 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var ofSubscriptions = kind{noun: "subscription", command: "subs", id: "NAME"}
 
-func newSubsPause(s *settings) *cobra.Command {
+func newSubsPause(s *settings.Settings) *cobra.Command {
 	until := operate.Moment{Ahead: true}
 	pause := action{name: "pause", short: "Pause subscriptions in all their processes, until a given time",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
@@ -23,13 +24,13 @@ func newSubsPause(s *settings) *cobra.Command {
 		told: toldOfSubscription}
 	cmd := newAction(s, ofSubscriptions, pause)
 	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d (required)")
-	commandLineOnly(cmd, "until")
+	settings.CommandLineOnly(cmd, "until")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if err := ofSubscriptions.oneOrMore()(cmd, args); err != nil {
 			return err
 		}
 		if until.Time.IsZero() {
-			return newUsageError(errors.New("until when? Give --until, a time or a duration like 90m"))
+			return settings.NewUsageError(errors.New("until when? Give --until, a time or a duration like 90m"))
 		}
 		return nil
 	}
@@ -37,7 +38,7 @@ func newSubsPause(s *settings) *cobra.Command {
 	return addAPIFlags(s, cmd)
 }
 
-func newSubsResume(s *settings) *cobra.Command {
+func newSubsResume(s *settings.Settings) *cobra.Command {
 	resume := action{name: "resume", short: "Resume paused subscriptions",
 		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
 			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.keyOf(id)})
@@ -60,10 +61,14 @@ func toldOfSubscription(answer any) string {
 }
 
 // listSubscriptions makes cmd list the subscriptions through the admin API.
-func listSubscriptions(s *settings, cmd *cobra.Command) { withAPI(s, addAPIFlags(s, cmd), listAsked) }
+func listSubscriptions(s *settings.Settings, cmd *cobra.Command) {
+	withAPI(s, addAPIFlags(s, cmd), listAsked)
+}
 
 // showOneSubscription makes cmd show one subscription through the admin API.
-func showOneSubscription(s *settings, cmd *cobra.Command) { withAPI(s, addAPIFlags(s, cmd), showAsked) }
+func showOneSubscription(s *settings.Settings, cmd *cobra.Command) {
+	withAPI(s, addAPIFlags(s, cmd), showAsked)
+}
 
 func listAsked(c *adminCall, _ []string) error {
 	return one(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {

@@ -11,15 +11,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newSubsRefill(s *settings) *cobra.Command {
+func newSubsRefill(s *settings.Settings) *cobra.Command {
 	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
 	var owner, dismiss bool
-	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription again, from the outbox", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription again, from the outbox", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Publish a consumer's events to one subscription again, from the outbox.
 
 The events are those that were written before --to and published at --from or later. Their rows do
@@ -42,14 +43,14 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				return err
 			}
 			if consumer == "" || since.IsZero() {
-				return newUsageError(errors.New("which events? Give --consumer and --from"))
+				return settings.NewUsageError(errors.New("which events? Give --consumer and --from"))
 			}
 			if inbox != "" && !opts.ForgetNotes {
-				return newUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
+				return settings.NewUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
 			}
 			if dismiss {
 				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
-					return newUsageError(errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
+					return settings.NewUsageError(errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
 				}
 				return withSubscriptions(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 					n, err := outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
@@ -102,7 +103,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "handlers made with outbox.Once run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
 	flags.BoolVar(&dismiss, "dismiss", false, "publish nothing, and end doctor's advice to refill passed-over events")
-	commandLineOnly(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
+	settings.CommandLineOnly(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
 	return cmd
 }
 
@@ -137,7 +138,7 @@ func parseTime(flag, text string, def time.Time) (time.Time, error) {
 	}
 	var at operate.Moment
 	if err := at.Set(text); err != nil {
-		return def, newUsageError(fmt.Errorf("%s %q %w", flag, shorten(text), err))
+		return def, settings.NewUsageError(fmt.Errorf("%s %q %w", flag, settings.Shorten(text), err))
 	}
 	return at.Time, nil
 }

@@ -13,24 +13,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/internal/obs/version"
 )
 
 // A supportFile is what `jetmesh support` writes.
 type supportFile struct {
-	CreatedAt    time.Time           `json:"createdAt"`
-	Version      string              `json:"version"` // those of the servers are among doctor's findings
-	Platform     string              `json:"platform"`
-	NotCollected []string            `json:"notCollected"`
-	Doctor       doctor.Report       `json:"doctor"`
-	LastErrors   []lastError         `json:"lastErrors"`
-	Log          []string            `json:"log,omitempty"`
-	Settings     []*effective        `json:"settings"`
-	Metrics      map[string][]string `json:"metrics"` // lines, by URL
+	CreatedAt    time.Time             `json:"createdAt"`
+	Version      string                `json:"version"` // those of the servers are among doctor's findings
+	Platform     string                `json:"platform"`
+	NotCollected []string              `json:"notCollected"`
+	Doctor       doctor.Report         `json:"doctor"`
+	LastErrors   []lastError           `json:"lastErrors"`
+	Log          []string              `json:"log,omitempty"`
+	Settings     []*settings.Effective `json:"settings"`
+	Metrics      map[string][]string   `json:"metrics"` // lines, by URL
 }
 
-func newSupport(s *settings) *cobra.Command {
+func newSupport(s *settings.Settings) *cobra.Command {
 	var c supportCollector
 	var path string
 	cmd := &cobra.Command{
@@ -44,19 +45,19 @@ The file has no payloads, and passwords, tokens and keys of the settings are mas
 hosts, users, consumers and event types: read it before you send it.
 
 ` + exitCodes,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		// A wrong setting is a finding here, and no reason to stop.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			c.wrongSettings = s.complete(cmd)
-			return s.admin.output.check()
+			c.wrongSettings = s.Complete(cmd)
+			return s.Admin.Output.Check()
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.timeout < 100*time.Millisecond || c.timeout > time.Minute {
-				return newUsageError(fmt.Errorf("--timeout must be between 100ms and 1m, not %s", c.timeout))
+				return settings.NewUsageError(fmt.Errorf("--timeout must be between 100ms and 1m, not %s", c.timeout))
 			}
 			now := time.Now().UTC().Truncate(time.Second)
 			path = cmp.Or(path, now.Format("jetmesh-support-20060102-150405.json"))
-			c.settings = *s // a copy: listing the settings of all commands overwrites them
+			c.Settings = *s // a copy: listing the settings of all commands overwrites them
 			c.file = supportFile{CreatedAt: now, Version: version.Read().String(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 				NotCollected: []string{}, LastErrors: []lastError{}, Metrics: map[string][]string{}}
 			if c.collect(cmd); cmd.Context().Err() != nil {
@@ -66,13 +67,13 @@ hosts, users, consumers and event types: read it before you send it.
 				fmt.Fprintln(cmd.ErrOrStderr(), operate.Wrap("Not collected: "+operate.Printable(part), 4, operate.Width(cmd.ErrOrStderr())))
 			}
 			if path == "-" {
-				return printJSON(cmd.OutOrStdout(), c.file)
+				return settings.PrintJSON(cmd.OutOrStdout(), c.file)
 			}
 			if err := c.file.save(path); err != nil {
 				return err
 			}
-			if c.admin.output == "json" {
-				return printJSON(cmd.OutOrStdout(), map[string]string{"file": path})
+			if c.Admin.Output == "json" {
+				return settings.PrintJSON(cmd.OutOrStdout(), map[string]string{"file": path})
 			}
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Read it before you send it.\n", path)
 			return err
@@ -84,18 +85,18 @@ hosts, users, consumers and event types: read it before you send it.
 	flags.StringVar(&c.logPath, "log", "", "log file whose last 200 warnings and errors to include")
 	flags.BoolVar(&c.fullErrors, "full-errors", false, "keep numbers, ids, addresses and quoted values in handlers' errors")
 	flags.DurationVar(&c.timeout, "timeout", 5*time.Second, "timeout of each check and request")
-	commandLineOnly(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
+	settings.CommandLineOnly(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
 	return addAPIFlags(s, cmd)
 }
 
 func (f *supportFile) save(path string) error {
 	var text bytes.Buffer
-	if err := printJSON(&text, f); err != nil {
+	if err := settings.PrintJSON(&text, f); err != nil {
 		return err
 	}
 	out, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return newUsageError(fmt.Errorf("%s exists: delete it, or choose another --file", path))
+		return settings.NewUsageError(fmt.Errorf("%s exists: delete it, or choose another --file", path))
 	}
 	if err != nil {
 		return fmt.Errorf("%w: choose another --file", err)

@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh"
@@ -44,7 +45,7 @@ type lastError struct {
 
 // A supportCollector fills a support file. A part that fails is noted, and does not stop the others.
 type supportCollector struct {
-	settings
+	settings.Settings
 	wrongSettings error
 	metricsURLs   []string
 	logPath       string
@@ -65,8 +66,8 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 	}
 	part("some settings", func(context.Context) (err error) {
 		c.secrets.learn(cmd)
-		c.file.Settings, _, err = listEffective(cmd)
-		for _, other := range commandsOf(cmd.Root()) {
+		c.file.Settings, _, err = settings.ListEffective(cmd)
+		for _, other := range settings.CommandsOf(cmd.Root()) {
 			c.secrets.learn(other)
 		}
 		if c.wrongSettings != nil {
@@ -74,7 +75,7 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 		}
 		return err
 	})
-	c.file.Doctor = doctor.Run(cmd.Context(), doctorConfig(&c.settings, c.timeout))
+	c.file.Doctor = doctor.Run(cmd.Context(), doctorConfig(&c.Settings, c.timeout))
 	for i, f := range c.file.Doctor.Findings {
 		c.file.Doctor.Findings[i].Found = c.secrets.hide(f.Found)
 	}
@@ -98,12 +99,12 @@ func (c *supportCollector) addError(e lastError) {
 }
 
 func (c *supportCollector) failedEvents(ctx context.Context) error {
-	conn, err := c.connectDB(ctx)
+	conn, err := c.ConnectDB(ctx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(ctx)
-	page, err := outbox.Schema(c.schema).Find(ctx, conn, outbox.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, supportErrors, "")
+	page, err := outbox.Schema(c.Schema).Find(ctx, conn, outbox.Query{Statuses: []string{outbox.StatusFailed}, LatestFailed: true}, supportErrors, "")
 	for _, r := range page.Items {
 		c.addError(lastError{"event", r.UpdatedAt, r.ID, r.Consumer, r.Type, r.ErrorCode, r.ErrorMessage})
 	}
@@ -111,12 +112,12 @@ func (c *supportCollector) failedEvents(ctx context.Context) error {
 }
 
 func (c *supportCollector) deadLetters(ctx context.Context) error {
-	nc, err := c.connectNATS(ctx, zerolog.Nop())
+	nc, err := c.ConnectNATS(ctx, zerolog.Nop())
 	if err != nil {
 		return err
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{Prefix: c.prefix, Logger: zerolog.Nop()})
+	m, err := mesh.New(nc, mesh.Config{Prefix: c.Prefix, Logger: zerolog.Nop()})
 	if err != nil {
 		return err
 	}
@@ -128,7 +129,7 @@ func (c *supportCollector) deadLetters(ctx context.Context) error {
 }
 
 func (c *supportCollector) failedCommands(ctx context.Context) error {
-	api, err := newClient(&c.settings, nil)
+	api, err := newClient(&c.Settings, nil)
 	if err != nil {
 		return err
 	}
@@ -150,7 +151,7 @@ func (c *supportCollector) metricsSources() []string {
 			return []string{"http://" + s.Value + "/metrics"}
 		}
 	}
-	return []string{strings.TrimSuffix(c.admin.url, "/") + "/metrics"}
+	return []string{strings.TrimSuffix(c.Admin.URL, "/") + "/metrics"}
 }
 
 func (c *supportCollector) scrape(ctx context.Context, url string) error {
@@ -164,7 +165,7 @@ func (c *supportCollector) scrape(ctx context.Context, url string) error {
 		return fmt.Errorf("%w; give the address with --metrics-url", err)
 	}
 	defer response.Body.Close()
-	name := maskURLs(url)
+	name := settings.MaskURLs(url)
 	if kind := response.Header.Get("Content-Type"); response.StatusCode != http.StatusOK || !strings.HasPrefix(kind, "text/plain") {
 		return fmt.Errorf("%s answers %s (%s); give the address with --metrics-url", name, response.Status, kind)
 	}

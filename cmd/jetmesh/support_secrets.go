@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -38,12 +39,12 @@ var secretInText = []*regexp.Regexp{
 // learn notes the secrets among a command's settings.
 func (s *secrets) learn(cmd *cobra.Command) {
 	s.add(os.Getenv("PGPASSWORD"))
-	for name, flag := range flagsOf(cmd) {
+	for name, flag := range settings.FlagsOf(cmd) {
 		value := flag.Value.String()
-		if secretNames.MatchString(name) && strings.HasSuffix(name, "-file") {
+		if settings.SecretNames.MatchString(name) && strings.HasSuffix(name, "-file") {
 			s.addFile(value)
 		}
-		if flag.Value.Type() != "string" || mask(name, value) == value {
+		if flag.Value.Type() != "string" || settings.Mask(name, value) == value {
 			continue
 		}
 		s.add(value)
@@ -79,15 +80,15 @@ func (s *secrets) add(secret string) {
 // hide masks the known secrets in a text, and whatever stands in the usual places of one.
 func (s secrets) hide(text string) string {
 	for _, secret := range s {
-		text = strings.ReplaceAll(text, secret, masked)
+		text = strings.ReplaceAll(text, secret, settings.Masked)
 	}
 	for _, pattern := range secretInText {
-		text = pattern.ReplaceAllString(text, "${1}"+masked+"${3}")
+		text = pattern.ReplaceAllString(text, "${1}"+settings.Masked+"${3}")
 	}
 	return text
 }
 
 // hideWithPaths is hide for handlers' errors and logs, whose URLs may be anybody's.
 func (s secrets) hideWithPaths(text string) string {
-	return urlPath.ReplaceAllString(s.hide(text), "${1}"+masked)
+	return urlPath.ReplaceAllString(s.hide(text), "${1}"+settings.Masked)
 }

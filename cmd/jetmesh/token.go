@@ -12,13 +12,14 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
-func newToken(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens for the admin API", Args: checkArgs(cobra.NoArgs),
+func newToken(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "token", Short: "Create, list and revoke tokens for the admin API", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `Create, list and revoke tokens for the admin API.
 
 Tokens are kept in NATS, and these commands connect to it directly, as the admin user of nats.conf
@@ -33,9 +34,9 @@ admin server copies them. jetmesh topology restore restores tokens from that cop
 }
 
 // withTokens gives fn the tokens of the mesh.
-func withTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+func withTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
 	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-		return fn(ctx, admin.NewTokens(m, s.logger(cmd.ErrOrStderr())))
+		return fn(ctx, admin.NewTokens(m, s.Logger(cmd.ErrOrStderr())))
 	})
 }
 
@@ -44,59 +45,59 @@ const copyWithin = 3 * time.Second
 
 // changeTokens is withTokens for changes: they go to the copy in Postgres, too, if a database is named and answers. Else an admin server
 // copies them.
-func changeTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
-	if s.databaseURL == "" {
+func changeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
 	}
 	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return withCopiedTokens(s, cmd, m, fn) })
 }
 
-func withCopiedTokens(s *settings, cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
-	ctx, log := cmd.Context(), s.logger(cmd.ErrOrStderr())
+func withCopiedTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
+	ctx, log := cmd.Context(), s.Logger(cmd.ErrOrStderr())
 	tokens := admin.NewTokens(m, log)
 	connecting, cancel := context.WithTimeout(ctx, copyWithin)
 	defer cancel()
-	pool, err := s.pool(connecting, 1)
+	pool, err := s.Pool(connecting, 1)
 	if err != nil {
 		log.Warn().Err(err).Msg("token changes are only in NATS until an admin server copies them to Postgres")
 		return fn(ctx, tokens)
 	}
 	defer pool.Close()
-	if tokens.Backup, err = backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Logger: log}); err != nil {
+	if tokens.Backup, err = backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.Schema), Mesh: m, Logger: log}); err != nil {
 		return err
 	}
 	return fn(ctx, tokens)
 }
 
 // revokeTokens is changeTokens that goes on while NATS is down, since tokens can log in then.
-func revokeTokens(s *settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
-	if s.databaseURL == "" {
+func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
 	}
-	log := s.logger(cmd.ErrOrStderr())
-	nc, await, err := s.openNATS(log)
+	log := s.Logger(cmd.ErrOrStderr())
+	nc, await, err := s.OpenNATS(log)
 	if err != nil {
 		return err
 	}
 	defer nc.Close()
-	connecting, cancel := context.WithTimeout(cmd.Context(), connectTimeout)
+	connecting, cancel := context.WithTimeout(cmd.Context(), settings.ConnectTimeout)
 	defer cancel()
 	if err := await(connecting); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	m, err := mesh.New(nc, mesh.Config{Prefix: s.prefix, Logger: log})
+	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Logger: log})
 	if err != nil {
 		return err
 	}
 	return asAdminUser(withCopiedTokens(s, cmd, m, fn))
 }
 
-func newTokenCreate(s *settings) *cobra.Command {
+func newTokenCreate(s *settings.Settings) *cobra.Command {
 	var name string
 	var permissions []string
 	var tenant admin.Tenant
 	var lifetime time.Duration
-	var o outputFormat
+	var o settings.OutputFormat
 	cmd := &cobra.Command{
 		Use:     "create --name NAME --permission PERMISSION [--permission …] [--expires-in 720h]",
 		Short:   "Create a token and print it once",
@@ -120,14 +121,14 @@ Event permissions do not cover compensation commands. The token that starts a jo
 
 With --tenant the token is for a customer: it manages that tenant's webhook endpoints and sees their
 deliveries, and nothing else. It takes no --permission.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lifetime == 0 && cmd.Flags().Changed("expires-in") {
-				return newUsageError(errors.New("--expires-in must be more than 0; leave it out for a token that never expires"))
+				return settings.NewUsageError(errors.New("--expires-in must be more than 0; leave it out for a token that never expires"))
 			}
 			forTenant := cmd.Flags().Changed("tenant")
 			if forTenant && len(permissions) > 0 || !forTenant && len(tenant.Consumers) > 0 {
-				return newUsageError(errors.New("give either --permission, or --tenant and its --consumer"))
+				return settings.NewUsageError(errors.New("give either --permission, or --tenant and its --consumer"))
 			}
 			return changeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) (err error) {
 				var token admin.Token
@@ -141,7 +142,7 @@ deliveries, and nothing else. It takes no --permission.`,
 					return asUsage(err)
 				}
 				if o == "json" {
-					return printJSON(cmd.OutOrStdout(), struct {
+					return settings.PrintJSON(cmd.OutOrStdout(), struct {
 						admin.Token
 						Text string `json:"token"`
 					}{token, text})
@@ -155,17 +156,17 @@ deliveries, and nothing else. It takes no --permission.`,
 	flags.StringVar(&name, "name", "", "name of the token's user, for the audit log")
 	flags.StringArrayVar(&permissions, "permission", nil, "permission to grant, or * for all; may be repeated")
 	flags.DurationVar(&lifetime, "expires-in", 0, "lifetime of the token (default: until it is revoked)")
-	o.register(cmd)
+	o.Register(cmd)
 	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")
 	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "consumer whose events the tenant's endpoints may get; may be repeated (default webhook)")
-	commandLineOnly(cmd, "tenant", "consumer", "name", "permission", "expires-in")
+	settings.CommandLineOnly(cmd, "tenant", "consumer", "name", "permission", "expires-in")
 	return cmd
 }
 
-func newTokenList(s *settings) *cobra.Command {
-	var o outputFormat
+func newTokenList(s *settings.Settings) *cobra.Command {
+	var o settings.OutputFormat
 	cmd := &cobra.Command{
-		Use: "ls", Short: "List tokens, including revoked and expired ones", Args: checkArgs(cobra.NoArgs),
+		Use: "ls", Short: "List tokens, including revoked and expired ones", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				list, err := tokens.List(ctx)
@@ -173,7 +174,7 @@ func newTokenList(s *settings) *cobra.Command {
 					return err
 				}
 				if o == "json" {
-					return printJSON(cmd.OutOrStdout(), list)
+					return settings.PrintJSON(cmd.OutOrStdout(), list)
 				}
 				table := operate.NewTable(cmd.OutOrStdout(), "ID", "NAME", "STATE", "CREATED", "EXPIRES", "LAST USED", "PERMISSIONS")
 				for _, t := range list {
@@ -186,13 +187,13 @@ func newTokenList(s *settings) *cobra.Command {
 			})
 		},
 	}
-	o.register(cmd)
+	o.Register(cmd)
 	return cmd
 }
 
-func newTokenRevoke(s *settings) *cobra.Command {
+func newTokenRevoke(s *settings.Settings) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: checkArgs(cobra.ExactArgs(1)),
+		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return revokeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])
@@ -221,7 +222,7 @@ func asUsage(err error) error {
 	case !errors.As(err, &field):
 		return err
 	case field.Field == "id":
-		return newUsageError(fmt.Errorf("ID %s", field.Reason))
+		return settings.NewUsageError(fmt.Errorf("ID %s", field.Reason))
 	}
-	return newUsageError(fmt.Errorf("--%s %s", field.Field, field.Reason))
+	return settings.NewUsageError(fmt.Errorf("--%s %s", field.Field, field.Reason))
 }

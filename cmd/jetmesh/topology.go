@@ -13,19 +13,20 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsroles"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
 
-func newTopology(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "topology", Short: "Set up the mesh's streams and permissions on a NATS server", Args: checkArgs(cobra.NoArgs),
+func newTopology(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "topology", Short: "Set up the mesh's streams and permissions on a NATS server", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newTopologyApply(s), newTopologyRestore(s), newTopologyCopy(s), newTopologyPermissions(s), newTopologyServer(s))
 	return cmd
 }
 
-func newTopologyApply(s *settings) *cobra.Command {
+func newTopologyApply(s *settings.Settings) *cobra.Command {
 	var t mesh.Topology
 	var hooks mesh.WebhookStreams
 	var change, queues bool
@@ -43,22 +44,22 @@ With --change, existing streams get the replicas and sizes that are given. No me
 
 It needs the admin user of nats.conf: JETMESH_NATS_URL=nats://admin:password@host:4222.
 Relays and handlers only check that the streams exist.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(sizes) > 0 && !change {
-				return newUsageError(errors.New("--size needs --change"))
+				return settings.NewUsageError(errors.New("--size needs --change"))
 			}
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
 				if !queues && (hooks.QueueBytes != 0 || hooks.QueueDepth != 0) {
 					if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
-						return newUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
+						return settings.NewUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
 					}
 				}
 				var states []mesh.StreamState
 				if !change {
 					states, err = m.ApplyStreams(ctx, t)
 				} else if states, err = m.ChangeStreams(ctx, t, sizes); errors.As(err, new(*mesh.FieldError)) {
-					return newUsageError(err)
+					return settings.NewUsageError(err)
 				}
 				if err == nil {
 					hooks.NoNewQueues = !queues
@@ -83,14 +84,14 @@ Relays and handlers only check that the streams exist.`,
 			})
 		},
 	}
-	registerTopology(cmd.Flags(), &t)
+	settings.RegisterTopology(cmd.Flags(), &t)
 	cmd.Flags().BoolVar(&change, "change", false, "alter the replicas and sizes of streams that exist")
 	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
 	cmd.Flags().BoolVar(&queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone, so upgrade all processes first")
 	cmd.Flags().Int64Var(&hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
 	cmd.Flags().Int64Var(&hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
 	cmd.Flags().Int64Var(&hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
-	commandLineOnly(cmd, "change", "size")
+	settings.CommandLineOnly(cmd, "change", "size")
 	return cmd
 }
 
@@ -105,7 +106,7 @@ func summary(states []mesh.StreamState, err error) error {
 	if wrong == 0 {
 		return err
 	}
-	return reword(err, fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)))
+	return settings.Reword(err, fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)))
 }
 
 // reason shortens an error to one line. For a stream that differs, it names the difference.
@@ -116,7 +117,7 @@ func reason(err error) string {
 	return strings.TrimPrefix(err.Error(), "mesh: ")
 }
 
-func newTopologyPermissions(s *settings) *cobra.Command {
+func newTopologyPermissions(s *settings.Settings) *cobra.Command {
 	var with []string
 	var receiver bool
 	cmd := &cobra.Command{
@@ -128,13 +129,13 @@ nats.conf holds the same for the prefix mesh. With --prefix, users and passwords
 A server reads only its last authorization block, so name every other mesh on it:
 
   jetmesh topology permissions --prefix shop --with mesh >> nats.conf`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var meshes []mesh.Names
-			for _, prefix := range append(with, s.prefix) {
+			for _, prefix := range append(with, s.Prefix) {
 				names, err := mesh.NewNames(prefix)
 				if err != nil {
-					return newUsageError(fmt.Errorf("--with: %w", err))
+					return settings.NewUsageError(fmt.Errorf("--with: %w", err))
 				}
 				if !slices.Contains(meshes, names) {
 					meshes = append(meshes, names)
@@ -144,7 +145,7 @@ A server reads only its last authorization block, so name every other mesh on it
 			if receiver {
 				roles = append(roles, mesh.RoleReceiver)
 			}
-			if len(with) == 0 && s.prefix != "mesh" {
+			if len(with) == 0 && s.Prefix != "mesh" {
 				fmt.Fprintln(cmd.ErrOrStderr(), "# This block replaces all users of the server. To keep those of another mesh, add --with mesh.")
 			}
 			_, err := fmt.Fprint(cmd.OutOrStdout(), natsroles.Shared(meshes, roles))
@@ -153,11 +154,11 @@ A server reads only its last authorization block, so name every other mesh on it
 	}
 	cmd.Flags().StringSliceVar(&with, "with", nil, "prefixes of the other meshes on the server, comma-separated")
 	cmd.Flags().BoolVar(&receiver, "receiver", false, "add a user that receives notifications by subject")
-	commandLineOnly(cmd, "with", "receiver")
+	settings.CommandLineOnly(cmd, "with", "receiver")
 	return cmd
 }
 
-func newTopologyServer(s *settings) *cobra.Command {
+func newTopologyServer(s *settings.Settings) *cobra.Command {
 	server := natsroles.Secure{}
 	cmd := &cobra.Command{
 		Use:   "server <new folder>",
@@ -172,13 +173,13 @@ A machine that runs jetmesh needs a copy of ca.pem and of the keys of its roles;
 (mesh.KeyFrom). Point jetmesh to these files:
 
   export JETMESH_NATS_URL=tls://10.0.0.1:4222 JETMESH_NATS_KEYS=/etc/nats`,
-		Args: checkArgs(cobra.ExactArgs(1)),
+		Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if len(server.Hosts) == 0 {
-				return newUsageError(errors.New("--host is needed: the name or address by which clients reach the server"))
+				return settings.NewUsageError(errors.New("--host is needed: the name or address by which clients reach the server"))
 			}
-			if server.Names, err = mesh.NewNames(s.prefix); err != nil {
-				return newUsageError(err)
+			if server.Names, err = mesh.NewNames(s.Prefix); err != nil {
+				return settings.NewUsageError(err)
 			}
 			dir, err := filepath.Abs(args[0])
 			if err != nil {
@@ -199,6 +200,6 @@ export JETMESH_NATS_URL=tls://%s JETMESH_NATS_KEYS=%s
 	cmd.Flags().StringSliceVar(&server.Hosts, "host", nil, "names and addresses by which clients reach the server, comma-separated")
 	cmd.Flags().IntVar(&server.Port, "port", 4222, "port that the server listens on, on all addresses")
 	cmd.Flags().StringVar(&server.Store, "store", "", "folder of its streams (default: jetstream in the new folder)")
-	commandLineOnly(cmd, "host", "port", "store")
+	settings.CommandLineOnly(cmd, "host", "port", "store")
 	return cmd
 }

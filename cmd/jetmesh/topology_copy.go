@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/upkeep"
 	"jetmesh/mesh"
 )
@@ -17,10 +18,10 @@ import (
 // copyRights are not in nats.conf: with them a user could put another audit log in place.
 const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`
 
-func newTopologyCopy(s *settings) *cobra.Command {
+func newTopologyCopy(s *settings.Settings) *cobra.Command {
 	var url, keys, creds, ca string
 	var opts upkeep.CopyOptions
-	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: checkArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `Copy all streams, buckets and durables to another NATS, which has none of them yet.
 
 Stop handlers, executors and jetmesh serve first. Services may go on writing to their outboxes.
@@ -33,10 +34,10 @@ During the copy, the admin user of both servers must also be allowed to publish 
   ` + copyRights,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if url == "" {
-				return newUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
+				return settings.NewUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
 			}
-			target := s.forRole(mesh.RoleAdmin, url)
-			target.nats.keys, target.nats.creds, target.nats.ca = keys, creds, ca
+			target := s.ForRole(mesh.RoleAdmin, url)
+			target.NATS.Keys, target.NATS.Creds, target.NATS.Ca = keys, creds, ca
 			return withSubscriptions(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return withMesh(target, cmd, func(ctx context.Context, to *mesh.Mesh) error {
 					opts.Copied = func(info *jetstream.StreamInfo) {
@@ -62,6 +63,6 @@ During the copy, the admin user of both servers must also be allowed to publish 
 	cmd.Flags().StringVar(&ca, "to-nats-ca", "", "as --nats-ca, for the new NATS")
 	cmd.Flags().IntVar(&opts.Replicas, "to-replicas", 0, "replicas of the copies: 1 or 3 (default: as now)")
 	cmd.Flags().BoolVar(&opts.AllowRedelivery, "allow-redelivery", false, "copy from a cluster even if acked messages will be delivered again")
-	commandLineOnly(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas", "allow-redelivery")
+	settings.CommandLineOnly(cmd, "to-nats-url", "to-nats-keys", "to-nats-creds", "to-nats-ca", "to-replicas", "allow-redelivery")
 	return cmd
 }

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -19,7 +20,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-func newTopologyRestore(s *settings) *cobra.Command {
+func newTopologyRestore(s *settings.Settings) *cobra.Command {
 	var key string
 	var partial bool
 	cmd := &cobra.Command{
@@ -33,17 +34,17 @@ Webhooks that were waiting are lost with the store: it prints the commands that 
 
 It needs the streams (jetmesh topology apply), the admin user of nats.conf, the owner of the schema in Postgres, and the
 admin server's --backup-key, which has encrypted the secrets.`,
-		Args: checkArgs(cobra.NoArgs),
+		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			pool, err := s.pool(cmd.Context(), 1)
+			pool, err := s.Pool(cmd.Context(), 1)
 			if err != nil {
 				return err
 			}
 			defer pool.Close()
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.schema), Mesh: m, Key: key, Logger: s.logger(cmd.ErrOrStderr())})
+				copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.Schema), Mesh: m, Key: key, Logger: s.Logger(cmd.ErrOrStderr())})
 				if err != nil {
-					return s.explain(err)
+					return s.Explain(err)
 				}
 				all, failed, restored := 0, 0, map[string]bool{}
 				err = copies.Restore(ctx, partial, func(r backup.Restored) {
@@ -78,9 +79,9 @@ admin server's --backup-key, which has encrypted the secrets.`,
 			})
 		},
 	}
-	registerBackupKey(cmd.Flags(), &key)
+	settings.RegisterBackupKey(cmd.Flags(), &key)
 	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
-	commandLineOnly(cmd, "without-secrets")
+	settings.CommandLineOnly(cmd, "without-secrets")
 	return cmd
 }
 

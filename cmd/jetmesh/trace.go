@@ -10,10 +10,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-func newTrace(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "trace ID", Short: "Show the timeline of an event, command, saga, key or aggregate", Args: checkArgs(cobra.ExactArgs(1)),
+func newTrace(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "trace ID", Short: "Show the timeline of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Show the timeline of an id: writes, publishes, attempts, outcomes, webhook deliveries,
 notifications, operators' actions, and the saga that wrote an event. Attempts that failed the same
 way share a line. Planned retries come last.
@@ -21,7 +22,7 @@ way share a line. Planned retries come last.
 ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
 Webhook-Id of a batch.`}
 	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
-	commandLineOnly(cmd, "all")
+	settings.CommandLineOnly(cmd, "all")
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := kind{}.ids(cmd, args)
 		if err != nil {

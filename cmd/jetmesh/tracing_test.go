@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -94,7 +95,7 @@ func TestWrongTracingVariablesAreNamed(t *testing.T) {
 			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", nobody(t))
 			t.Setenv(c.name, c.value)
 			var log logtest.Log
-			startTracing(t.Context(), zerolog.New(&log))()
+			settings.StartTracing(t.Context(), zerolog.New(&log))()
 			if log.Has("exporting spans") || log.Has(c.name, c.want) != (c.want != "") {
 				t.Errorf("log: %s", &log)
 			}

@@ -5,26 +5,27 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/obs/version"
 )
 
 func newVersion() *cobra.Command {
-	var o outputFormat
+	var o settings.OutputFormat
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version, commit, newest migration and Go version",
-		Args:  checkArgs(cobra.NoArgs),
+		Args:  settings.CheckArgs(cobra.NoArgs),
 		// Not that of the root: a wrong setting must not keep anybody from the version.
 		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			program := version.Read()
 			if o == "json" {
-				return printJSON(cmd.OutOrStdout(), program)
+				return settings.PrintJSON(cmd.OutOrStdout(), program)
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), program)
 			return err
 		},
 	}
-	o.register(cmd)
+	o.Register(cmd)
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -54,7 +55,7 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	cfg := w.cfg
 	cfg.Client = w.reach()
 	if !w.schemes {
-		return cfg, newUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
+		return cfg, settings.NewUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
 	}
 	cfg.Endpoint.Signing, cfg.Endpoint.BlockPrivateNetworks = &w.signing, &w.block
 	if w.secret != "" {
@@ -63,11 +64,11 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	if w.endpointsFile != "" {
 		var err error
 		if cfg.Endpoints, err = readEndpoints(w.endpointsFile); err != nil {
-			return cfg, newUsageError(fmt.Errorf("--webhook-endpoints-file: %w", err))
+			return cfg, settings.NewUsageError(fmt.Errorf("--webhook-endpoints-file: %w", err))
 		}
 	}
 	if err := cfg.Validate(); err != nil {
-		return cfg, newUsageError(fmt.Errorf("webhook settings: %w", err))
+		return cfg, settings.NewUsageError(fmt.Errorf("webhook settings: %w", err))
 	}
 	return cfg, nil
 }
@@ -91,7 +92,7 @@ func (w *webhookSettings) reach() webhook.ClientConfig {
 func (w *webhookSettings) client() (*webhook.Client, error) {
 	client, err := webhook.NewClient(w.reach())
 	if err != nil {
-		return nil, newUsageError(fmt.Errorf("webhook settings: %w", err))
+		return nil, settings.NewUsageError(fmt.Errorf("webhook settings: %w", err))
 	}
 	return client, nil
 }

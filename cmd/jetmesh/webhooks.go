@@ -14,11 +14,12 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 var ofWebhooks = kind{noun: "endpoint", command: "webhooks", id: "ID"}
 
-func newWebhooksGroup(s *settings) *cobra.Command {
+func newWebhooksGroup(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetWebhookEndpoint
 	told := func(what string) func(any) string { return func(any) string { return what } }
 	actions := []action{
@@ -56,12 +57,12 @@ func newWebhooksGroup(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newWebhooksList(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, oldest first", Args: checkArgs(cobra.NoArgs),
+func newWebhooksList(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, oldest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List all endpoints, oldest first. Endpoints from a process's settings appear only after they failed or were disabled.`}
 	var p client.ListWebhookEndpointsParams
 	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
-	commandLineOnly(cmd, "tenant")
+	settings.CommandLineOnly(cmd, "tenant")
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
@@ -137,9 +138,9 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("updated by", e.UpdatedBy)
 }
 
-func newWebhooksPing(s *settings) *cobra.Command {
+func newWebhooksPing(s *settings.Settings) *cobra.Command {
 	var flags actFlags
-	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: checkArgs(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if err := flags.prepare(1); err != nil {
 			return err
@@ -171,12 +172,12 @@ func newWebhooksPing(s *settings) *cobra.Command {
 	return cmd
 }
 
-func newWebhooksRedeliver(s *settings) *cobra.Command {
+func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
 	var flags actFlags
 	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return newUsageError(errors.New("give the endpoint's name or ID and at least one event id, or - for stdin"))
+				return settings.NewUsageError(errors.New("give the endpoint's name or ID and at least one event id, or - for stdin"))
 			}
 			return nil
 		}}

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -46,7 +47,7 @@ func (f *hookFlags) register(cmd *cobra.Command) {
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
 	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failed attempts before an event is exhausted (default 300: about a day; 10 for an owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
-	commandLineOnly(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
+	settings.CommandLineOnly(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
 		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
 	complete(cmd, "signature-scheme", "sha256", "standard", "both")
 	complete(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
@@ -97,7 +98,7 @@ func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) e
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return newUsageError(err)
+		return settings.NewUsageError(err)
 	}
 	return nil
 }
@@ -146,13 +147,13 @@ func (c *adminCall) toldWebhook(what, made string, change func(context.Context) 
 	return operate.PrintJSON(c.out, body)
 }
 
-func newWebhooksCreate(s *settings) *cobra.Command {
+func newWebhooksCreate(s *settings.Settings) *cobra.Command {
 	var f hookFlags
 	var secret secretFlag
 	var consumers []string
 	var owner, tenant string
 	var ordered bool
-	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: checkArgs(noArgsBesideHeaders),
+	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: `Create an endpoint for events published from now on.
 
 Requests are signed: give the receiver the secret that is printed. It is shown only once.
@@ -162,7 +163,7 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		f.input.Name = cmp.Or(f.input.Name, owner)
 		if f.input.Name == "" || f.input.Url == "" {
-			return newUsageError(errors.New("give --name and --url"))
+			return settings.NewUsageError(errors.New("give --name and --url"))
 		}
 		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Tenant: tenant, Ordered: ordered}
 		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
@@ -188,16 +189,16 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
-	commandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
+	settings.CommandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd
 }
 
-func newWebhooksUpdate(s *settings) *cobra.Command {
+func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
 	f := hookFlags{act: actFlags{hasIfMatch: true}}
 	var secret string
-	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: checkArgs(cobra.ExactArgs(1)),
+	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Change the given fields of an endpoint. It is refused if someone else changes the endpoint meanwhile.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(ofWebhooks, args)
@@ -210,7 +211,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 		text := ""
 		if secret != "" {
 			if text, err = input.ReadSecret(secret, input.SigningKey); err != nil {
-				return newUsageError(fmt.Errorf("--secret-file: %w", err))
+				return settings.NewUsageError(fmt.Errorf("--secret-file: %w", err))
 			}
 		}
 		return c.each(ofWebhooks.noun, ids, f.act.key, func(id string) error {
@@ -233,7 +234,7 @@ func newWebhooksUpdate(s *settings) *cobra.Command {
 	f.register(cmd)
 	cmd.Flags().StringVar(&secret, "secret-file", "", "file with a signing secret that replaces all others at once; for an overlap use rotate (default: the secrets stay)")
 	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be repeated")
-	commandLineOnly(cmd, "secret-file", "remove-header")
+	settings.CommandLineOnly(cmd, "secret-file", "remove-header")
 	return cmd
 }
 

@@ -11,17 +11,18 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 func took(ms float32) string {
 	return time.Duration(float64(ms) * float64(time.Millisecond)).Round(time.Millisecond).String()
 }
 
-func newWebhooksDeliveries(s *settings) *cobra.Command {
+func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 	var p paging
 	var q client.SearchWebhookDeliveriesParams
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: checkArgs(cobra.MaximumNArgs(1)),
+	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: settings.CheckArgs(cobra.MaximumNArgs(1)),
 		Long: `Search the latest requests to an endpoint, or to all, newest first.
 
 --outcome failed searches the failure log, which reaches further back.
@@ -71,13 +72,13 @@ func newWebhooksDeliveries(s *settings) *cobra.Command {
 	flags.StringVar(&q.EventType, "type", "", "type of the event")
 	flags.Var(&since, "since", "from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	flags.Var(&until, "until", "before this time")
-	commandLineOnly(cmd, "outcome", "status", "event", "type", "since", "until")
+	settings.CommandLineOnly(cmd, "outcome", "status", "event", "type", "since", "until")
 	complete(cmd, "outcome", "succeeded", "failed")
 	p.register(cmd)
 	return cmd
 }
 
-func newWebhooksStats(s *settings) *cobra.Command {
+func newWebhooksStats(s *settings.Settings) *cobra.Command {
 	cmd := newShow(s, ofWebhooks, "Show the success rate and latency of an endpoint's latest requests", (*client.Client).GetWebhookStats,
 		func(t *operate.Table, a operate.Answer[client.WebhookStats]) {
 			st := a.Value
@@ -92,18 +93,18 @@ func newWebhooksStats(s *settings) *cobra.Command {
 }
 
 // newWebhooksReplay makes the command replay, or retry for the failed events alone.
-func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
+func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 	var act actFlags
 	var bulk bulkFlags
 	var since, until operate.Moment
-	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: checkArgs(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	when := "written"
 	if failedOnly {
 		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Resend an endpoint's exhausted events in a time range", "exhausted"
 	}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if since.Time.IsZero() {
-			return newUsageError(errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z"))
+			return settings.NewUsageError(errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z"))
 		}
 		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
@@ -126,7 +127,7 @@ func newWebhooksReplay(s *settings, failedOnly bool) *cobra.Command {
 	})
 	cmd.Flags().Var(&since, "since", "events "+when+" from this time on: 2026-01-31T08:00:00Z, or 90m ago")
 	cmd.Flags().Var(&until, "until", "end of the range (default: now)")
-	commandLineOnly(cmd, "since", "until")
+	settings.CommandLineOnly(cmd, "since", "until")
 	act.register(cmd)
 	bulk.register(cmd, toReplay)
 	return cmd

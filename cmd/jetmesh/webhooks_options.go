@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -26,7 +27,7 @@ func (o *hookOptions) register(cmd *cobra.Command) {
 	flags.StringArrayVar(&o.match, "match", nil, "only events with this header, NAME=VALUE; may be given once for each name, and all must match")
 	flags.StringArrayVar(&o.scopes, "oauth-scope", nil, "OAuth scope to request; may be repeated")
 	flags.IntVar(&o.batch, "batch", 1, "events in one request, up to 100")
-	commandLineOnly(cmd, "match", "oauth-scope", "batch")
+	settings.CommandLineOnly(cmd, "match", "oauth-scope", "batch")
 	for name, help := range map[string]string{
 		"transform":         "CEL expression over event and data, whose value is sent; null sends nothing",
 		"ca-file":           "PEM certificates to trust for this endpoint, in addition to the system's",
@@ -38,7 +39,7 @@ func (o *hookOptions) register(cmd *cobra.Command) {
 		"oauth-audience":    "OAuth audience to request",
 	} {
 		flags.String(name, "", help)
-		commandLineOnly(cmd, name)
+		settings.CommandLineOnly(cmd, name)
 	}
 }
 

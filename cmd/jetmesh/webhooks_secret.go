@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
 
@@ -22,14 +23,14 @@ type secretFlag struct{ file string }
 
 func (f *secretFlag) register(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.file, "secret-file", "", "file that holds the secret to sign with (default: a new one is generated, and printed once)")
-	commandLineOnly(cmd, "secret-file")
+	settings.CommandLineOnly(cmd, "secret-file")
 }
 
 // read returns the secret, and whether it is new to everybody.
 func (f *secretFlag) read() (secret string, made bool, err error) {
 	if f.file != "" {
 		if secret, err = input.ReadSecret(f.file, input.SigningKey); err != nil {
-			return "", false, newUsageError(fmt.Errorf("--secret-file: %w", err))
+			return "", false, settings.NewUsageError(fmt.Errorf("--secret-file: %w", err))
 		}
 		return secret, false, nil
 	}
@@ -62,18 +63,18 @@ func (c *adminCall) withSecret(noun string, ids []string, key, made string, chan
 	return err
 }
 
-func newWebhooksRotate(s *settings) *cobra.Command {
+func newWebhooksRotate(s *settings.Settings) *cobra.Command {
 	act := actFlags{hasIfMatch: true}
 	var secret secretFlag
 	var overlap time.Duration
-	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: checkArgs(cobra.ExactArgs(1))}
+	cmd := &cobra.Command{Use: "rotate ID", Short: "Rotate an endpoint's secret; the old one keeps signing for a while", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := c.ids(ofWebhooks, args)
 		if err != nil {
 			return err
 		}
 		if overlap < 0 || overlap%time.Second != 0 {
-			return newUsageError(errors.New("--overlap must be whole seconds, 0s to 720h"))
+			return settings.NewUsageError(errors.New("--overlap must be whole seconds, 0s to 720h"))
 		}
 		text, isNew, err := secret.read()
 		if err != nil {
@@ -98,7 +99,7 @@ func newWebhooksRotate(s *settings) *cobra.Command {
 		})
 	})
 	cmd.Flags().DurationVar(&overlap, "overlap", 0, "how long the old secrets keep signing, up to 720h; 0s ends them now (default 24h)")
-	commandLineOnly(cmd, "overlap")
+	settings.CommandLineOnly(cmd, "overlap")
 	act.register(cmd)
 	secret.register(cmd)
 	return cmd

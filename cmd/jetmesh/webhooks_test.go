@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -196,7 +197,7 @@ func TestWebhookSettings(t *testing.T) {
 		t.Errorf("a secret is shown: %s%s", out, errs)
 	}
 	for name, want := range map[string]string{
-		"webhook-enabled": "true", "webhook-consumer": "webhook", "webhook-endpoint": "https://example.com/…", "webhook-secret": masked, "webhook-method": "PUT",
+		"webhook-enabled": "true", "webhook-consumer": "webhook", "webhook-endpoint": "https://example.com/…", "webhook-secret": settings.Masked, "webhook-method": "PUT",
 		"webhook-content-type": "the event's, application/json", "webhook-signing-enabled": "true", "webhook-success-status-min": "200", "webhook-success-status-max": "299",
 		"webhook-connect-timeout": "5s", "webhook-request-timeout": "15s", "webhook-ssrf-block-private-networks": "true", "webhook-ssrf-allowed-hosts": "[hooks.internal]",
 		"webhook-ssrf-restrict-to-http-schemes": "true",

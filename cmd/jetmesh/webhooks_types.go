@@ -15,14 +15,15 @@ import (
 	"jetmesh"
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 	"jetmesh/webhook/catalog"
 )
 
 var ofEventTypes = kind{noun: "event type", command: "webhooks types", id: "NAME"}
 
-func newWebhooksTypes(s *settings) *cobra.Command {
-	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: checkArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+func newWebhooksTypes(s *settings.Settings) *cobra.Command {
+	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		return one(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
 			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
 			for _, e := range a.Value.Items {
@@ -30,7 +31,7 @@ func newWebhooksTypes(s *settings) *cobra.Command {
 			}
 		})
 	})
-	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: checkArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, c.GetWebhookAsyncAPI)
 		if err != nil {
 			return err
@@ -42,14 +43,14 @@ func newWebhooksTypes(s *settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
 			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.keyOf(name)})
 		}})
-	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: checkArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(list, newWebhooksTypesApply(s), remove, document)
 	return cmd
 }
 
-func newWebhooksTypesApply(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: checkArgs(cobra.ExactArgs(1)),
+func newWebhooksTypesApply(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Add or replace the event types of a YAML or JSON file. Other types stay.
 
   order.paid:
@@ -59,7 +60,7 @@ func newWebhooksTypesApply(s *settings) *cobra.Command {
 	return withAPI(s, cmd, func(c *adminCall, args []string) error {
 		types, err := readEventTypes(args[0])
 		if err != nil {
-			return newUsageError(err)
+			return settings.NewUsageError(err)
 		}
 		return c.each(ofEventTypes.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
 			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
@@ -116,8 +117,8 @@ func readEventTypes(path string) (map[string]client.WebhookEventTypeInput, error
 	return types, errors.Join(errs...)
 }
 
-func newWebhooksGuide(s *settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: checkArgs(cobra.NoArgs)}
+func newWebhooksGuide(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: settings.CheckArgs(cobra.NoArgs)}
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		answer, err := operate.Ask(c.ctx, c.ListWebhookEventTypes)
 		if err != nil {
@@ -129,7 +130,7 @@ func newWebhooksGuide(s *settings) *cobra.Command {
 		}
 		guide := jetmesh.WebhookGuide + catalog.Markdown(list.Items)
 		if c.json {
-			return printJSON(c.out, map[string]string{"markdown": guide})
+			return settings.PrintJSON(c.out, map[string]string{"markdown": guide})
 		}
 		_, err = io.WriteString(c.out, guide)
 		return err

@@ -1,6 +1,9 @@
-package main
+package settings
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,9 +12,10 @@ import (
 
 func TestHarmlessFormsOfFilesAreRead(t *testing.T) {
 	t.Parallel()
+	utf16 := strings.Join(strings.Split("name: shop\r\n", ""), "\x00") + "\x00"
 	for text, want := range map[string]string{
 		"\ufeffname: shop\r\n":                    "shop",
-		"\xff\xfe" + widen("name: shop\r\n", 2):   "shop",
+		"\xff\xfe" + utf16:                        "shop",
 		"#\u00a0“note”\rname: shop # 5\u00a0s\r":  "shop",
 		"name: '\u00a0“shop”'":                    "\u00a0“shop”",
 		"name: Ann’s\u00a0shop <ann@example.com>": "Ann’s\u00a0shop <ann@example.com>",
@@ -26,8 +30,18 @@ func TestDurationFromAVariableTakesDays(t *testing.T) {
 	t.Parallel()
 	cmd := &cobra.Command{}
 	got := cmd.Flags().Duration("retention", 0, "")
-	acceptDays(cmd)
+	AcceptDays(cmd)
 	if err := (given{from: "a variable", text: "2d"}).set(cmd.Flags().Lookup("retention")); err != nil || *got != 48*time.Hour {
 		t.Errorf("2d is read as %s, error %v; want 48h", *got, err)
 	}
+}
+
+// settingsFile writes lines to a temporary file and returns its path.
+func settingsFile(t *testing.T, lines ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "jetmesh.yaml")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }

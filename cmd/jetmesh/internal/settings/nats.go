@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"cmp"
@@ -20,58 +20,58 @@ import (
 	"jetmesh/mesh"
 )
 
-// natsSettings hold the credentials and TLS settings for NATS. A user and password can be in the URL instead.
-type natsSettings struct {
-	keys, ca, cert, key, nkey, creds, inbox string
+// NATSSettings hold the credentials and TLS settings for NATS. A user and password can be in the URL instead.
+type NATSSettings struct {
+	Keys, Ca, cert, key, nkey, Creds, inbox string
 
 	user  string                 // whose key of the folder keys is used; "": the admin's
 	roles map[mesh.Role]*roleKey // keys of single roles of serve
 	flags string                 // begins the names of the flags that nkey and creds came from
 }
 
-func (n *natsSettings) register(flags *pflag.FlagSet) {
-	flags.StringVar(&n.keys, "nats-keys", "", "folder with the roles' keys, written by jetmesh topology server (JETMESH_NATS_KEYS)")
-	flags.StringVar(&n.ca, "nats-ca", "", "CA certificates file for verifying NATS (JETMESH_NATS_CA; default: the system's)")
+func (n *NATSSettings) register(flags *pflag.FlagSet) {
+	flags.StringVar(&n.Keys, "nats-keys", "", "folder with the roles' keys, written by jetmesh topology server (JETMESH_NATS_KEYS)")
+	flags.StringVar(&n.Ca, "nats-ca", "", "CA certificates file for verifying NATS (JETMESH_NATS_CA; default: the system's)")
 	flags.StringVar(&n.cert, "nats-cert", "", "client certificate file for NATS (JETMESH_NATS_CERT)")
 	flags.StringVar(&n.key, "nats-key", "", "private key file of the client certificate (JETMESH_NATS_KEY)")
 	flags.StringVar(&n.nkey, "nats-nkey", "", "NKEY seed file for logging in to NATS (JETMESH_NATS_NKEY)")
-	flags.StringVar(&n.creds, "nats-creds", "", "NATS credentials file, with a JWT and its seed (JETMESH_NATS_CREDS)")
+	flags.StringVar(&n.Creds, "nats-creds", "", "NATS credentials file, with a JWT and its seed (JETMESH_NATS_CREDS)")
 	flags.StringVar(&n.inbox, "nats-inbox", "", "inbox prefix, such as _INBOX_relay, if the URL has no user (JETMESH_NATS_INBOX)")
 }
 
-func (n *natsSettings) check() error {
+func (n *NATSSettings) check() error {
 	switch {
 	case (n.cert == "") != (n.key == ""):
 		return errors.New("--nats-cert and --nats-key must be given together")
-	case n.nkey != "" && n.creds != "":
+	case n.nkey != "" && n.Creds != "":
 		return errors.New("--nats-nkey and --nats-creds exclude each other: give one of them")
-	case n.keys != "" && n.ca+n.nkey+n.creds+n.inbox != "":
+	case n.Keys != "" && n.Ca+n.nkey+n.Creds+n.inbox != "":
 		return errors.New("--nats-keys holds certificate, key and inbox: leave out --nats-ca, --nats-nkey, --nats-creds and --nats-inbox")
 	}
 	return n.checkRoles()
 }
 
-// options read the files, so that one that is missing or unreadable is named at once, as a setting that is wrong. Their
+// Options read the files, so that one that is missing or unreadable is named at once, as a setting that is wrong. Their
 // contents are never shown.
-func (n *natsSettings) options() ([]nats.Option, error) {
+func (n *NATSSettings) Options() ([]nats.Option, error) {
 	opts, err := n.read()
 	if err != nil {
-		return nil, newUsageError(err)
+		return nil, NewUsageError(err)
 	}
 	return opts, nil
 }
 
-func (n *natsSettings) read() ([]nats.Option, error) {
+func (n *NATSSettings) read() ([]nats.Option, error) {
 	var opts []nats.Option
-	if n.keys != "" {
-		opt, err := mesh.KeyFrom(n.keys, cmp.Or(n.user, string(mesh.RoleAdmin)))
+	if n.Keys != "" {
+		opt, err := mesh.KeyFrom(n.Keys, cmp.Or(n.user, string(mesh.RoleAdmin)))
 		if err != nil {
 			return nil, fmt.Errorf("--nats-keys: %w", err)
 		}
 		opts = append(opts, opt)
 	}
-	if n.ca != "" || n.cert != "" {
-		opt, err := natsTLS(n.ca, n.cert, n.key)
+	if n.Ca != "" || n.cert != "" {
+		opt, err := natsTLS(n.Ca, n.cert, n.key)
 		if err != nil {
 			return nil, err
 		}
@@ -84,11 +84,11 @@ func (n *natsSettings) read() ([]nats.Option, error) {
 		}
 		opts = append(opts, opt)
 	}
-	if n.creds != "" {
-		if _, err := input.ReadText(n.creds); err != nil {
+	if n.Creds != "" {
+		if _, err := input.ReadText(n.Creds); err != nil {
 			return nil, fmt.Errorf("--%snats-creds: %w", n.flags, err)
 		}
-		opts = append(opts, natsCredentials(n.creds))
+		opts = append(opts, natsCredentials(n.Creds))
 	}
 	if n.inbox != "" {
 		opts = append(opts, nats.CustomInboxPrefix(n.inbox))
@@ -99,9 +99,9 @@ func (n *natsSettings) read() ([]nats.Option, error) {
 // refusedFor is how long refused logins are retried: a server may refuse briefly while it starts or reloads.
 const refusedFor = 3 * time.Second
 
-// connectNATS waits for a connection. It waits for an unreachable server, but gives up if the server keeps refusing the login.
-func (s *settings) connectNATS(ctx context.Context, log zerolog.Logger) (*nats.Conn, error) {
-	nc, await, err := s.openNATS(log)
+// ConnectNATS waits for a connection. It waits for an unreachable server, but gives up if the server keeps refusing the login.
+func (s *Settings) ConnectNATS(ctx context.Context, log zerolog.Logger) (*nats.Conn, error) {
+	nc, await, err := s.OpenNATS(log)
 	if err != nil {
 		return nil, err
 	}
@@ -112,17 +112,17 @@ func (s *settings) connectNATS(ctx context.Context, log zerolog.Logger) (*nats.C
 	return nc, nil
 }
 
-// openNATS opens a connection that may not stand yet; await waits until it does.
-func (s *settings) openNATS(log zerolog.Logger) (nc *nats.Conn, await func(context.Context) error, err error) {
-	if s.natsURL == "" {
+// OpenNATS opens a connection that may not stand yet; await waits until it does.
+func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(context.Context) error, err error) {
+	if s.NATSURL == "" {
 		return nil, nil, errNoNATS
 	}
-	opts, err := s.nats.options()
+	opts, err := s.NATS.Options()
 	if err != nil {
 		return nil, nil, err
 	}
 	var unreached atomic.Pointer[error] // why the latest attempt did not get as far as to a server's answer
-	nc, err = mesh.Connect(s.natsURL, append(opts,
+	nc, err = mesh.Connect(s.NATSURL, append(opts,
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 			if !errors.Is(err, nats.ErrPermissionViolation) { // which the mesh reports where it hurts
 				log.Warn().Err(err).Msg("NATS")
@@ -134,7 +134,7 @@ func (s *settings) openNATS(log zerolog.Logger) (nc *nats.Conn, await func(conte
 		}),
 	)...)
 	if parse := (*url.Error)(nil); errors.As(err, &parse) {
-		return nil, nil, newUsageError(errors.New("the NATS URL cannot be parsed: it must look like nats://user:password@host:4222"))
+		return nil, nil, NewUsageError(errors.New("the NATS URL cannot be parsed: it must look like nats://user:password@host:4222"))
 	}
 	if err != nil {
 		return nil, nil, refused(err)
@@ -205,4 +205,4 @@ func refused(err error) error {
 	return fmt.Errorf("connect to NATS: %w", err)
 }
 
-var errNoNATS = newUsageError(errors.New("which NATS? Give --nats-url or set JETMESH_NATS_URL"))
+var errNoNATS = NewUsageError(errors.New("which NATS? Give --nats-url or set JETMESH_NATS_URL"))

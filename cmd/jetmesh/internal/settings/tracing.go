@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 // flushSpansWithin bounds how long a missing collector delays the shutdown.
 const flushSpansWithin = 5 * time.Second
 
-// startTracing exports spans if OpenTelemetry's variables name an endpoint. stop sends the last ones.
-func startTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
+// StartTracing exports spans if OpenTelemetry's variables name an endpoint. stop sends the last ones.
+func StartTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	exporter, err := spanExporter(ctx)
 	if err != nil {
 		// Platforms set these variables for every program: a wrong one must not stop the events.
@@ -42,7 +42,7 @@ func startTracing(ctx context.Context, log zerolog.Logger) (stop func()) {
 	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter), sdktrace.WithResource(service))
 	otel.SetTracerProvider(provider)
 	_, endpoint := otlpVariable("ENDPOINT")
-	log.Info().Str("endpoint", maskURLs(endpoint)).Msg("exporting spans")
+	log.Info().Str("endpoint", MaskURLs(endpoint)).Msg("exporting spans")
 	return func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushSpansWithin)
 		defer cancel()
@@ -60,7 +60,7 @@ func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 		return nil, nil
 	}
 	if kind != "" && !strings.Contains(kind, "otlp") {
-		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER must be otlp or none, not %q", shorten(kind))
+		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER must be otlp or none, not %q", Shorten(kind))
 	}
 	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, fmt.Errorf("%s must be a URL such as http://collector:4318", name)
@@ -71,7 +71,7 @@ func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	case "grpc":
 		return otlptracegrpc.New(ctx)
 	default:
-		return nil, fmt.Errorf("%s must be http/protobuf, http/json or grpc, not %q", name, shorten(protocol))
+		return nil, fmt.Errorf("%s must be http/protobuf, http/json or grpc, not %q", name, Shorten(protocol))
 	}
 }
 

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"errors"
@@ -41,7 +41,7 @@ func readFile(path string) (file, error) {
 
 func (f file) add(key, value *yaml.Node) error {
 	wrong := func(format string, args ...any) error {
-		return fmt.Errorf("%s:%d: %s %s", f.path, key.Line, shorten(key.Value), fmt.Sprintf(format, args...))
+		return fmt.Errorf("%s:%d: %s %s", f.path, key.Line, Shorten(key.Value), fmt.Sprintf(format, args...))
 	}
 	e := entry{line: key.Line}
 	switch {
@@ -71,7 +71,7 @@ func (f file) checkKeys(known map[string]bool) error {
 		if known[key] && key != configFlag {
 			continue
 		}
-		err := fmt.Errorf("%s:%d: there is no setting %s", f.path, e.line, shorten(key))
+		err := fmt.Errorf("%s:%d: there is no setting %s", f.path, e.line, Shorten(key))
 		if near := nearest(key, known); near != "" && near != configFlag {
 			err = fmt.Errorf("%w; did you mean %s?", err, near)
 		}

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"cmp"
@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// A effective is one entry of `jetmesh config`. The JSON names are stable.
-type effective struct {
+// A Effective is one entry of `jetmesh config`. The JSON names are stable.
+type Effective struct {
 	Name     string   `json:"name"`     // of the flag, and the key in the file
 	Value    string   `json:"value"`    // in force; secrets are masked
 	From     string   `json:"from"`     // "default", "--name", the variable, or file:line
@@ -21,23 +21,23 @@ type effective struct {
 	Commands []string `json:"commands"` // that take it; empty: all
 }
 
-// listEffective gives the flags of every command their values, also those of commands that do not run.
-func listEffective(cmd *cobra.Command) (list []*effective, unknown []string, err error) {
+// ListEffective gives the flags of every command their values, also those of commands that do not run.
+func ListEffective(cmd *cobra.Command) (list []*Effective, unknown []string, err error) {
 	root := cmd.Root()
 	src, err := readSources(root)
 	errs := []error{err}
-	byName := map[string]*effective{}
+	byName := map[string]*Effective{}
 	reported := map[string]bool{} // shared flags are set once for each command
-	for _, c := range commandsOf(root) {
+	for _, c := range CommandsOf(root) {
 		from, err := src.apply(c)
 		if err != nil && !reported[err.Error()] {
 			reported[err.Error()] = true
 			errs = append(errs, err)
 		}
-		for name, f := range flagsOf(c) {
+		for name, f := range FlagsOf(c) {
 			st := byName[name]
 			if st == nil {
-				st = &effective{Name: name, Value: effectiveValue(f), From: cmp.Or(from[name], "default"), Variable: variableOf(name), Commands: []string{}}
+				st = &Effective{Name: name, Value: EffectiveValue(f), From: cmp.Or(from[name], "default"), Variable: VariableOf(name), Commands: []string{}}
 				byName[name] = st
 			}
 			if root.PersistentFlags().Lookup(name) == nil && c.InheritedFlags().Lookup(name) == nil { // else its parent is listed
@@ -57,10 +57,10 @@ func listEffective(cmd *cobra.Command) (list []*effective, unknown []string, err
 
 var defaultInUsage = regexp.MustCompile(`[(; ]default:? ([^()]*)\)`)
 
-// effectiveValue is a flag's value, as it may be shown. Where an empty one leaves the default to a library, the flag's help tells it.
-func effectiveValue(f *pflag.Flag) string {
+// EffectiveValue is a flag's value, as it may be shown. Where an empty one leaves the default to a library, the flag's help tells it.
+func EffectiveValue(f *pflag.Flag) string {
 	if value := f.Value.String(); !slices.Contains([]string{"0", "", "0s", "[]"}, value) {
-		return mask(f.Name, value)
+		return Mask(f.Name, value)
 	}
 	if text := defaultInUsage.FindStringSubmatch(f.Usage); text != nil {
 		return text[1]

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"cmp"
@@ -16,8 +16,8 @@ type roleKey struct{ flags, nkey, creds, inbox string }
 
 func (k *roleKey) given() bool { return k != nil && k.nkey+k.creds != "" }
 
-// registerRoleKeys adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
-func (n *natsSettings) registerRoleKeys(flags *pflag.FlagSet, roles map[string]mesh.Role) {
+// RegisterRoleKeys adds the key flags of each role. roles maps the prefix of the flags to the NATS role.
+func (n *NATSSettings) RegisterRoleKeys(flags *pflag.FlagSet, roles map[string]mesh.Role) {
 	n.roles = map[mesh.Role]*roleKey{}
 	for name, role := range roles {
 		k := &roleKey{flags: name + "-"}
@@ -28,51 +28,51 @@ func (n *natsSettings) registerRoleKeys(flags *pflag.FlagSet, roles map[string]m
 	}
 }
 
-// hasRoleKey reports whether the role was given its own NKEY or credentials.
-func (n *natsSettings) hasRoleKey(role mesh.Role) bool { return n.roles[role].given() }
+// HasRoleKey reports whether the role was given its own NKEY or credentials.
+func (n *NATSSettings) HasRoleKey(role mesh.Role) bool { return n.roles[role].given() }
 
-func (n *natsSettings) checkRoles() error {
+func (n *NATSSettings) checkRoles() error {
 	for _, k := range n.roles {
 		switch {
 		case k.nkey != "" && k.creds != "":
 			return fmt.Errorf("give --%snats-nkey or --%[1]snats-creds, not both", k.flags)
-		case k.given() && n.keys != "":
+		case k.given() && n.Keys != "":
 			return fmt.Errorf("--nats-keys holds a key for each role: leave out --%snats-nkey and --%[1]snats-creds", k.flags)
 		}
 	}
 	return nil
 }
 
-// forRole is the settings of a role of serve, which may have its own key, or a URL with its own user.
-func (s *settings) forRole(role mesh.Role, url string) *settings {
+// ForRole is the settings of a role of serve, which may have its own key, or a URL with its own user.
+func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	own := *s
-	n := &own.nats
+	n := &own.NATS
 	if url != "" {
-		own.natsURL, n.nkey, n.creds, n.inbox = url, "", "", ""
+		own.NATSURL, n.nkey, n.Creds, n.inbox = url, "", "", ""
 	}
-	names, err := mesh.NewNames(s.prefix)
+	names, err := mesh.NewNames(s.Prefix)
 	if err != nil {
 		return &own // complete has reported it
 	}
 	n.user = names.User(role)
 	if k := n.roles[role]; k != nil {
 		if k.given() {
-			n.flags, n.nkey, n.creds, n.inbox = k.flags, k.nkey, k.creds, names.InboxPrefix(role)
+			n.flags, n.nkey, n.Creds, n.inbox = k.flags, k.nkey, k.creds, names.InboxPrefix(role)
 		}
 		n.inbox = cmp.Or(k.inbox, n.inbox)
 	}
 	return &own
 }
 
-// mayBeRelayUser reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
-func (s *settings) mayBeRelayUser() bool {
-	if s.nats.keys != "" {
+// MayBeRelayUser reports whether the NATS user is, or may be, the relay user, which lacks the handlers' permissions.
+func (s *Settings) MayBeRelayUser() bool {
+	if s.NATS.Keys != "" {
 		return false // each role has a key of its own
 	}
-	if n := s.nats; n.nkey != "" || n.creds != "" || n.cert != "" || n.inbox != "" {
+	if n := s.NATS; n.nkey != "" || n.Creds != "" || n.cert != "" || n.inbox != "" {
 		return true
 	}
-	first, _, _ := strings.Cut(s.natsURL, ",")
+	first, _, _ := strings.Cut(s.NATSURL, ",")
 	u, err := url.Parse(strings.TrimSpace(first))
 	if err != nil || u.User == nil {
 		return false

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"github.com/spf13/cobra"
@@ -7,8 +7,8 @@ import (
 	"jetmesh/internal/input"
 )
 
-// acceptDays makes every duration flag of cmd and its subcommands take days, and so their variables and keys in the file.
-func acceptDays(cmd *cobra.Command) {
+// AcceptDays makes every duration flag of cmd and its subcommands take days, and so their variables and keys in the file.
+func AcceptDays(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		if _, done := f.Value.(daysValue); done || f.Value.Type() != "duration" {
 			return
@@ -21,7 +21,7 @@ func acceptDays(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(wrap)
 	cmd.PersistentFlags().VisitAll(wrap)
 	for _, sub := range cmd.Commands() {
-		acceptDays(sub)
+		AcceptDays(sub)
 	}
 }
 

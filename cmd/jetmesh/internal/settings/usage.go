@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"errors"
@@ -11,14 +11,14 @@ import (
 // usageError marks an error of the command line, as against one of the work.
 type usageError struct{ error }
 
-// newUsageError marks err as a mistake in the command line or a setting. The command then exits with code 2.
-func newUsageError(err error) error { return usageError{err} }
+// NewUsageError marks err as a mistake in the command line or a setting. The command then exits with code 2.
+func NewUsageError(err error) error { return usageError{err} }
 
-// isUsageError reports whether err is, or wraps, a usage error.
-func isUsageError(err error) bool { return errors.As(err, new(usageError)) }
+// IsUsageError reports whether err is, or wraps, a usage error.
+func IsUsageError(err error) bool { return errors.As(err, new(usageError)) }
 
-// checkArgs turns the errors of an argument check into usage errors.
-func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
+// CheckArgs turns the errors of an argument check into usage errors.
+func CheckArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
 		if err == nil {
@@ -27,20 +27,20 @@ func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 		if cmd.HasAvailableSubCommands() && len(args) > 0 {
 			err = meant(err, args[0], "", commandNames(cmd))
 		}
-		return newUsageError(err)
+		return NewUsageError(err)
 	}
 }
 
-// flagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
-func (s *settings) flagError(cmd *cobra.Command, err error) error {
+// FlagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
+func (s *Settings) FlagError(cmd *cobra.Command, err error) error {
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
 		err = meant(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
 	}
 	// Report errors in the settings at the same time.
-	if more := (usageError{}); errors.As(s.complete(cmd), &more) {
+	if more := (usageError{}); errors.As(s.Complete(cmd), &more) {
 		err = errors.Join(err, more.error)
 	}
-	return newUsageError(err)
+	return NewUsageError(err)
 }
 
 // toldError is an error in words of its own, for a person.
@@ -49,14 +49,14 @@ type toldError struct {
 	err  error
 }
 
-// reword returns an error that prints text and wraps err.
-func reword(err error, text string) error { return &toldError{text, err} }
+// Reword returns an error that prints text and wraps err.
+func Reword(err error, text string) error { return &toldError{text, err} }
 
 func (e *toldError) Error() string { return e.text }
 
 func (e *toldError) Unwrap() error { return e.err }
 
-func shorten(text string) string {
+func Shorten(text string) string {
 	const most = 60
 	if len(text) > most {
 		return strings.ToValidUTF8(text[:most], "") + "…"

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"errors"
@@ -16,16 +16,16 @@ import (
 // of its name in the file that --config or JETMESH_CONFIG names. An empty variable counts as none. Flags for a single call, such as
 // --yes, are not settings: see argument.
 
-const variablePrefix = "JETMESH_"
+const VariablePrefix = "JETMESH_"
 
-// fallbackVariables are variables that count where a setting's own is not there.
-var fallbackVariables = map[string]string{"database-url": "DATABASE_URL"}
+// FallbackVariables are variables that count where a setting's own is not there.
+var FallbackVariables = map[string]string{"database-url": "DATABASE_URL"}
 
 // annotationArgument marks flags that are no settings.
 const annotationArgument = "jetmesh_argument"
 
-// commandLineOnly marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
-func commandLineOnly(cmd *cobra.Command, names ...string) {
+// CommandLineOnly marks flags as command-line only. They apply to one call, and must not come from a forgotten variable or file.
+func CommandLineOnly(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		if err := cmd.Flags().SetAnnotation(name, annotationArgument, []string{"true"}); err != nil {
 			panic(err) // there is no such flag
@@ -37,12 +37,12 @@ func isSetting(f *pflag.Flag) bool {
 	return f.Name != "help" && f.Name != "version" && f.Annotations[annotationArgument] == nil
 }
 
-func variableOf(name string) string {
-	return variablePrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+func VariableOf(name string) string {
+	return VariablePrefix + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
-// flagsOf lists a command's settings by name.
-func flagsOf(cmd *cobra.Command) map[string]*pflag.Flag {
+// FlagsOf lists a command's settings by name.
+func FlagsOf(cmd *cobra.Command) map[string]*pflag.Flag {
 	flags := map[string]*pflag.Flag{}
 	add := func(f *pflag.Flag) {
 		if isSetting(f) {
@@ -54,14 +54,14 @@ func flagsOf(cmd *cobra.Command) map[string]*pflag.Flag {
 	return flags
 }
 
-// commandsOf are all commands that take settings.
-func commandsOf(cmd *cobra.Command) []*cobra.Command {
+// CommandsOf are all commands that take settings.
+func CommandsOf(cmd *cobra.Command) []*cobra.Command {
 	if !takesSettings(cmd) {
 		return nil
 	}
 	list := []*cobra.Command{cmd}
 	for _, c := range cmd.Commands() {
-		list = append(list, commandsOf(c)...)
+		list = append(list, CommandsOf(c)...)
 	}
 	return list
 }
@@ -79,7 +79,7 @@ func knownSettings(root *cobra.Command) map[string]bool {
 			known[f.Name] = true
 		}
 	}
-	for _, cmd := range commandsOf(root) { // flagsOf would copy the inherited flags into every command
+	for _, cmd := range CommandsOf(root) { // FlagsOf would copy the inherited flags into every command
 		cmd.Flags().VisitAll(add)
 		cmd.PersistentFlags().VisitAll(add)
 	}
@@ -118,12 +118,12 @@ func configPath(root *cobra.Command, env map[string]string) string {
 	if f := root.PersistentFlags().Lookup(configFlag); f != nil && f.Changed {
 		return f.Value.String()
 	}
-	return env[variableOf(configFlag)]
+	return env[VariableOf(configFlag)]
 }
 
 // ofOthers are variables with the product's prefix that are no settings.
 func ofOthers(name, value string) bool {
-	switch rest := strings.TrimPrefix(name, variablePrefix); {
+	switch rest := strings.TrimPrefix(name, VariablePrefix); {
 	case strings.HasPrefix(rest, "TEST_"), strings.HasSuffix(rest, "_PASSWORD"): // of nats.conf
 		return true
 	case strings.HasSuffix(rest, "_PORT"): // Kubernetes tells pods of a service of that name
@@ -138,7 +138,7 @@ func checkVariables(env map[string]string, known map[string]bool) error {
 	var errs []error
 	for _, name := range unknownVariables(env, known) {
 		if near := nearest(settingOf(name), known); near != "" {
-			errs = append(errs, fmt.Errorf("%s: there is no such setting; did you mean %s?", name, variableOf(near)))
+			errs = append(errs, fmt.Errorf("%s: there is no such setting; did you mean %s?", name, VariableOf(near)))
 		}
 	}
 	return errors.Join(errs...)
@@ -147,16 +147,16 @@ func checkVariables(env map[string]string, known map[string]bool) error {
 func unknownVariables(env map[string]string, known map[string]bool) []string {
 	var unknown []string
 	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if strings.HasPrefix(name, variablePrefix) && !ofOthers(name, env[name]) && !known[settingOf(name)] {
+		if strings.HasPrefix(name, VariablePrefix) && !ofOthers(name, env[name]) && !known[settingOf(name)] {
 			unknown = append(unknown, name)
 		}
 	}
 	return unknown
 }
 
-// settingOf is the inverse of variableOf.
+// settingOf is the inverse of VariableOf.
 func settingOf(variable string) string {
-	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, variablePrefix), "_", "-"))
+	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, VariablePrefix), "_", "-"))
 }
 
 // A given is a value from a variable or the file.
@@ -169,10 +169,10 @@ type given struct {
 
 // lookUp finds a setting's value: the variable's, else the file's.
 func (src sources) lookUp(name string) (given, bool) {
-	if f := variableOf(name); src.env[f] != "" && !ofOthers(f, src.env[f]) {
+	if f := VariableOf(name); src.env[f] != "" && !ofOthers(f, src.env[f]) {
 		return given{from: f, text: src.env[f]}, true
 	}
-	if alias := fallbackVariables[name]; src.env[alias] != "" {
+	if alias := FallbackVariables[name]; src.env[alias] != "" {
 		return given{from: alias, text: src.env[alias]}, true
 	}
 	e, ok := src.file.entries[name]
@@ -192,7 +192,7 @@ func (g given) set(f *pflag.Flag) error {
 		return fmt.Errorf("%s: %s takes one value, not a list", g.from, f.Name)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %s must be %s, not %q", g.from, f.Name, kindOf(f), mask(f.Name, shorten(g.text)))
+		return fmt.Errorf("%s: %s must be %s, not %q", g.from, f.Name, kindOf(f), Mask(f.Name, Shorten(g.text)))
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func kindOf(f *pflag.Flag) string {
 // apply fills unset flags from variables and the file, and returns each value's origin. It reports all errors together.
 func (src sources) apply(cmd *cobra.Command) (from map[string]string, err error) {
 	from = map[string]string{}
-	flags := flagsOf(cmd)
+	flags := FlagsOf(cmd)
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		f := flags[name]

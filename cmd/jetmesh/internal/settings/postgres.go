@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"context"
@@ -12,10 +12,10 @@ import (
 	"github.com/rs/zerolog"
 )
 
-var errNoDatabase = newUsageError(errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL"))
+var errNoDatabase = NewUsageError(errors.New("which Postgres? Give --database-url or set JETMESH_DATABASE_URL"))
 
-// connectDB opens one connection, and gives up after connectTimeout. Errors do not show the URL, which may hold a password.
-func (s *settings) connectDB(ctx context.Context) (*pgx.Conn, error) {
+// ConnectDB opens one connection, and gives up after ConnectTimeout. Errors do not show the URL, which may hold a password.
+func (s *Settings) ConnectDB(ctx context.Context) (*pgx.Conn, error) {
 	cfg, err := s.database()
 	if err != nil {
 		return nil, err
@@ -23,8 +23,8 @@ func (s *settings) connectDB(ctx context.Context) (*pgx.Conn, error) {
 	return connectDatabase(ctx, cfg)
 }
 
-// pool opens a pool of at least least connections, and gives up after connectTimeout when none can be had.
-func (s *settings) pool(ctx context.Context, least int32) (*pgxpool.Pool, error) {
+// Pool opens a pool of at least least connections, and gives up after ConnectTimeout when none can be had.
+func (s *Settings) Pool(ctx context.Context, least int32) (*pgxpool.Pool, error) {
 	cfg, err := s.database()
 	if err != nil {
 		return nil, err
@@ -43,11 +43,11 @@ const (
 	tooManyConnections = "53300"
 )
 
-// lazyPool is pool for a process that goes on working without Postgres, and waits for it also at its start. A server that does not accept us is an error.
-func (s *settings) lazyPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
-	pool, err := s.pool(ctx, least)
+// LazyPool is pool for a process that goes on working without Postgres, and waits for it also at its start. A server that does not accept us is an error.
+func (s *Settings) LazyPool(ctx context.Context, least int32, log zerolog.Logger) (*pgxpool.Pool, error) {
+	pool, err := s.Pool(ctx, least)
 	refusal := (*pgconn.PgError)(nil)
-	if err == nil || ctx.Err() != nil || isUsageError(err) || errors.Is(err, errNoDatabase) ||
+	if err == nil || ctx.Err() != nil || IsUsageError(err) || errors.Is(err, errNoDatabase) ||
 		errors.As(err, &refusal) && refusal.Code != startingUp && refusal.Code != tooManyConnections {
 		return pool, err
 	}
@@ -69,11 +69,11 @@ func openPool(ctx context.Context, cfg *pgxpool.Config, least int32) (*pgxpool.P
 }
 
 // database takes the URL apart. It may have a pool's parameters, also for commands that need one connection.
-func (s *settings) database() (*pgxpool.Config, error) {
-	if s.databaseURL == "" {
+func (s *Settings) database() (*pgxpool.Config, error) {
+	if s.DatabaseURL == "" {
 		return nil, errNoDatabase
 	}
-	cfg, err := pgxpool.ParseConfig(s.databaseURL)
+	cfg, err := pgxpool.ParseConfig(s.DatabaseURL)
 	if err != nil {
 		return nil, databaseError(err)
 	}
@@ -84,7 +84,7 @@ func (s *settings) database() (*pgxpool.Config, error) {
 }
 
 func connectDatabase(ctx context.Context, cfg *pgxpool.Config) (*pgx.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ConnectTimeout)
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, cfg.ConnConfig.Copy())
 	if err != nil {
@@ -95,7 +95,7 @@ func connectDatabase(ctx context.Context, cfg *pgxpool.Config) (*pgx.Conn, error
 
 func databaseError(err error) error {
 	if parse := (*pgconn.ParseConfigError)(nil); errors.As(err, &parse) {
-		return newUsageError(errors.New("the database URL cannot be parsed: it must look like postgres://user:password@host:5432/database"))
+		return NewUsageError(errors.New("the database URL cannot be parsed: it must look like postgres://user:password@host:5432/database"))
 	}
 	// The client names each address it tried in a line, and those that it tried with and without TLS twice.
 	lines := strings.FieldsFunc(err.Error(), func(c rune) bool { return c == '\n' })

@@ -1,4 +1,4 @@
-package main
+package settings
 
 import (
 	"regexp"
@@ -7,11 +7,11 @@ import (
 	"jetmesh/webhook"
 )
 
-const masked = "xxxxx" // as net/url's Redacted
+const Masked = "xxxxx" // as net/url's Redacted
 
 var (
-	// secretNames are words in the name of a setting, or of a parameter in a URL, whose value is masked.
-	secretNames = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|token|credential|^pass$|^jwt$|^(key|sig|signature|auth)$|api[-_]?key|backup-key`)
+	// SecretNames are words in the name of a setting, or of a parameter in a URL, whose value is masked.
+	SecretNames = regexp.MustCompile(`(?i)password|passwd|passphrase|secret|token|credential|^pass$|^jwt$|^(key|sig|signature|auth)$|api[-_]?key|backup-key`)
 	// dsnPair is a parameter of a connection string of the form host=… password=…
 	dsnPair = regexp.MustCompile(`(\w+)(\s*=\s*)('(?:[^'\\]|\\.)*'|[^\s']+)`)
 	// nkeySeed matches a seed that was given in place of its file's name.
@@ -20,25 +20,25 @@ var (
 	nextURL = regexp.MustCompile(`,\s*[a-z]+://`)
 )
 
-// mask hides passwords, tokens and seeds in a setting's value. File names stay visible. A value that cannot be parsed is hidden
+// Mask hides passwords, tokens and seeds in a setting's value. File names stay visible. A value that cannot be parsed is hidden
 // completely.
-func mask(name, value string) string {
+func Mask(name, value string) string {
 	switch {
 	case value == "":
 		return ""
-	case secretNames.MatchString(name) && !strings.HasSuffix(name, "-file"), nkeySeed.MatchString(value):
-		return masked
+	case SecretNames.MatchString(name) && !strings.HasSuffix(name, "-file"), nkeySeed.MatchString(value):
+		return Masked
 	case name == "webhook-endpoint": // many services put a secret into the path
 		return webhook.Endpoint{URL: value}.String()
 	case strings.Contains(value, "://"):
-		return maskURLs(value)
+		return MaskURLs(value)
 	case strings.HasSuffix(name, "-url") && strings.Contains(value, "@") && !strings.Contains(value, "="):
 		return maskURL("", value)
 	case strings.HasSuffix(name, "-url"):
 		return dsnPair.ReplaceAllStringFunc(value, func(pair string) string {
 			p := dsnPair.FindStringSubmatch(pair)
-			if secretNames.MatchString(p[1]) {
-				return p[1] + p[2] + masked
+			if SecretNames.MatchString(p[1]) {
+				return p[1] + p[2] + Masked
 			}
 			return pair
 		})
@@ -46,7 +46,7 @@ func mask(name, value string) string {
 	return value
 }
 
-func maskURLs(list string) string {
+func MaskURLs(list string) string {
 	var b strings.Builder
 	for {
 		end := len(list)
@@ -71,15 +71,15 @@ func maskURL(scheme, rest string) string {
 		authority, path = rest[:i], rest[i:]
 	}
 	if strings.Contains(path, "@") {
-		return scheme + masked
+		return scheme + Masked
 	}
 	if i := strings.LastIndex(authority, "@"); i >= 0 {
 		user, _, hasPassword := strings.Cut(authority[:i], ":")
 		switch {
 		case hasPassword:
-			user += ":" + masked
+			user += ":" + Masked
 		case !strings.HasPrefix(scheme, "postgres"):
-			user = masked // a token
+			user = Masked // a token
 		}
 		authority = user + authority[i:]
 	}
@@ -87,8 +87,8 @@ func maskURL(scheme, rest string) string {
 	if hasQuery {
 		pairs := strings.Split(query, "&")
 		for i, pair := range pairs {
-			if key, _, _ := strings.Cut(pair, "="); secretNames.MatchString(key) || strings.Contains(key, "%") {
-				pairs[i] = key + "=" + masked
+			if key, _, _ := strings.Cut(pair, "="); SecretNames.MatchString(key) || strings.Contains(key, "%") {
+				pairs[i] = key + "=" + Masked
 			}
 		}
 		before += "?" + strings.Join(pairs, "&")

@@ -1,0 +1,24 @@
+package settings
+
+import (
+	"time"
+
+	"github.com/spf13/pflag"
+)
+
+// adminAPI hold the admin API's address and token.
+type adminAPI struct {
+	URL, Token, TokenFile string
+	Timeout               time.Duration
+	Output                OutputFormat
+}
+
+const AdminURLFlag = "admin-url"
+
+func (a *adminAPI) Register(flags *pflag.FlagSet) {
+	flags.StringVar(&a.URL, AdminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
+	flags.StringVar(&a.Token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
+	flags.StringVar(&a.TokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
+	flags.DurationVar(&a.Timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
+	a.Output.registerFlag(flags)
+}

@@ -1,0 +1,35 @@
+package settings
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// OutputFormat is the flag -o.
+type OutputFormat string
+
+func (o *OutputFormat) Register(cmd *cobra.Command) {
+	o.registerFlag(cmd.Flags())
+	cmd.PreRunE = func(*cobra.Command, []string) error { return o.Check() }
+}
+
+func (o *OutputFormat) registerFlag(flags *pflag.FlagSet) {
+	flags.StringVarP((*string)(o), "output", "o", "table", "table or json")
+}
+
+func (o *OutputFormat) Check() error {
+	if *o != "table" && *o != "json" {
+		return NewUsageError(fmt.Errorf("-o must be table or json, not %q", string(*o)))
+	}
+	return nil
+}
+
+func PrintJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}

@@ -1,0 +1,126 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Settings are the flags that several commands share.
+type Settings struct {
+	DatabaseURL string
+	NATSURL     string
+	Schema      string
+	Prefix      string
+	logLevel    string
+	config      string
+	NATS        NATSSettings
+	Admin       adminAPI
+
+	command string // such as "jetmesh serve"
+	level   zerolog.Level
+	From    map[string]string // where each of the command's settings came from that is no default
+}
+
+func (s *Settings) Register(flags *pflag.FlagSet) {
+	flags.StringVar(&s.config, configFlag, "", "YAML settings file, keyed by flag name (JETMESH_CONFIG)")
+	flags.StringVar(&s.DatabaseURL, "database-url", "", "Postgres to use (JETMESH_DATABASE_URL, DATABASE_URL)")
+	flags.StringVar(&s.NATSURL, "nats-url", "", "NATS to use (JETMESH_NATS_URL)")
+	s.NATS.register(flags)
+	flags.StringVar(&s.Schema, "schema", string(outbox.DefaultSchema), "Postgres schema of the outbox")
+	flags.StringVar(&s.Prefix, "prefix", "mesh", "prefix of streams, subjects and buckets")
+	flags.StringVar(&s.logLevel, "log-level", "info", "trace, debug, info, warn or error; logs go to stderr")
+}
+
+// Complete gives a command the settings that its command line leaves to variables and the file.
+func (s *Settings) Complete(cmd *cobra.Command) error {
+	s.command = cmd.CommandPath()
+	var errs []error
+	if takesSettings(cmd) && cmd.HasParent() { // the root only prints its help
+		src, err := readSources(cmd.Root())
+		errs = append(errs, err)
+		s.From, err = src.apply(cmd)
+		errs = append(errs, err, s.NATS.check())
+	}
+	wrong := (*mesh.FieldError)(nil)
+	if names, err := mesh.NewNames(s.Prefix); err == nil {
+		s.NATS.user = names.User(mesh.RoleAdmin)
+	} else if errors.As(err, &wrong) {
+		errs = append(errs, fmt.Errorf("%s %s", s.Origin("prefix"), wrong.Reason))
+	}
+	if err := outbox.Schema(s.Schema).Check(); err != nil {
+		errs = append(errs, fmt.Errorf("%s %s", s.Origin("schema"), strings.TrimPrefix(err.Error(), "outbox: schema ")))
+	}
+	level, err := zerolog.ParseLevel(s.logLevel)
+	if err != nil || level == zerolog.NoLevel {
+		errs = append(errs, fmt.Errorf("%s must be trace, debug, info, warn or error, not %q", s.Origin("log-level"), Shorten(s.logLevel)))
+	}
+	s.level = level
+	if err := errors.Join(errs...); err != nil {
+		return NewUsageError(err)
+	}
+	return nil
+}
+
+// Origin names the flag, variable or file entry that gave a setting its value.
+func (s *Settings) Origin(name string) string {
+	switch from := s.From[name]; {
+	case from == "" || from == "--"+name:
+		return "--" + name
+	case from == VariableOf(name) || from == FallbackVariables[name]:
+		return from
+	default: // a line of the file
+		return from + ": " + name
+	}
+}
+
+// Explain turns field errors into errors of settings, and names each value's origin.
+func (s *Settings) Explain(err error) error {
+	field := (*mesh.FieldError)(nil)
+	if !errors.As(err, &field) {
+		return err
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		var usage, other []error
+		for _, e := range joined.Unwrap() {
+			if e = s.Explain(e); IsUsageError(e) {
+				usage = append(usage, e)
+			} else {
+				other = append(other, e)
+			}
+		}
+		if all := errors.Join(append(usage, other...)...); len(usage) > 0 {
+			return NewUsageError(all)
+		}
+		return errors.Join(other...)
+	}
+	for _, name := range []string{flagOf(field.Field), OutboxFlagPrefix + flagOf(field.Field)} {
+		if s.From[name] != "" {
+			return NewUsageError(fmt.Errorf("%s %s", s.Origin(name), field.Reason))
+		}
+	}
+	return err
+}
+
+var upperLetter = regexp.MustCompile(`[A-Z]`)
+
+// flagOf is the flag of a field: max-lag of relay.maxLag.
+func flagOf(field string) string {
+	field = field[strings.LastIndex(field, ".")+1:]
+	return upperLetter.ReplaceAllStringFunc(field, func(c string) string { return "-" + strings.ToLower(c) })
+}
+
+// ConnectTimeout bounds an interactive command's wait for a server.
+const ConnectTimeout = 10 * time.Second
+
+// OutboxFlagPrefix prefixes the relay's settings whose names would be ambiguous alone.
+const OutboxFlagPrefix = "outbox-"
