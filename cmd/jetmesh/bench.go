@@ -17,6 +17,11 @@ import (
 	"jetmesh/outbox"
 )
 
+// benchCommands returns `jetmesh bench` and the hidden commands that it runs as child processes.
+func benchCommands(s *settings.Settings) []*cobra.Command {
+	return []*cobra.Command{newBench(s), newNATSServer(), newBareRelay(), newSizeHost()}
+}
+
 func newBench(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.Run)

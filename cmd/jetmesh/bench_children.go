@@ -57,7 +57,7 @@ func runBenchPart(ctx context.Context, part benchPart, args []string) (err error
 	if err := flags.Parse(args); err != nil {
 		return settings.NewUsageError(err)
 	}
-	stopProfile, err := profile(*profileFile)
+	stopProfile, err := startProfile(*profileFile)
 	if err != nil {
 		return err
 	}

@@ -132,7 +132,7 @@ type dev struct {
 func (d *dev) run(ctx context.Context) error {
 	err := d.start(ctx)
 	if err == nil {
-		err = d.monitor.during(ctx, d.work)
+		err = d.monitor.serveDuring(ctx, d.work)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil // interrupted while it started

@@ -206,7 +206,7 @@ func (d *dev) observe(context.Context) (err error) {
 	}
 	cfg := d.adminSettings.config()
 	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.Schema), d.adminMesh, true
-	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.reach(), d.monitor.registry, d.log
+	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.clientConfig(), d.monitor.registry, d.log
 	d.admin, err = admin.New(cfg)
 	if err != nil {
 		return d.Explain(err)
@@ -226,7 +226,7 @@ func (d *dev) observe(context.Context) (err error) {
 			d.log.Info().Err(err).Msg("the admin API has no address: give one with --admin-listen")
 		}
 	}
-	d.monitor.handle(func() []*mesh.Mesh {
+	d.monitor.addMeshes(func() []*mesh.Mesh {
 		return append([]*mesh.Mesh{d.adminMesh, d.handlers, d.services}, d.webhooks.meshes()...)
 	})
 	d.monitor.relay.Store(d.relay)
@@ -239,5 +239,5 @@ func (d *dev) administer(ctx context.Context) error {
 	if d.adminListener == nil {
 		return nil
 	}
-	return answerAdmin(ctx, d.adminMesh, d.admin, d.adminListener)
+	return serveAPI(ctx, d.adminMesh, d.admin, d.adminListener)
 }

@@ -36,8 +36,8 @@ func (c *adminCall) listEndpointNames() (map[string]string, error) {
 	return names, err
 }
 
-// endpointNamesIn reads the names from NATS, for commands that work without an admin server.
-func endpointNamesIn(ctx context.Context, m *mesh.Mesh) *endpointNames {
+// endpointNamesFromNATS reads the names from NATS, for commands that work without an admin server.
+func endpointNamesFromNATS(ctx context.Context, m *mesh.Mesh) *endpointNames {
 	return &endpointNames{list: func() (map[string]string, error) {
 		all, err := endpoints.NewRegistry(m).List(ctx)
 		names := map[string]string{}

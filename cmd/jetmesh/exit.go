@@ -11,7 +11,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodes.
+// Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodesHelp.
 const (
 	exitOK      = operate.ExitOK
 	exitFailure = operate.ExitFailed

@@ -90,8 +90,8 @@ func (m *monitor) url() string {
 	return "http://" + m.listener.Addr().String() + "/metrics"
 }
 
-// handle shows meshes, which may come and go, until done is called.
-func (m *monitor) handle(meshes func() []*mesh.Mesh) (done func()) {
+// addMeshes shows meshes, which may come and go, until done is called.
+func (m *monitor) addMeshes(meshes func() []*mesh.Mesh) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.handling = append(m.handling, &meshes)
@@ -114,7 +114,7 @@ func (m *monitor) meshes() (list []*mesh.Mesh) {
 // watch monitors a mesh's connection and streams, and exports the collectors, until done is called.
 func (m *monitor) watch(on *mesh.Mesh, works ...prometheus.Collector) (done func(), err error) {
 	m.mesh.Store(on)
-	gone, err := m.show(works...)
+	gone, err := m.addCollectors(works...)
 	if err != nil {
 		m.mesh.CompareAndSwap(on, nil)
 		return nil, err
@@ -122,8 +122,8 @@ func (m *monitor) watch(on *mesh.Mesh, works ...prometheus.Collector) (done func
 	return func() { m.mesh.CompareAndSwap(on, nil); gone() }, nil
 }
 
-// show adds metrics until done is called.
-func (m *monitor) show(works ...prometheus.Collector) (done func(), err error) {
+// addCollectors adds metrics until done is called.
+func (m *monitor) addCollectors(works ...prometheus.Collector) (done func(), err error) {
 	done = func() {
 		for _, c := range works {
 			m.registry.Unregister(c)
@@ -138,8 +138,8 @@ func (m *monitor) show(works ...prometheus.Collector) (done func(), err error) {
 	return done, nil
 }
 
-// during answers as long as work takes.
-func (m *monitor) during(ctx context.Context, work func(context.Context) error) error {
+// serveDuring answers as long as work takes.
+func (m *monitor) serveDuring(ctx context.Context, work func(context.Context) error) error {
 	if m.listener == nil {
 		return work(ctx)
 	}

@@ -62,9 +62,10 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.SetFlagErrorFunc(s.FlagError)
 	s.Register(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.Complete(cmd) }
-	root.AddCommand(newServe(&s), newMigrate(&s), newOutbox(&s), newDev(&s), newBench(&s), newSubs(&s), newTopology(&s), newToken(&s), newDoctor(&s), newSupport(&s), newConfig(&s), newNATSServer(), newBareRelay(), newSizeHost(),
-		newOverview(&s), newEvents(&s), newScheduled(&s), newErase(&s), newCommands(&s), newDead(&s), newSagas(&s), newRelays(&s), newAudit(&s), newJobs(&s), newTrace(&s), newRules(&s), newWebhooksGroup(&s), newVersion())
-	root.AddCommand(newMan())
+	root.AddCommand(newServe(&s), newDev(&s), newConfig(&s), newVersion(), newMan())
+	root.AddCommand(remoteCommands(&s)...)
+	root.AddCommand(directCommands(&s)...)
+	root.AddCommand(benchCommands(&s)...)
 	settings.AcceptDays(root)
 	wrapHelp(root)
 	return root

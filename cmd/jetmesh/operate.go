@@ -16,8 +16,8 @@ import (
 	"jetmesh/internal/input"
 )
 
-// exitCodes is part of the help of every command that calls the admin API.
-const exitCodes = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
+// exitCodesHelp is part of the help of every command that calls the admin API.
+const exitCodesHelp = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
 permission, 5 the record is in the wrong state or has changed, 6 partly done, 7 unreachable or no answer in time,
 130 interrupted.`
 
@@ -50,7 +50,7 @@ func (c *adminCall) note(format string, args ...any) {
 // withAPI makes a command one that asks the admin API. Its settings are its group's, or else registered by alone.
 func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
-	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + exitCodes
+	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + exitCodesHelp
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		seen := newReads()
 		asked, err := newClient(s, seen)
@@ -81,7 +81,7 @@ func addAPIFlags(s *settings.Settings, cmd *cobra.Command) *cobra.Command {
 
 // newGroup is a command that only has others, which ask the admin API.
 func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodes, Args: settings.CheckArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + exitCodesHelp, Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	s.Admin.Register(cmd.PersistentFlags())
 	completeOutput(cmd)

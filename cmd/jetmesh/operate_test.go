@@ -46,7 +46,7 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 				t.Errorf("%s has no --%s", cmd.CommandPath(), name)
 			}
 		}
-		if !strings.Contains(cmd.Long, exitCodes) {
+		if !strings.Contains(cmd.Long, exitCodesHelp) {
 			t.Errorf("%s does not tell its exit codes", cmd.CommandPath())
 		}
 		for name := range settings.FlagsOf(cmd) {

@@ -6,9 +6,9 @@ import (
 	"runtime/pprof"
 )
 
-// profile writes a profile of the processor's time to a file, until stop is called. Without a
+// startProfile writes a profile of the processor's time to a file, until stop is called. Without a
 // file it does nothing.
-func profile(file string) (stop func() error, err error) {
+func startProfile(file string) (stop func() error, err error) {
 	if file == "" {
 		return func() error { return nil }, nil
 	}

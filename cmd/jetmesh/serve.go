@@ -55,7 +55,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			log := s.Logger(cmd.ErrOrStderr())
 			settings.LogVersion(log)
 			defer settings.StartTracing(ctx, log)()
-			stopProfile, err := profile(profileFile)
+			stopProfile, err := startProfile(profileFile)
 			if err != nil {
 				return err
 			}
@@ -87,7 +87,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			if url := monitor.url(); url != "" {
 				fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: metrics at", url)
 			}
-			return monitor.during(ctx, func(ctx context.Context) error {
+			return monitor.serveDuring(ctx, func(ctx context.Context) error {
 				return roles.serve(ctx, ready, map[string]role{
 					serveRelay: func(ctx context.Context, started func()) error {
 						return runRelay(ctx, s, pool, topology, cfg, monitor, log, started)

@@ -86,12 +86,12 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 			return s.Explain(err)
 		}
 		cfg := r.admin.config()
-		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifying, r.webhook.reach(), monitor.registry, log
+		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifying, r.webhook.clientConfig(), monitor.registry, log
 		a, err := admin.New(cfg)
 		if err != nil {
 			return s.Explain(err)
 		}
-		show := func() (func(), error) { return monitor.show(a.Collector()) }
+		show := func() (func(), error) { return monitor.addCollectors(a.Collector()) }
 		if !r.has[serveRelay] && !r.has[serveCommands] && !r.has[serveWebhook] {
 			show = func() (func(), error) { return monitor.watch(m, a.Collector()) }
 		}
@@ -107,7 +107,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 		r.admin.listen = l.Addr().String() // the same port again, after the connection was lost for good
 		say()
 		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return answerAdmin(ctx, m, a, l) })
+		g.Go(func() error { return serveAPI(ctx, m, a, l) })
 		g.Go(func() error {
 			if err := await(ctx); err != nil {
 				return err
@@ -123,8 +123,8 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 	})
 }
 
-// answerAdmin runs the API until ctx ends, its connection is closed for good, or it fails.
-func answerAdmin(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
+// serveAPI runs the API until ctx ends, its connection is closed for good, or it fails.
+func serveAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
 	ctx, stop := m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	ctx, end := context.WithCancel(ctx)

@@ -22,7 +22,7 @@ func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topol
 			return s.Explain(err)
 		}
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))
-		defer monitor.handle(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()
+		defer monitor.addMeshes(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()
 		if !r.has[serveRelay] {
 			done, err := monitor.watch(m)
 			if err != nil {

@@ -30,7 +30,7 @@ func runSaga(ctx context.Context, s *settings.Settings, c sagaSettings, pool *pg
 	if err != nil {
 		return s.Explain(err)
 	}
-	done, err := monitor.show(relay.Collector())
+	done, err := monitor.addCollectors(relay.Collector())
 	if err != nil {
 		return err
 	}

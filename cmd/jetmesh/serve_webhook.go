@@ -27,7 +27,7 @@ func newWebhooks(s *settings.Settings, w *webhookSettings, nc *nats.Conn, cfg me
 	if err != nil {
 		return nil, err
 	}
-	made, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.reach(), Metrics: w.cfg.Metrics})
+	made, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.clientConfig(), Metrics: w.cfg.Metrics})
 	if err != nil {
 		return nil, s.Explain(err)
 	}
@@ -101,8 +101,8 @@ func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topolo
 		if err != nil {
 			return err
 		}
-		defer monitor.handle(works.meshes)()
-		show := func() (func(), error) { return monitor.show(r.webhook.cfg.Metrics) }
+		defer monitor.addMeshes(works.meshes)()
+		show := func() (func(), error) { return monitor.addCollectors(r.webhook.cfg.Metrics) }
 		if !r.has[serveRelay] {
 			show = func() (func(), error) { return monitor.watch(works.made.Meshes()[0], r.webhook.cfg.Metrics) }
 		}

@@ -21,7 +21,7 @@ import (
 
 func newSubs(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: settings.CheckArgs(cobra.NoArgs),
-		Long: "List and change subscriptions.\n\n" + exitCodes,
+		Long: "List and change subscriptions.\n\n" + exitCodesHelp,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
 		newSubsPause(s), newSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
@@ -30,7 +30,7 @@ func newSubs(s *settings.Settings) *cobra.Command {
 
 func newSubsList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: settings.CheckArgs(cobra.NoArgs)}
-	return subsRead(s, cmd, listSubscriptions, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
+	return subsRead(s, cmd, subsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
 			return err
@@ -39,7 +39,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 			return settings.PrintJSON(out, list)
 		}
 		table := operate.NewTable(out, "NAME", "KIND", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
-		table.Label = endpointNamesIn(ctx, m).label
+		table.Label = endpointNamesFromNATS(ctx, m).label
 		table.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE")
 		for _, sub := range list {
 			lag, pending, floor, gap := "", "", "", time.Time{}
@@ -92,8 +92,8 @@ const maxBlockedShown = 1000
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
-	return subsRead(s, cmd, showOneSubscription, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
-		names := endpointNamesIn(ctx, m)
+	return subsRead(s, cmd, subsShowViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
+		names := endpointNamesFromNATS(ctx, m)
 		name, err := names.subscription(args[0])
 		if err != nil {
 			return err

@@ -60,13 +60,13 @@ func toldOfSubscription(answer any) string {
 	return "is paused until " + operate.Time(sub.PausedUntil)
 }
 
-// listSubscriptions makes cmd list the subscriptions through the admin API.
-func listSubscriptions(s *settings.Settings, cmd *cobra.Command) {
+// subsListViaAPI makes cmd list the subscriptions through the admin API.
+func subsListViaAPI(s *settings.Settings, cmd *cobra.Command) {
 	withAPI(s, addAPIFlags(s, cmd), listAsked)
 }
 
-// showOneSubscription makes cmd show one subscription through the admin API.
-func showOneSubscription(s *settings.Settings, cmd *cobra.Command) {
+// subsShowViaAPI makes cmd show one subscription through the admin API.
+func subsShowViaAPI(s *settings.Settings, cmd *cobra.Command) {
 	withAPI(s, addAPIFlags(s, cmd), showAsked)
 }
 

@@ -44,7 +44,7 @@ says so and holds the rest.
 The file has no payloads, and passwords, tokens and keys of the settings are masked. It does name
 hosts, users, consumers and event types: read it before you send it.
 
-` + exitCodes,
+` + exitCodesHelp,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		// A wrong setting is a finding here, and no reason to stop.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {

@@ -53,7 +53,7 @@ func (w *webhookSettings) register(flags *pflag.FlagSet) {
 // config reads the files that the settings name, and validates the result.
 func (w *webhookSettings) config() (webhook.Config, error) {
 	cfg := w.cfg
-	cfg.Client = w.reach()
+	cfg.Client = w.clientConfig()
 	if !w.schemes {
 		return cfg, settings.NewUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
 	}
@@ -73,8 +73,8 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	return cfg, nil
 }
 
-// reach limits the addresses that notifications and operators' endpoints may use.
-func (w *webhookSettings) reach() webhook.ClientConfig {
+// clientConfig limits the addresses that notifications and operators' endpoints may use.
+func (w *webhookSettings) clientConfig() webhook.ClientConfig {
 	cfg := w.cfg.Client
 	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.block, w.cfg.Endpoint.ConnectTimeout
 	for _, text := range w.denied {
@@ -90,7 +90,7 @@ func (w *webhookSettings) reach() webhook.ClientConfig {
 
 // client returns the HTTP client for notifications.
 func (w *webhookSettings) client() (*webhook.Client, error) {
-	client, err := webhook.NewClient(w.reach())
+	client, err := webhook.NewClient(w.clientConfig())
 	if err != nil {
 		return nil, settings.NewUsageError(fmt.Errorf("webhook settings: %w", err))
 	}
