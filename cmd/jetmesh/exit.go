@@ -8,10 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// Exit codes. Scripts depend on them. Commands of the admin API have more: see exitCodesHelp.
+// Exit codes. Scripts depend on them. Commands of the admin API have more: see ExitCodesHelp.
 const (
 	exitOK      = operate.ExitOK
 	exitFailure = operate.ExitFailed
@@ -29,7 +30,7 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 	}
 	switch {
 	case asksForJSON(cmd, args):
-		printProblem(stderr, operate.Problem(err, usage))
+		remote.PrintProblem(stderr, operate.Problem(err, usage))
 	case usage:
 		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
 	default:

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/freeport"
 )
@@ -46,7 +47,7 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 				t.Errorf("%s has no --%s", cmd.CommandPath(), name)
 			}
 		}
-		if !strings.Contains(cmd.Long, exitCodesHelp) {
+		if !strings.Contains(cmd.Long, remote.ExitCodesHelp) {
 			t.Errorf("%s does not tell its exit codes", cmd.CommandPath())
 		}
 		for name := range settings.FlagsOf(cmd) {

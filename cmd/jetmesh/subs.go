@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
@@ -21,16 +22,16 @@ import (
 
 func newSubs(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: settings.CheckArgs(cobra.NoArgs),
-		Long: "List and change subscriptions.\n\n" + exitCodesHelp,
+		Long: "List and change subscriptions.\n\n" + remote.ExitCodesHelp,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
-		newSubsPause(s), newSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
+		remote.NewSubsPause(s), remote.NewSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
 	return cmd
 }
 
 func newSubsList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: settings.CheckArgs(cobra.NoArgs)}
-	return subsRead(s, cmd, subsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
+	return subsRead(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
 			return err
@@ -39,7 +40,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 			return settings.PrintJSON(out, list)
 		}
 		table := operate.NewTable(out, "NAME", "KIND", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
-		table.Label = endpointNamesFromNATS(ctx, m).label
+		table.Label = remote.EndpointNamesFromNATS(ctx, m).Label
 		table.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE")
 		for _, sub := range list {
 			lag, pending, floor, gap := "", "", "", time.Time{}
@@ -91,10 +92,10 @@ func stateOf(s mesh.SubscriptionState) string {
 const maxBlockedShown = 1000
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s)}
-	return subsRead(s, cmd, subsShowViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
-		names := endpointNamesFromNATS(ctx, m)
-		name, err := names.subscription(args[0])
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s)}
+	return subsRead(s, cmd, remote.SubsShowViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
+		names := remote.EndpointNamesFromNATS(ctx, m)
+		name, err := names.Subscription(args[0])
 		if err != nil {
 			return err
 		}
@@ -120,11 +121,11 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		}
 		w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 		if operate.Width(out) > 0 {
-			sub.Name = operate.Printable(names.label(sub.Name))
+			sub.Name = operate.Printable(names.Label(sub.Name))
 		}
 		showSubscription(w, sub)
 		for i, key := range keys {
-			fmt.Fprintf(w, "blocked\t%s\n", operate.Printable(blockedText(key, blocked[i].Head.EventID, blocked[i].Followers)))
+			fmt.Fprintf(w, "blocked\t%s\n", operate.Printable(remote.BlockedText(key, blocked[i].Head.EventID, blocked[i].Followers)))
 		}
 		return w.Flush()
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -20,7 +21,7 @@ func newSubsMove(s *settings.Settings) *cobra.Command {
 	var inbox, toInbox string
 	var outboxes []string
 	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give consumers to another owner: rename, split, merge, or move to another service",
-		Args: settings.CheckArgs(cobra.ExactArgs(2)), ValidArgsFunction: completeSubscriptions(s),
+		Args: settings.CheckArgs(cobra.ExactArgs(2)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
 
 Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
@@ -77,7 +78,7 @@ func newSubsSet(s *settings.Settings) *cobra.Command {
 	var ordered bool
 	var wait time.Duration
 	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
-		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: completeSubscriptions(s),
+		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscription while it runs.
 
 Its processes finish their handlers and continue with the new setting. Processes with an older jetmesh

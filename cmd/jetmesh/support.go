@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/internal/obs/version"
@@ -44,7 +45,7 @@ says so and holds the rest.
 The file has no payloads, and passwords, tokens and keys of the settings are masked. It does name
 hosts, users, consumers and event types: read it before you send it.
 
-` + exitCodesHelp,
+` + remote.ExitCodesHelp,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		// A wrong setting is a finding here, and no reason to stop.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
@@ -86,7 +87,7 @@ hosts, users, consumers and event types: read it before you send it.
 	flags.BoolVar(&c.fullErrors, "full-errors", false, "keep numbers, ids, addresses and quoted values in handlers' errors")
 	flags.DurationVar(&c.timeout, "timeout", 5*time.Second, "timeout of each check and request")
 	settings.CommandLineOnly(cmd, "file", "metrics-url", "log", "full-errors", "timeout")
-	return addAPIFlags(s, cmd)
+	return remote.AddAPIFlags(s, cmd)
 }
 
 func (f *supportFile) save(path string) error {

@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/doctor"
 	"jetmesh/internal/obs/errorgroup"
@@ -129,7 +130,7 @@ func (c *supportCollector) deadLetters(ctx context.Context) error {
 }
 
 func (c *supportCollector) failedCommands(ctx context.Context) error {
-	api, err := newClient(&c.Settings, nil)
+	api, err := remote.NewClient(&c.Settings, nil)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,71 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// newAudit lists by itself too, as it did before it had ls.
+func newAudit(s *settings.Settings) *cobra.Command {
+	cmd := newAuditList(s, "audit")
+	s.Admin.Register(cmd.PersistentFlags())
+	completeOutput(cmd)
+	cmd.AddCommand(newAuditList(s, "ls"))
+	return cmd
+}
+
+func newAuditList(s *settings.Settings, use string) *cobra.Command {
+	var p paging
+	var file exportFlags
+	var actor, target, outcome string
+	var since, until operate.Moment
+	outcomes := []string{"ok", "refused", "failed"}
+	cmd := &cobra.Command{Use: use, Short: "List operators' actions and their outcomes, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if strings.HasPrefix(target, endpointPrefix) {
+			var err error
+			if target, err = c.endpoints.id(target); err != nil {
+				return err
+			}
+		}
+		q := client.ListAuditParams{Actor: actor, Target: target, Outcome: client.ListAuditParamsOutcome(outcome),
+			From: since.Time, To: until.Time}
+		if file.given() {
+			return export(c, file, q, c.ExportAudit)
+		}
+		return listing[client.AuditEntry]{
+			many: "audit records",
+			fetch: func(ctx context.Context, p paging) (any, error) {
+				q.Limit, q.Cursor = p.limit, p.cursor
+				return c.ListAudit(ctx, q)
+			},
+			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON", "TARGET NAME"},
+			row: func(e client.AuditEntry) []any {
+				if e.Count > 1 { // refusals of an unauthenticated caller; their reasons are not kept
+					e.Reason = operate.Number(e.Count) + " requests"
+				}
+				if e.DryRun {
+					e.Code = cmp.Or(e.Code, "preview")
+				}
+				return []any{e.At, e.Actor, e.Action, e.Target, e.Outcome, e.Code, e.Remote, e.Reason, e.TargetName}
+			},
+		}.run(c, p)
+	})
+	p.register(cmd)
+	file.register(cmd)
+	cmd.Flags().StringVar(&actor, "actor", "", "only actions by the token with this name")
+	cmd.Flags().StringVar(&target, "target", "", "only actions on this id, or on endpoint:NAME")
+	cmd.Flags().StringVar(&outcome, "outcome", "", "only actions with this outcome: "+oneOf(outcomes))
+	cmd.Flags().Var(&since, "since", "at or after this time (from): 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	cmd.Flags().Var(&until, "until", "before this time (to), in the same form")
+	settings.CommandLineOnly(cmd, "actor", "target", "outcome", "since", "until")
+	complete(cmd, "outcome", outcomes...)
+	return cmd
+}

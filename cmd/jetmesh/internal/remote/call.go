@@ -1,0 +1,137 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/input"
+)
+
+// ExitCodesHelp is part of the help of every command that calls the admin API.
+const ExitCodesHelp = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
+permission, 5 the record is in the wrong state or has changed, 6 partly done, 7 unreachable or no answer in time,
+130 interrupted.`
+
+// adminCall is one command that asks the admin API. Answers go to out, everything else to errs.
+type adminCall struct {
+	*client.Client
+	ctx       context.Context
+	cmd       *cobra.Command
+	out, errs io.Writer
+	json      bool
+	endpoints endpointNames
+}
+
+// terminal reports whether a person reads the output.
+func (c *adminCall) terminal() bool { return !c.json && operate.Width(c.out) > 0 }
+
+func (c *adminCall) table(header ...string) *operate.Table {
+	t := operate.NewTable(c.out, header...)
+	t.Label = c.endpoints.Label
+	return t
+}
+
+// note prints a remark for people. Programs find the same fact in the response.
+func (c *adminCall) note(format string, args ...any) {
+	if !c.json {
+		fmt.Fprintf(c.errs, format+"\n", args...)
+	}
+}
+
+// withAPI makes a command one that asks the admin API. Its settings are its group's, or else registered by alone.
+func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
+	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
+	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + ExitCodesHelp
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		seen := newReads()
+		asked, err := NewClient(s, seen)
+		if err != nil {
+			return err
+		}
+		defer asked.Close()
+		c := &adminCall{Client: asked, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.Admin.Output == "json"}
+		c.endpoints.list = c.listEndpointNames
+		if err := c.resolveSubscriptionFlag(); err != nil {
+			return err
+		}
+		if err := do(c, args); err != nil {
+			return err
+		}
+		c.link(seen)
+		return nil
+	}
+	return cmd
+}
+
+// AddAPIFlags gives the settings to a command that is in no group of its kind.
+func AddAPIFlags(s *settings.Settings, cmd *cobra.Command) *cobra.Command {
+	s.Admin.Register(cmd.Flags())
+	completeOutput(cmd)
+	return cmd
+}
+
+// newGroup is a command that only has others, which ask the admin API.
+func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + ExitCodesHelp, Args: settings.CheckArgs(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	s.Admin.Register(cmd.PersistentFlags())
+	completeOutput(cmd)
+	cmd.AddCommand(commands...)
+	return cmd
+}
+
+func completeOutput(cmd *cobra.Command) { complete(cmd, "output", "table", "json") }
+
+func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Client, error) {
+	token, err := adminToken(s)
+	if err != nil {
+		return nil, err
+	}
+	if s.Admin.Timeout < 0 {
+		return nil, settings.NewUsageError(fmt.Errorf("%s must not be negative", s.Origin("admin-timeout")))
+	}
+	c, err := client.New(client.Config{URL: s.Admin.URL, Token: token, Timeout: s.Admin.Timeout, Transport: transport})
+	if wrong, ok := errors.AsType[*client.Error](err); ok {
+		field := wrong.Errors[0]
+		return nil, settings.NewUsageError(fmt.Errorf("%s %s", map[string]string{"URL": "--admin-url", "Token": "the token"}[field.Field], field.Detail))
+	}
+	return c, err
+}
+
+// adminToken returns the token. Flags override variables and the file.
+func adminToken(s *settings.Settings) (string, error) {
+	a := s.Admin
+	switch {
+	case a.TokenFile == "", a.Token != "" && s.From["token"] == "--token" && s.From["token-file"] != "--token-file":
+		return a.Token, nil
+	case a.Token != "" && (s.From["token-file"] != "--token-file" || s.From["token"] == "--token"):
+		return "", settings.NewUsageError(fmt.Errorf("%s and %s are both set: give only one", s.Origin("token"), s.Origin("token-file")))
+	}
+	token, err := input.ReadSecret(a.TokenFile, input.Token)
+	if errors.Is(err, input.ErrNoSecret) {
+		err = fmt.Errorf("%s holds no token", a.TokenFile)
+	}
+	if err != nil {
+		return "", settings.NewUsageError(fmt.Errorf("%s: %w", s.Origin("token-file"), err))
+	}
+	return token, nil
+}
+
+func PrintProblem(stderr io.Writer, e *operate.Error) {
+	body, err := e.MarshalJSON()
+	if err == nil {
+		err = operate.PrintJSON(stderr, body)
+	}
+	if err != nil {
+		fmt.Fprintf(stderr, "jetmesh: %v\n", e)
+	}
+}

@@ -1,0 +1,222 @@
+package remote
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/input"
+)
+
+// mostIDs is as many as the API takes in one batch.
+const mostIDs = 10_000
+
+// A kind is one of the things that have ids.
+type kind struct {
+	noun     string // "event"; of several: with an s
+	command  string // "events"
+	id       string // the id's name in help
+	numbered bool   // its ids are numbers
+}
+
+var (
+	ofEvents      = kind{noun: "event", command: "events", id: "ID"}
+	ofCommands    = kind{noun: "command", command: "commands", id: "ID"}
+	ofDeadLetters = kind{noun: "dead letter", command: "dead", id: "SEQ", numbered: true}
+	ofJobs        = kind{noun: "job", command: "jobs", id: "ID"}
+)
+
+func (k kind) oneOrMore() cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return settings.NewUsageError(fmt.Errorf("which %s? Give one %s or more, or - for stdin", k.noun, k.id))
+		}
+		return nil
+	}
+}
+
+// named reports whether the ids are names that a user chose. Those are taken as they are written.
+func (k kind) named() bool { return k.id != "ID" && !k.numbered }
+
+// maxIDList leaves room for a table with more columns than the ids.
+const maxIDList = 32 << 20
+
+func (k kind) readIDs(stdin io.Reader) ([]string, error) {
+	data, err := input.ReadAll(stdin, maxIDList)
+	if err != nil {
+		return nil, err
+	}
+	text, err := input.Text(data)
+	if err != nil || k.named() {
+		return input.Lines(text), err
+	}
+	return input.IDs(text, strings.ToLower(k.id))
+}
+
+// ids are the arguments, or with - the list on stdin.
+func (k kind) ids(cmd *cobra.Command, args []string) ([]string, error) {
+	ids := slices.Clone(args)
+	if len(args) == 1 && args[0] == "-" {
+		var err error
+		if ids, err = k.readIDs(cmd.InOrStdin()); err != nil {
+			return nil, settings.NewUsageError(fmt.Errorf("read ids from stdin: %w", err))
+		}
+		if len(ids) == 0 {
+			return nil, settings.NewUsageError(errors.New("there is no id on stdin"))
+		}
+	} else if !k.named() {
+		for i, id := range ids {
+			ids[i] = input.ID(id)
+		}
+	}
+	if len(ids) > mostIDs {
+		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(mostIDs)))
+	}
+	for _, id := range ids {
+		// The last two would be another path.
+		if id == "" || id == "." || id == ".." {
+			return nil, settings.NewUsageError(fmt.Errorf("%q is not an id", id))
+		}
+		if n, err := strconv.ParseInt(id, 10, 64); k.numbered && (err != nil || n < 1) {
+			return nil, settings.NewUsageError(fmt.Errorf("%s is a number, not %q", k.id, settings.Shorten(id)))
+		}
+	}
+	return distinct(ids), nil
+}
+
+// distinct removes duplicates.
+func distinct(ids []string) []string {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(ids, func(id string) bool {
+		again := seen[id]
+		seen[id] = true
+		return again
+	})
+}
+
+// actFlags are those of actions.
+type actFlags struct {
+	reason, ifMatch, key                  string
+	resetRetries                          bool
+	errorCode, errorMessage               string
+	hasIfMatch, hasReset, hasFailure, one bool
+}
+
+func (a *actFlags) register(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&a.reason, "reason", "", "reason, kept with the record and in the audit log")
+	flags.StringVar(&a.key, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
+	settings.CommandLineOnly(cmd, "reason", "idempotency-key")
+	if a.hasIfMatch {
+		flags.StringVar(&a.ifMatch, "if-match", "", "act only if the record still has this etag, as show prints it")
+		settings.CommandLineOnly(cmd, "if-match")
+	}
+	if a.hasReset {
+		flags.BoolVar(&a.resetRetries, "reset-retries", false, "reset the retry count; otherwise an exhausted record gets one more attempt")
+		settings.CommandLineOnly(cmd, "reset-retries")
+	}
+	if a.hasFailure {
+		flags.StringVar(&a.errorCode, "error-code", "", "error code of the failure")
+		flags.StringVar(&a.errorMessage, "error-message", "", "error message of the failure")
+		settings.CommandLineOnly(cmd, "error-code", "error-message")
+	}
+}
+
+// prepare checks the flags for n records, and fills in defaults.
+func (a *actFlags) prepare(n int) error {
+	if a.ifMatch != "" {
+		if n > 1 {
+			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
+		}
+		if !strings.HasPrefix(a.ifMatch, `"`) && !strings.HasPrefix(a.ifMatch, "W/") && a.ifMatch != "*" {
+			a.ifMatch = `"` + a.ifMatch + `"` // shells eat quotes
+		}
+	}
+	if a.key == "" {
+		a.key = uuid.NewString()
+	}
+	a.one = n == 1
+	return nil
+}
+
+// keyOf is the key of one record's request: of several each has its own.
+func (a *actFlags) keyOf(id string) string {
+	if a.one {
+		return a.key
+	}
+	sum := sha256.Sum256([]byte(id))
+	return a.key + "/" + hex.EncodeToString(sum[:8])
+}
+
+// each does something to one record after the other. If there are several, each refusal is said by itself, and the error
+// sums up.
+func (c *adminCall) each(noun string, ids []string, key string, do func(id string) error) error {
+	var failed []*operate.Error
+	for i, id := range ids {
+		err := do(id)
+		if err == nil {
+			continue
+		}
+		e := (*operate.Error)(nil)
+		if !errors.As(operate.About(noun+" "+id, err), &e) {
+			return err // stdout is gone
+		}
+		if key != "" && (e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable) {
+			e.Detail += "; the action may have been applied"
+			e.Advice = strings.TrimSpace(e.Advice + " The same command with --idempotency-key " + key + " is safe to repeat.")
+		}
+		if len(ids) == 1 {
+			return e
+		}
+		failed = append(failed, e)
+		c.say(e)
+		if e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable || e.Exit == operate.ExitDenied {
+			// The others would fare no better, or are not wanted any more.
+			return c.stopped(noun, len(ids), i, i+1-len(failed), e)
+		}
+	}
+	switch {
+	case len(failed) == 0:
+		return nil
+	case len(failed) < len(ids):
+		return operate.Partial(fmt.Sprintf("%d of %s were done", len(ids)-len(failed), operate.Count(len(ids), noun, noun+"s")))
+	}
+	exit := failed[0].Exit
+	for _, e := range failed {
+		if e.Exit != exit {
+			exit = operate.ExitFailed
+		}
+	}
+	return operate.Failed(fmt.Sprintf("none of %s was done", operate.Count(len(ids), noun, noun+"s")), exit)
+}
+
+// stopped is the error of an action on several that has ended early.
+func (c *adminCall) stopped(noun string, all, at, done int, why *operate.Error) error {
+	detail := fmt.Sprintf("%d of %s were done, the last %d were not tried", done, operate.Count(all, noun, noun+"s"), all-at-1)
+	switch {
+	case why.Exit == operate.ExitInterrupted:
+		return operate.Interrupted(detail)
+	case done > 0:
+		return operate.Partial(detail)
+	}
+	return operate.Failed(detail, why.Exit)
+}
+
+// say prints an error beside the one that the command ends with.
+func (c *adminCall) say(e *operate.Error) {
+	if c.json {
+		PrintProblem(c.errs, e)
+		return
+	}
+	fmt.Fprintf(c.errs, "jetmesh: %v\n", e)
+}

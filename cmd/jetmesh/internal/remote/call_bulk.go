@@ -1,0 +1,292 @@
+package remote
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// asJob is how many ids are more than a person names: a job replays them.
+const asJob = 100
+
+// A verb holds the word forms of a bulk action, for messages.
+type verb struct{ do, done, many string }
+
+var (
+	toReplay   = verb{"replay", "replayed", "a replay"}
+	toSkip     = verb{"skip", "skipped", "skipping"}
+	toFail     = verb{"mark failed", "marked failed", "marking"}
+	toDispatch = verb{"mark dispatched", "marked dispatched", "marking"}
+	toSucceed  = verb{"mark succeeded", "marked succeeded", "marking"}
+	toDiscard  = verb{"remove", "removed", "removing"}
+)
+
+// bulkFlags are the flags of bulk actions.
+type bulkFlags struct {
+	yes, dryRun, detach bool
+	perSecond           int
+}
+
+func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
+	flags := cmd.Flags()
+	flags.BoolVar(&b.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&b.dryRun, "dry-run", false, "show how many would be "+v.done+" and which would be refused; change nothing")
+	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
+	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
+	settings.CommandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
+}
+
+// A batch does something by ids or by a filter.
+type batch struct {
+	preview func(context.Context) (client.BatchPreview, error)
+	// start begins the job, of just the set of a preview unless that is "".
+	start func(ctx context.Context, key, preview string) (client.Job, error)
+}
+
+// batch previews, asks, starts the job and follows it. again says that the key was used before: then the request must be the same, too.
+func (c *adminCall) batch(k kind, v verb, b batch, bulk bulkFlags, key string, again bool) error {
+	if bulk.perSecond < 0 {
+		return settings.NewUsageError(errors.New("--per-second must be 1 or more"))
+	}
+	if !bulk.yes && !bulk.dryRun && !c.asksPerson() {
+		return settings.NewUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.many, k.noun))
+	}
+	shown := ""
+	if bulk.dryRun || !bulk.yes {
+		preview, err := operate.Ask(c.ctx, b.preview)
+		if err != nil {
+			return err
+		}
+		if bulk.dryRun {
+			return c.printPreview(k, v, preview)
+		}
+		if preview.Value.Count == 0 {
+			return c.nothing(k, v, preview.Value)
+		}
+		if err := c.ask(question(k, v, preview.Value)); err != nil {
+			return err
+		}
+		if !again {
+			shown = preview.Value.Preview
+		}
+	}
+	started, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Job, error) {
+		return b.start(ctx, key, shown)
+	})
+	if err != nil {
+		if e := operate.Problem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
+			e.Detail += "; the job may have been started"
+			if shown != "" {
+				return operate.Advise("jetmesh jobs ls shows it.", e)
+			}
+			return operate.Advise("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" is safe to repeat.", e)
+		}
+		return err
+	}
+	if bulk.detach {
+		if c.json {
+			return operate.PrintJSON(c.out, started.Body)
+		}
+		_, err := fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
+		return err
+	}
+	return c.follow(started.Value.Id)
+}
+
+func (c *adminCall) printPreview(k kind, v verb, preview operate.Answer[client.BatchPreview]) error {
+	if c.json {
+		return operate.PrintJSON(c.out, preview.Body)
+	}
+	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", operate.Count(preview.Value.Count, k.noun, k.noun+"s"), v.done, operate.Number(refusals(preview.Value)))
+	if p := preview.Value; p.Examined < p.Total {
+		c.note("Only the oldest %s were checked: more may be refused.", operate.Number(p.Examined))
+	}
+	return c.printRefused(preview.Value.Refused)
+}
+
+// refusals are how many would be refused: an admin server of an earlier release only lists them.
+func refusals(p client.BatchPreview) int { return max(p.RefusedCount, len(p.Refused)) }
+
+// nothing is the end of a batch that has nothing to do.
+func (c *adminCall) nothing(k kind, v verb, preview client.BatchPreview) error {
+	if len(preview.Refused) == 0 {
+		c.note("There are no %ss to %s.", k.noun, v.do)
+		return nil
+	}
+	if !c.json {
+		if err := c.printRefused(preview.Refused); err != nil {
+			return err
+		}
+	}
+	return operate.Failed(fmt.Sprintf("none of %s can be %s", operate.Count(refusals(preview), k.noun, k.noun+"s"), v.done), operate.ExitConflict)
+}
+
+func (c *adminCall) printRefused(refused []client.Refusal) error {
+	if len(refused) == 0 {
+		return nil
+	}
+	table := operate.NewTable(c.out, "REFUSED", "STATUS", "CODE", "WHY")
+	for _, r := range refused {
+		table.Row(r.Id, r.Status, r.Code, r.Detail)
+	}
+	return table.Flush()
+}
+
+func question(k kind, v verb, preview client.BatchPreview) string {
+	text := strings.ToUpper(v.do[:1]) + v.do[1:] + " " + operate.Count(preview.Count, k.noun, k.noun+"s")
+	if n := refusals(preview); n > 0 {
+		text += fmt.Sprintf(" (%s more will be refused)", operate.Number(n))
+	}
+	return text + "?"
+}
+
+// asksPerson reports whether the command can prompt for confirmation.
+func (c *adminCall) asksPerson() bool {
+	f, ok := c.cmd.InOrStdin().(*os.File)
+	return ok && isTerminal(f)
+}
+
+// ask waits for yes, or for ctrl-C.
+func (c *adminCall) ask(question string) error {
+	fmt.Fprintf(c.errs, "%s [y/N] ", question)
+	type line struct {
+		text string
+		err  error
+	}
+	answers := make(chan line, 1)
+	in := c.cmd.InOrStdin()
+	go func() { // ends with the process: a read of a terminal cannot be cancelled
+		text, err := bufio.NewReader(in).ReadString('\n')
+		answers <- line{text, err}
+	}()
+	select {
+	case <-c.ctx.Done():
+		fmt.Fprintln(c.errs)
+		return operate.Interrupted("interrupted, nothing was changed")
+	case answer := <-answers:
+		switch strings.ToLower(strings.TrimSpace(answer.text)) {
+		case "y", "yes":
+			return nil
+		case "":
+			if errors.Is(answer.err, io.EOF) {
+				return settings.NewUsageError(errors.New("no answer on stdin: give --yes"))
+			}
+		}
+		return operate.Failed("not confirmed, nothing was changed", operate.ExitFailed)
+	}
+}
+
+// follow waits for a job, and prints its result.
+func (c *adminCall) follow(id string) error {
+	onTerminal, errs := operate.IsTerminal(c.errs), c.errs
+	if c.json && !onTerminal {
+		errs = io.Discard // a program reads problems there
+	}
+	progress := operate.NewProgress(errs, onTerminal)
+	job, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Job, error) { return c.Wait(ctx, id, progress.Show) })
+	progress.End()
+	if err != nil {
+		err = operate.About("job "+id, err)
+		if e := operate.Problem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
+			e.Advice = strings.TrimSpace(e.Advice + fmt.Sprintf(" jetmesh jobs wait %s follows it, jetmesh jobs cancel %s cancels it.", id, id))
+			return e
+		}
+		return err
+	}
+	job = c.awaitOutcomes(job)
+	if c.json {
+		if err := operate.PrintJSON(c.out, job.Body); err != nil {
+			return err
+		}
+		return operate.Verdict(job.Value)
+	}
+	fmt.Fprintf(c.out, "job %s ended (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.State(job.Value)), operate.Counts(job.Value))
+	if job.Value.FailedAgainTotal > 0 {
+		c.note("jetmesh jobs failed %s lists those that failed again.", id)
+	}
+	if err := c.printRefused(job.Value.Refused); err != nil {
+		return err
+	}
+	return operate.Verdict(job.Value)
+}
+
+// A many is a command that does something by ids or by a filter.
+type many struct {
+	verb
+	one         action // on one record
+	short, long string
+	filtered    func() bool
+	batch       func(*client.Client, bulkRequest) batch
+	asJob       int // more ids than that a job does
+}
+
+// newReplay is the command that replays.
+func newReplay(s *settings.Settings, k kind, m many) *cobra.Command {
+	m.verb, m.asJob = toReplay, asJob
+	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
+	m.long = `Retry counts are kept, so an exhausted record gets one more attempt; --reset-retries resets them.
+Up to 100 ids are replayed one by one; - reads ids from stdin, one per line. More ids, or a filter,
+start a job on the admin server. The command shows the count and asks first; --yes skips the question
+and is required without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
+	if !k.numbered {
+		m.long += "\n\nWithout --status a filter selects failing records; --status skipped replays skipped ones."
+	}
+	return newMany(s, k, m)
+}
+
+// newMarks is a command that decides about records in another way.
+func newMarks(s *settings.Settings, k kind, m many) *cobra.Command {
+	m.asJob, m.short = mostIDs, m.one.short
+	m.long = `Ids are processed one by one; - reads them from stdin, one per line. A filter starts a job on the
+admin server. The command shows the count and asks first; --yes skips the question and is required
+without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
+	if !k.numbered {
+		m.long += " Without --status a filter\nselects failing records."
+	}
+	return newMany(s, k, m)
+}
+
+func newMany(s *settings.Settings, k kind, m many) *cobra.Command {
+	var bulk bulkFlags
+	cmd := &cobra.Command{Use: m.one.name + " (" + k.id + "... | filter)", Short: m.short, Long: m.short + ".\n\n" + m.long}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		switch {
+		case len(args) > 0 && m.filtered():
+			return settings.NewUsageError(errors.New("give ids or a filter, not both"))
+		case len(args) == 0 && !m.filtered():
+			return settings.NewUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun))
+		}
+		ids, err := k.ids(cmd, args)
+		if err != nil {
+			return err
+		}
+		if len(ids) > 0 && len(ids) <= m.asJob && !bulk.dryRun && !bulk.detach && bulk.perSecond == 0 {
+			return c.act(k, ids, m.one)
+		}
+		flags := m.one.flags
+		if flags.ifMatch != "" {
+			return settings.NewUsageError(errors.New("--if-match applies to one record: give one id"))
+		}
+		again := flags.key != ""
+		if err := flags.prepare(1); err != nil {
+			return err
+		}
+		return c.batch(k, m.verb, m.batch(c.Client, bulkRequest{actFlags: &flags, ids: ids, perSecond: bulk.perSecond}), bulk, flags.key, again)
+	})
+	m.one.flags.register(cmd)
+	bulk.register(cmd, m.verb)
+	return cmd
+}
+
+func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }

@@ -1,0 +1,180 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"strings"
+
+	"github.com/google/uuid"
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/input"
+)
+
+const mostOfPayload = 64 << 20
+
+// newRecord are the flags of an event or a command to enqueue.
+type newRecord struct {
+	consumer, kind, aggregateType, aggregateID, key, traceID string
+	contentType, payload, payloadFile                        string
+	headerPairs                                              []string
+	maxRetries                                               int
+	requestKey                                               string
+	notBefore                                                operate.Moment
+
+	headers map[string]string
+	json    json.RawMessage
+	base64  string
+}
+
+func (n *newRecord) register(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&n.consumer, "consumer", "", "consumer that handles the record (required)")
+	flags.StringVar(&n.kind, "type", "", "event or command type (required)")
+	flags.StringVar(&n.aggregateType, "aggregate-type", "", "aggregate type")
+	flags.StringVar(&n.aggregateID, "aggregate-id", "", "aggregate id")
+	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
+	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
+	flags.IntVar(&n.maxRetries, "max-retries", -1, "failed attempts before it is exhausted (default: the handler's setting, or 10)")
+	flags.Lookup("max-retries").DefValue = "0" // which help does not show
+	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be repeated")
+	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")
+	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the payload, - for stdin")
+	flags.StringVar(&n.contentType, "content-type", "", "content type of a payload that is not JSON")
+	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
+	n.notBefore.Ahead = true
+	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
+	settings.CommandLineOnly(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
+}
+
+func (n *newRecord) retries() *int {
+	if n.maxRetries < 0 {
+		return nil
+	}
+	return &n.maxRetries
+}
+
+// read takes headers and payload from the flags. Everything wrong is said at once.
+func (n *newRecord) read(stdin io.Reader) error {
+	var errs []error
+	if n.consumer == "" || n.kind == "" {
+		errs = append(errs, errors.New("give --consumer and --type"))
+	}
+	for _, pair := range n.headerPairs {
+		name, value, err := cutHeader(pair)
+		if err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		if n.headers == nil {
+			n.headers = map[string]string{}
+		}
+		n.headers[name] = value
+	}
+	payload, err := n.bytes(stdin)
+	if err == nil {
+		err = n.setPayload(payload)
+	}
+	errs = append(errs, err)
+	if err := errors.Join(errs...); err != nil {
+		return settings.NewUsageError(err)
+	}
+	return nil
+}
+
+func (n *newRecord) setPayload(payload []byte) error {
+	plainJSON := n.contentType == "" || n.contentType == "application/json"
+	media, _, _ := mime.ParseMediaType(n.contentType)
+	if len(payload) == 0 && plainJSON {
+		return errors.New("give the payload with --payload or --payload-file; use {} for an empty payload")
+	}
+	if len(payload) > 0 && (plainJSON || media == "application/json" || strings.HasSuffix(media, "+json")) {
+		text, err := input.JSON(payload)
+		switch {
+		case err == nil && plainJSON:
+			n.json = text
+			return nil
+		case err == nil:
+			payload = text
+		case plainJSON || !json.Valid(payload): // a content type may name another charset
+			return fmt.Errorf("the payload is not JSON: %w.\nFor another format, give its --content-type", err)
+		}
+	}
+	n.base64 = base64.StdEncoding.EncodeToString(payload)
+	return nil
+}
+
+func (n *newRecord) bytes(stdin io.Reader) (payload []byte, err error) {
+	switch {
+	case n.payloadFile == "":
+		return []byte(n.payload), nil
+	case n.payload != "":
+		return nil, errors.New("give --payload or --payload-file, not both")
+	case n.payloadFile == "-":
+		payload, err = input.ReadAll(stdin, mostOfPayload)
+	default:
+		payload, err = input.ReadFile(n.payloadFile, mostOfPayload)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--payload-file: %w", err)
+	}
+	return payload, nil
+}
+
+// newEnqueue is a command that writes a record.
+func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error)) *cobra.Command {
+	var n newRecord
+	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
+		Long: "Write a new " + noun + ` to be handled.
+
+If one with the same --key exists, that one is shown and nothing is written.`}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if err := n.read(cmd.InOrStdin()); err != nil {
+			return err
+		}
+		key := cmp.Or(n.requestKey, uuid.NewString())
+		return c.each("new "+noun, []string{n.kind}, key, func(string) error {
+			return c.enqueue(noun, func(ctx context.Context) (enqueued, error) { return send(ctx, c.Client, key, &n) })
+		})
+	})
+	n.register(cmd)
+	return cmd
+}
+
+// enqueued holds the fields common to the responses for new events and commands.
+type enqueued struct {
+	existing, differs bool
+	id                string
+	record            any
+}
+
+func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueued, error)) error {
+	answer, err := operate.Ask(c.ctx, write)
+	if err != nil {
+		return err
+	}
+	if c.json {
+		return operate.PrintJSON(c.out, answer.Body)
+	}
+	a := answer.Value
+	existed := ""
+	if a.existing {
+		existed = " (it already existed)"
+	}
+	if _, err := fmt.Fprintf(c.out, "%s %s is %s%s\n", noun, operate.Printable(a.id), operate.Printable(c.standingOf(a.record)), existed); err != nil {
+		return err
+	}
+	if a.differs {
+		c.note("The existing record has another payload, consumer or type: the key is already used for something else.")
+	}
+	return nil
+}

@@ -1,0 +1,155 @@
+package remote
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// paging are the flags of a list.
+type paging struct {
+	limit  int
+	cursor string
+	all    bool
+}
+
+func (p *paging) register(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&p.limit, "limit", 50, "records per page, 1 to 200")
+	cmd.Flags().StringVar(&p.cursor, "cursor", "", "nextCursor of the previous page")
+	cmd.Flags().BoolVar(&p.all, "all", false, "list all pages")
+	settings.CommandLineOnly(cmd, "limit", "cursor", "all")
+}
+
+// A listing says how a list is asked for and shown.
+type listing[Row any] struct {
+	many   string                                           // "events"
+	fetch  func(ctx context.Context, p paging) (any, error) // the rows are read from the answer's body
+	header []string
+	piped  []string // the header for programs, where that is another
+	row    func(Row) []any
+}
+
+// page holds the fields common to all pages of the API.
+type page[Row any] struct {
+	Items      []Row             `json:"items"`
+	NextCursor string            `json:"nextCursor"`
+	Freshness  *client.Freshness `json:"freshness"`
+}
+
+// read fetches a page, and returns it as it came, too.
+func read[Row any](c *adminCall, fetch func(context.Context, paging) (any, error), p paging) (body []byte, rows page[Row], err error) {
+	answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return fetch(ctx, p) })
+	if err == nil {
+		err = json.Unmarshal(answer.Body, &rows)
+	}
+	return answer.Body, rows, err
+}
+
+// run prints one page, or with --all one after the other, so that a long list needs no memory.
+func (l listing[Row]) run(c *adminCall, p paging) error {
+	if p.limit < 1 || p.limit > 200 {
+		return settings.NewUsageError(fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit))
+	}
+	if c.json {
+		return l.printJSON(c, p)
+	}
+	table, rows := c.table(l.header...), 0
+	if l.piped != nil {
+		table.Piped(l.piped...)
+	}
+	for {
+		_, page, err := read[Row](c, l.fetch, p)
+		if err != nil {
+			return err
+		}
+		for _, row := range page.Items {
+			table.Row(l.row(row)...)
+		}
+		if err := table.Flush(); err != nil {
+			return err
+		}
+		rows += len(page.Items)
+		next := page.NextCursor
+		if f := page.Freshness; f != nil && !f.Complete && (next == "" || !p.all) {
+			c.note("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
+		}
+		switch {
+		case next == "":
+			return nil
+		case !p.all:
+			c.note("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
+			return nil
+		case next == p.cursor:
+			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
+		}
+		p.cursor = next
+	}
+}
+
+// PrintJSON prints the API's page; with --all its items are those of all pages, and nothing follows them.
+func (l listing[Row]) printJSON(c *adminCall, p paging) error {
+	for first := true; ; first = false {
+		body, page, err := read[json.RawMessage](c, l.fetch, p)
+		if err != nil {
+			return err
+		}
+		next := page.NextCursor
+		switch {
+		case first && (next == "" || !p.all):
+			return operate.PrintJSON(c.out, body)
+		case next != "" && next == p.cursor:
+			return operate.Failed("the server's list of "+l.many+" does not advance", operate.ExitFailed)
+		}
+		if err := printItems(c.out, page.Items, first); err != nil {
+			return err
+		}
+		if next == "" {
+			_, err := io.WriteString(c.out, "\n  ]\n}\n")
+			return err
+		}
+		p.cursor = next
+	}
+}
+
+func printItems(w io.Writer, items []json.RawMessage, first bool) error {
+	if first {
+		if _, err := io.WriteString(w, "{\n  \"items\": ["); err != nil {
+			return err
+		}
+	}
+	for _, item := range items {
+		text, err := operate.PrintableJSON(item, "    ")
+		if err != nil {
+			return err
+		}
+		comma := ","
+		if first {
+			comma, first = "", false
+		}
+		if _, err := io.WriteString(w, comma+"\n    "+text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// one prints one answer: as it came, with its ETag, or as show does.
+func one[T any](c *adminCall, get func(context.Context) (T, error), show func(table *operate.Table, answer operate.Answer[T])) error {
+	answer, err := operate.Ask(c.ctx, get)
+	if err != nil {
+		return err
+	}
+	if c.json {
+		return operate.PrintJSON(c.out, answer.WithETag())
+	}
+	table := c.table()
+	show(table, answer)
+	return table.Flush()
+}

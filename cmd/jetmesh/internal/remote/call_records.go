@@ -1,0 +1,177 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// recordFilter are the flags that choose events or commands.
+type recordFilter struct {
+	status, consumer, kind, aggregateType, aggregateID, key, traceID string
+	since, until                                                     operate.Moment
+}
+
+// registerGroup registers the filter flags that also apply to summaries. kind is the API's name of the type: "eventType".
+func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
+	flags.StringVar(&f.kind, "type", "", "only this type ("+kind+")")
+	flags.StringVar(&f.aggregateType, "aggregate-type", "", "only this aggregate type")
+	settings.CommandLineOnly(cmd, "consumer", "type", "aggregate-type")
+}
+
+func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
+	f.registerGroup(cmd, kind)
+	flags := cmd.Flags()
+	flags.StringVar(&f.status, "status", "", "only this status: "+oneOf(statuses))
+	flags.StringVar(&f.aggregateID, "aggregate-id", "", "only this aggregate id")
+	flags.StringVar(&f.key, "key", "", "only this idempotency key")
+	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
+	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
+	settings.CommandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
+	complete(cmd, "status", statuses...)
+}
+
+// given tells whether anything is chosen.
+func (f *recordFilter) given() bool {
+	return cmp.Or(f.status, f.consumer, f.kind, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
+}
+
+// An action is an API operation on one record.
+type action struct {
+	name, short string
+	flags       actFlags
+	do          func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error)
+	told        func(answer any) string // describes the result; nil prints the record's status
+}
+
+// standingOf describes the state of an event or a command.
+func (c *adminCall) standingOf(record any) string {
+	switch r := record.(type) {
+	case client.EventDetail:
+		if r.Status == "pending" && !r.NotBefore.IsZero() {
+			return "scheduled for " + operate.Time(r.NotBefore)
+		}
+		return standing(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+	case client.CommandDetail:
+		if r.Status == "pending" && !r.NotBefore.IsZero() {
+			return "scheduled for " + operate.Time(r.NotBefore)
+		}
+		return standing(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+	}
+	return ""
+}
+
+func standing(status string, count, most int, next time.Time) string {
+	if count > 0 {
+		status += ", failed " + outOf(count, " of ", most) + " times"
+	}
+	if !next.IsZero() {
+		status += ", next attempt " + operate.Time(next)
+	}
+	return status
+}
+
+// newAction is the command of an action on one or more records.
+func newAction(s *settings.Settings, k kind, a action) *cobra.Command {
+	cmd := &cobra.Command{Use: a.name + " " + k.id + "...", Short: a.short, Args: k.oneOrMore(),
+		Long: a.short + `.
+
+Ids are processed one by one; - reads them from stdin, one per line.`}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		ids, err := c.ids(k, args)
+		if err != nil {
+			return err
+		}
+		return c.act(k, ids, a)
+	})
+	a.flags.register(cmd)
+	return cmd
+}
+
+func (c *adminCall) act(k kind, ids []string, a action) error {
+	flags := &a.flags
+	if err := flags.prepare(len(ids)); err != nil {
+		return err
+	}
+	return c.each(k.noun, ids, flags.key, func(id string) error {
+		name := c.shown(k, id) // first, since the action may remove the record
+		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })
+		if err != nil {
+			if refused := (*operate.Error)(nil); errors.As(err, &refused) && refused.Exit == operate.ExitConflict {
+				err = operate.Advise(k.advice(id), err)
+			}
+			return err
+		}
+		if c.json {
+			return operate.PrintJSON(c.out, answer.Body)
+		}
+		text := "is " + c.standingOf(answer.Value)
+		if a.told != nil {
+			text = a.told(answer.Value)
+		}
+		_, err = fmt.Fprintf(c.out, "%s %s %s\n", k.noun, operate.Printable(name), operate.Printable(text))
+		return err
+	})
+}
+
+// advice is the fallback for a refusal without advice of its own.
+func (k kind) advice(id string) string {
+	return "jetmesh " + k.command + " show " + id + " shows its state."
+}
+
+// newShow is the command that shows one record or more.
+func newShow[T any](s *settings.Settings, k kind, short string, get func(c *client.Client, ctx context.Context, id string) (T, error), show func(*operate.Table, operate.Answer[T])) *cobra.Command {
+	cmd := &cobra.Command{Use: "show " + k.id + "...", Short: short, Args: k.oneOrMore()}
+	return withAPI(s, cmd, func(c *adminCall, args []string) error {
+		ids, err := c.ids(k, args)
+		if err != nil {
+			return err
+		}
+		first := true
+		return c.each(k.noun, ids, "", func(id string) error {
+			if !first && !c.json {
+				fmt.Fprintln(c.out)
+			}
+			first = false
+			return one(c, func(ctx context.Context) (T, error) { return get(c.Client, ctx, id) }, show)
+		})
+	})
+}
+
+// what joins two parts of a name: Order/O-1.
+func what(kind, id string) string {
+	if kind == "" || id == "" {
+		return kind + id
+	}
+	return kind + "/" + id
+}
+
+// retries is 2 of 5.
+func retries(count, most int) string { return outOf(count, "/", most) }
+
+// outOf leaves out the limit once replays have taken the count beyond it.
+func outOf(count int, of string, most int) string {
+	if count > most {
+		return fmt.Sprint(count)
+	}
+	return fmt.Sprint(count, of, most)
+}
+
+// failure formats an error for a table cell.
+func failure(code, message string) string {
+	if code == "" || message == "" { // of a success there may be a note
+		return operate.Clip(code+message, 60)
+	}
+	return operate.Clip(code+": "+message, 60)
+}

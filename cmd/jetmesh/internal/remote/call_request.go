@@ -1,0 +1,65 @@
+package remote
+
+import (
+	"context"
+
+	"jetmesh/admin/client"
+)
+
+// matched are the parameters of actions on one record. Each operation has its own, identical type.
+type matched interface {
+	~struct {
+		IfMatch        client.IfMatch              `json:"If-Match,omitempty,omitzero"`
+		IdempotencyKey client.IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+	}
+}
+
+// onOne adapts a client method to an action on one record. body is one of the functions below.
+func onOne[Body, Record any, Params matched](method func(*client.Client, context.Context, string, Body, ...Params) (Record, error), body func(*actFlags) Body) func(context.Context, *client.Client, string, *actFlags) (any, error) {
+	return func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+		return method(c, ctx, id, body(a), Params{IfMatch: a.ifMatch, IdempotencyKey: a.keyOf(id)})
+	}
+}
+
+func (a *actFlags) plain() client.Action { return client.Action{Reason: a.reason} }
+
+func (a *actFlags) replay() client.ReplayAction {
+	return client.ReplayAction{Reason: a.reason, ResetRetries: a.resetRetries}
+}
+
+func (a *actFlags) fail() client.FailAction {
+	return client.FailAction{Reason: a.reason, ErrorCode: a.errorCode, ErrorMessage: a.errorMessage}
+}
+
+// A bulkRequest selects the records of a bulk action: by ids, by a preview, or else by the filter.
+type bulkRequest struct {
+	*actFlags
+	ids       []string
+	preview   string
+	perSecond int
+}
+
+func (r *bulkRequest) byFilter() bool { return len(r.ids) == 0 && r.preview == "" }
+
+// keyed are the parameters of a request that begins a job.
+type keyed interface {
+	~struct {
+		IdempotencyKey client.IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+	}
+}
+
+// onMany makes the requests of a batch of two methods of the client.
+func onMany[Body any, Params keyed](preview func(*client.Client, context.Context, Body) (client.BatchPreview, error),
+	start func(*client.Client, context.Context, Body, ...Params) (client.Job, error), body func(*bulkRequest) Body) func(*client.Client, bulkRequest) batch {
+	return func(c *client.Client, r bulkRequest) batch {
+		return batch{
+			func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
+			func(ctx context.Context, key, shown string) (client.Job, error) {
+				if shown != "" {
+					r.ids, r.preview = nil, shown
+				}
+				return start(c, ctx, body(&r), Params{IdempotencyKey: key})
+			},
+		}
+	}
+}

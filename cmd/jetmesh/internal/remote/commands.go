@@ -1,0 +1,85 @@
+package remote
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+var commandStatuses = []string{"pending", "running", "succeeded", "failed", "skipped"}
+
+func newCommands(s *settings.Settings) *cobra.Command {
+	get := (*client.Client).GetCommand
+	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actFlags{hasIfMatch: true},
+		do: onOne((*client.Client).RunCommand, (*actFlags).plain)}
+	cmd := newGroup(s, "commands", "Inspect, replay and skip compensation commands",
+		newCommandsList(s),
+		newShow(s, ofCommands, "Show commands in full, with their attempts", get, showCommand),
+		newCommandsSummary(s),
+		newCommandsEnqueue(s),
+		newCommandsReplay(s),
+		newCommandsSkip(s),
+		newCommandsFail(s),
+		newAction(s, ofCommands, running),
+		newCommandsSucceed(s),
+	)
+	completeNames(s, cmd)
+	return cmd
+}
+
+func newCommandsList(s *settings.Settings) *cobra.Command {
+	var f recordFilter
+	var p paging
+	cmd := &cobra.Command{Use: "ls", Short: "List commands, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		return listing[client.Command]{
+			many: "commands",
+			fetch: func(ctx context.Context, p paging) (any, error) {
+				return c.ListCommands(ctx, client.ListCommandsParams{Limit: p.limit, Cursor: p.cursor, Status: client.CommandStatus(f.status), Consumer: f.consumer, CommandType: f.kind,
+					AggregateType: f.aggregateType, AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time})
+			},
+			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
+			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
+			row: func(e client.Command) []any {
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
+			},
+		}.run(c, p)
+	})
+	f.register(cmd, "commandType", commandStatuses)
+	p.register(cmd)
+	return cmd
+}
+
+func newCommandsSummary(s *settings.Settings) *cobra.Command {
+	var f recordFilter
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		var freshness client.Freshness
+		err := one(c, func(ctx context.Context) (client.CommandSummary, error) {
+			return c.SummarizeCommands(ctx, client.SummarizeCommandsParams{Consumer: f.consumer, CommandType: f.kind, AggregateType: f.aggregateType})
+		}, func(t *operate.Table, a operate.Answer[client.CommandSummary]) {
+			freshness = a.Value.Freshness
+			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED")
+			for _, g := range a.Value.Groups {
+				t.Row(g.Consumer, g.CommandType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt)
+			}
+		})
+		c.noteFreshness(err, freshness)
+		return err
+	})
+	f.registerGroup(cmd, "commandType")
+	return cmd
+}
+
+func newCommandsEnqueue(s *settings.Settings) *cobra.Command {
+	return newEnqueue(s, "command", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
+		e, err := c.EnqueueCommand(ctx, client.CommandNew{Consumer: n.consumer, CommandType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
+			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
+			client.EnqueueCommandParams{IdempotencyKey: key})
+		return enqueued{e.Existing, e.Differs, e.Record.Id, e.Record}, err
+	})
+}

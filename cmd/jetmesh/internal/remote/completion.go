@@ -1,0 +1,98 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// completeWithin bounds how long shell completion waits for the admin server.
+const completeWithin = 2 * time.Second
+
+// oneOf is a, b or c.
+func oneOf(words []string) string {
+	last := len(words) - 1
+	return strings.Join(words[:last], ", ") + " or " + words[last]
+}
+
+// complete gives a flag's values to the shell.
+func complete(cmd *cobra.Command, flag string, values ...string) {
+	completeBy(cmd, flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+		return values, cobra.ShellCompDirectiveNoFileComp
+	})
+}
+
+func completeBy(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, by); err != nil {
+		panic(fmt.Errorf("%s: %w", cmd.Name(), err)) // there is no such flag, or it has one
+	}
+}
+
+// completeNames gives the names of consumers and subscriptions to the flags of a command's commands.
+func completeNames(s *settings.Settings, cmd *cobra.Command) {
+	for _, c := range cmd.Commands() {
+		if c.Flags().Lookup("consumer") != nil {
+			completeBy(c, "consumer", completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers }))
+		}
+		if c.Flags().Lookup("subscription") != nil {
+			completeBy(c, "subscription", CompleteSubscriptions(s))
+		}
+	}
+}
+
+func CompleteSubscriptions(s *settings.Settings) cobra.CompletionFunc {
+	return completeFromSubscriptions(s, func(sub client.Subscription) []string { return []string{sub.Name} })
+}
+
+func completeFromSubscriptions(s *settings.Settings, names func(client.Subscription) []string) cobra.CompletionFunc {
+	return completeFrom(s, func(ctx context.Context, c *client.Client) (all []string, err error) {
+		list, err := c.ListSubscriptions(ctx)
+		for _, sub := range list.Items {
+			all = append(all, names(sub)...)
+		}
+		return all, err
+	})
+}
+
+func completeJobs(s *settings.Settings) cobra.CompletionFunc {
+	return completeFrom(s, func(ctx context.Context, c *client.Client) (ids []string, err error) {
+		page, err := c.ListJobs(ctx, client.ListJobsParams{Limit: 50})
+		for _, job := range page.Items {
+			ids = append(ids, job.Id)
+		}
+		return ids, err
+	})
+}
+
+// completeFrom completes from a list of the admin server. If the server does not answer, it silently offers nothing.
+func completeFrom(s *settings.Settings, list func(context.Context, *client.Client) ([]string, error)) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+		const nothing = cobra.ShellCompDirectiveNoFileComp
+		if s.Complete(cmd) != nil {
+			return nil, nothing
+		}
+		s.Admin.Timeout = completeWithin
+		c, err := NewClient(s, nil)
+		if err != nil {
+			return nil, nothing
+		}
+		defer c.Close()
+		names, err := list(cmd.Context(), c)
+		if err != nil {
+			return nil, nothing
+		}
+		for i, name := range names {
+			names[i] = operate.Printable(name)
+		}
+		slices.Sort(names)
+		return slices.Compact(names), nothing
+	}
+}

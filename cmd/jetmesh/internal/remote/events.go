@@ -1,0 +1,121 @@
+package remote
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+var eventStatuses = []string{"pending", "dispatching", "dispatched", "failed", "skipped"}
+
+func newEvents(s *settings.Settings) *cobra.Command {
+	get := (*client.Client).GetEvent
+	cmd := newGroup(s, "events", "Inspect, replay and skip the outbox's events",
+		newEventsList(s),
+		newShow(s, ofEvents, "Show events in full, with their attempts and failures", get, showEvent),
+		newEventsSummary(s),
+		newEventsEnqueue(s),
+		newEventsReplay(s),
+		newEventsReplace(s),
+		newEventsSkip(s),
+		newEventsFail(s),
+		newEventsMarkDispatched(s), newEventsDispatch(s),
+	)
+	completeNames(s, cmd)
+	return cmd
+}
+
+func newEventsList(s *settings.Settings) *cobra.Command {
+	var f eventFilter
+	var p paging
+	var sort string
+	var aggregateTypes repeated
+	var file exportFlags
+	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
+--aggregate-type may be repeated.`}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		q := f.query()
+		q.AggregateType = aggregateTypes.all
+		if sort != "created" { // the default is not said: a server of the first release does not know it
+			q.Sort = client.ListEventsParamsSort(sort)
+		}
+		if file.given() {
+			return export(c, file, q, c.ExportEvents)
+		}
+		return listing[client.Event]{
+			many: "events",
+			fetch: func(ctx context.Context, p paging) (any, error) {
+				q.Limit, q.Cursor = p.limit, p.cursor
+				return c.ListEvents(ctx, q)
+			},
+			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
+			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
+			row: func(e client.Event) []any {
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, what(e.AggregateType, e.AggregateId), e.Consumer, retries(e.RetryCount, e.MaxRetries), e.NextRetryAt, failure(e.ErrorCode, e.ErrorMessage)}
+			},
+		}.run(c, p)
+	})
+	f.register(cmd, eventStatuses)
+	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))
+	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
+	settings.CommandLineOnly(cmd, "sort")
+	complete(cmd, "sort", "created", "failed")
+	p.register(cmd)
+	file.register(cmd)
+	file.registerPayloads(cmd)
+	return cmd
+}
+
+func newEventsSummary(s *settings.Settings) *cobra.Command {
+	var f recordFilter
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
+	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
+	settings.CommandLineOnly(cmd, "errors")
+	var text searchText
+	text.register(cmd)
+	var file exportFlags
+	file.register(cmd)
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if file.given() {
+			filters := client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)}
+			return export(c, file, filters, c.ExportFailureGroups)
+		}
+		if *errors || text != "" {
+			return c.showFailureGroups(&f, text)
+		}
+		var freshness client.Freshness
+		err := one(c, func(ctx context.Context) (client.EventSummary, error) {
+			return c.SummarizeEvents(ctx, client.SummarizeEventsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType})
+		}, func(t *operate.Table, a operate.Answer[client.EventSummary]) {
+			freshness = a.Value.Freshness
+			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED", "POSTPONED", "SINCE", "NEXT RETRY")
+			for _, g := range a.Value.Groups {
+				t.Row(g.Consumer, g.EventType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt, g.Postponed, g.FirstSeenAt, g.NextRetryAt)
+			}
+		})
+		c.noteFreshness(err, freshness)
+		return err
+	})
+	f.registerGroup(cmd, "eventType")
+	return cmd
+}
+
+func (c *adminCall) noteFreshness(err error, f client.Freshness) {
+	if err == nil && !f.Complete {
+		c.note("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
+	}
+}
+
+func newEventsEnqueue(s *settings.Settings) *cobra.Command {
+	return newEnqueue(s, "event", func(ctx context.Context, c *client.Client, key string, n *newRecord) (enqueued, error) {
+		e, err := c.EnqueueEvent(ctx, client.EventNew{Consumer: n.consumer, EventType: n.kind, AggregateType: n.aggregateType, AggregateId: n.aggregateID, IdempotencyKey: n.key,
+			TraceId: n.traceID, MaxRetries: n.retries(), NotBefore: n.notBefore.Time, ContentType: n.contentType, Headers: n.headers, Payload: n.json, PayloadBase64: n.base64},
+			client.EnqueueEventParams{IdempotencyKey: key})
+		return enqueued{e.Existing, e.Differs, e.Record.Id, e.Record}, err
+	})
+}

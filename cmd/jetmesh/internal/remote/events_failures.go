@@ -1,0 +1,117 @@
+package remote
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// eventFilter are the flags that choose events.
+type eventFilter struct {
+	recordFilter
+	cmd *cobra.Command
+	errorFilter
+	codes       []string
+	exhausted   bool
+	states      eventStates
+	failedSince operate.Moment
+}
+
+func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
+	f.recordFilter.register(cmd, "eventType", statuses)
+	f.cmd = cmd
+	flags := cmd.Flags()
+	f.states.statuses = &f.status
+	status := flags.Lookup("status")
+	status.Value, status.Usage = &f.states, status.Usage+"; states work too, such as retrying or exhausted"
+	code := "error-code"
+	if flags.Lookup(code) != nil { // events fail has called the new failure so since the first release
+		code = "last-error-code"
+	}
+	flags.StringArrayVar(&f.codes, code, nil, "failures with this code; may be repeated")
+	f.errorFilter.register(cmd)
+	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
+	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
+	settings.CommandLineOnly(cmd, code, "exhausted", "failed-since")
+}
+
+// given tells whether anything is chosen.
+func (f *eventFilter) given() bool {
+	return f.recordFilter.given() || f.errorFilter.given() || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
+}
+
+func (f *eventFilter) isExhausted() *bool {
+	if f.states.exhausted != nil || !f.cmd.Flags().Changed("exhausted") {
+		return f.states.exhausted
+	}
+	return &f.exhausted
+}
+
+// body is the filter of a request about many, nil where it names them.
+func (f *eventFilter) body(r *bulkRequest) *client.EventFilter {
+	if !r.byFilter() {
+		return nil
+	}
+	return &client.EventFilter{Status: several[string](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
+		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
+		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
+}
+
+// query is the same for a list.
+func (f *eventFilter) query() client.ListEventsParams {
+	return client.ListEventsParams{Status: several[client.EventStatus](f.status), Consumer: several[string](f.consumer), EventType: several[string](f.kind), AggregateType: listOf(f.aggregateType),
+		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
+		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
+}
+
+// listOf is a list of a value, empty if the value is.
+func listOf(value string) []string {
+	if value == "" {
+		return nil
+	}
+	return []string{value}
+}
+
+// several are the values of a flag, with commas between them.
+func several[T ~string](flag string) (values []T) {
+	if flag == "" {
+		return nil
+	}
+	for value := range strings.SplitSeq(flag, ",") {
+		values = append(values, T(value))
+	}
+	return values
+}
+
+// showFailureGroups prints failures grouped by cause.
+func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
+	var list client.FailureGroupList
+	err := one(c, func(ctx context.Context) (client.FailureGroupList, error) {
+		return c.ListFailureGroups(ctx, client.ListFailureGroupsParams{Consumer: f.consumer, EventType: f.kind, AggregateType: f.aggregateType, ErrorText: string(text)})
+	}, func(t *operate.Table, a operate.Answer[client.FailureGroupList]) {
+		list = a.Value
+		if operate.Width(c.out) > 0 {
+			showVariants(t, list.Groups)
+			return
+		}
+		t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "ERROR", "RETRYABLE", "EXHAUSTED", "POSTPONED", "SINCE", "LAST", "NEXT RETRY", "GROUP", "SUBSCRIPTION", "VARIANTS", "SAMPLE ERROR")
+		for _, g := range list.Groups {
+			t.Row(g.Consumer, g.EventType, g.Status, g.Total, failure(g.ErrorCode, g.Error), g.Retryable, g.Exhausted, g.Postponed, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt, g.Fingerprint, g.Subscription,
+				variantCounts(&g), operate.Clip(g.SampleError, 200))
+		}
+	})
+	c.noteFreshness(err, list.Freshness)
+	if err == nil && !c.json && slices.ContainsFunc(list.Groups, func(g client.FailureGroup) bool { return g.VariantCount > 1 }) {
+		c.note("Some groups mix errors with different codes. --group with --variant selects one of them.")
+	}
+	if err == nil && list.More {
+		c.note("There are more groups: filter by --consumer or --type.")
+	}
+	return err
+}

@@ -1,0 +1,85 @@
+package remote
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// errorFilter are the flags that choose events and dead letters by their error.
+type errorFilter struct {
+	groups, variants []string
+	text             searchText
+}
+
+func (f *errorFilter) register(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringArrayVar(&f.groups, "group", nil, "only this failure group, as events summary --errors shows it; may be repeated")
+	flags.StringArrayVar(&f.variants, "variant", nil, "only this variant of a failure group, such as 503; may be repeated")
+	settings.CommandLineOnly(cmd, "group", "variant")
+	f.text.register(cmd)
+}
+
+func (f *errorFilter) given() bool { return len(f.groups)+len(f.variants) > 0 || f.text != "" }
+
+// searchText is the value of --error-text.
+type searchText string
+
+func (t *searchText) register(cmd *cobra.Command) {
+	cmd.Flags().Var(t, "error-text", "only failures whose error contains this text, ignoring case")
+	settings.CommandLineOnly(cmd, "error-text")
+}
+
+func (t *searchText) String() string { return string(*t) }
+func (t *searchText) Type() string   { return "string" }
+
+// Set refuses an empty text: an unset shell variable must not widen a replay or a skip.
+func (t *searchText) Set(value string) error {
+	if value == "" {
+		return errors.New("must not be empty")
+	}
+	*t = searchText(value)
+	return nil
+}
+
+// showVariants prints a row for each variant of each group, with a real error.
+func showVariants(t *operate.Table, groups []client.FailureGroup) {
+	t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "VARIANT", "GROUP", "ERROR", "EXHAUSTED", "SUBSCRIPTION", "RETRYING", "SINCE", "LAST", "NEXT RETRY")
+	for _, g := range groups {
+		rest := client.FailureVariant{Total: g.Total, Exhausted: g.Exhausted, Retryable: g.Retryable}
+		row := func(v client.FailureVariant) {
+			t.Row(g.Consumer, g.EventType, groupStateCell(g.Status), v.Total, v.Key, g.Fingerprint, operate.Clip(cmp.Or(v.SampleError, g.Error, g.ErrorCode), 200),
+				v.Exhausted, operate.Subscription(g.Subscription), v.Retryable, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt)
+		}
+		for _, v := range variantsOf(&g) {
+			row(v)
+			rest.Total, rest.Exhausted, rest.Retryable = rest.Total-v.Total, rest.Exhausted-v.Exhausted, rest.Retryable-v.Retryable
+		}
+		if n := g.VariantCount - len(variantsOf(&g)); n > 0 {
+			rest.Key = fmt.Sprintf("%d more", n)
+		}
+		if rest.Total > 0 {
+			row(rest)
+		}
+	}
+}
+
+func variantsOf(g *client.FailureGroup) []client.FailureVariant {
+	return *cmp.Or(g.Variants, new([]client.FailureVariant))
+}
+
+// variantCounts is "503=280,422=20".
+func variantCounts(g *client.FailureGroup) string {
+	var parts []string
+	for _, v := range variantsOf(g) {
+		parts = append(parts, fmt.Sprintf("%s=%d", v.Key, v.Total))
+	}
+	return strings.Join(parts, ",")
+}

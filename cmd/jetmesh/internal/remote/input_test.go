@@ -1,0 +1,80 @@
+package remote
+
+import (
+	"encoding/base64"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/input"
+)
+
+func TestOtherPayloadsKeepTheirByteOrderMark(t *testing.T) {
+	t.Parallel()
+	n := newRecord{contentType: "text/csv"}
+	if err := n.setPayload([]byte(input.BOM + "1")); err != nil || n.base64 != base64.StdEncoding.EncodeToString([]byte(input.BOM+"1")) {
+		t.Errorf("%q, %v", n.base64, err)
+	}
+}
+
+func TestIDsComeFromPsqlAndNamesStayAsWritten(t *testing.T) {
+	t.Parallel()
+	const id = "019B0000-AAAA-7BBB-8CCC-00000000000A"
+	for _, c := range []struct {
+		kind  kind
+		stdin string
+		want  []string
+	}{
+		{ofEvents, input.BOM + " seq | id\r\n-----+----\r\n 7 | " + id + "\r\n(1 row)\r\n", []string{strings.ToLower(id)}},
+		{ofDeadLetters, "seq,id\n7," + id, []string{"7"}},
+		{ofSubscriptions, "id\n" + id, []string{"id", id}},
+	} {
+		cmd := &cobra.Command{}
+		cmd.SetIn(strings.NewReader(c.stdin))
+		if got, err := c.kind.ids(cmd, []string{"-"}); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%q: %q, %v", c.stdin, got, err)
+		}
+	}
+}
+
+func TestIDsAreReadFromStdinOnceEach(t *testing.T) {
+	cmd := &cobra.Command{}
+	cmd.SetIn(strings.NewReader("a\n\n b \na\nc"))
+	ids, err := ofEvents.ids(cmd, []string{"-"})
+	if err != nil || !slices.Equal(ids, []string{"a", "b", "c"}) {
+		t.Errorf("%q, %v", ids, err)
+	}
+	cmd.SetIn(strings.NewReader(strings.Repeat("0\n", mostIDs+1)))
+	if ids, err := ofEvents.ids(cmd, []string{"-"}); err == nil {
+		t.Errorf("%d ids are taken", len(ids))
+	}
+}
+
+func TestOAuthSecretDropsTheByteOrderMark(t *testing.T) {
+	t.Parallel()
+	var f hookOptions
+	var endpoint client.WebhookEndpointInput
+	cmd := &cobra.Command{}
+	f.register(cmd)
+	if err := cmd.ParseFlags([]string{"--oauth-secret-file", settingsFile(t, input.BOM+" s3cret")}); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.apply(cmd, &endpoint); err != nil || endpoint.Oauth.ClientSecret != "s3cret" {
+		t.Errorf("OAuth settings are %+v, error %v; want the secret s3cret", endpoint.Oauth, err)
+	}
+}
+
+// settingsFile writes lines to a temporary file and returns its path.
+func settingsFile(t *testing.T, lines ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "jetmesh.yaml")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}

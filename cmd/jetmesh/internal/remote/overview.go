@@ -1,0 +1,129 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// The overview fits a screen or two, whatever the size of the mesh.
+const (
+	maxCausesShown   = 10
+	maxOutboxesShown = 3
+)
+
+func newOverview(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "overview", Short: "List current problems, and the command that shows each cause", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `List current problems, and the command that shows each cause. Problems marked ! need attention.
+The others are being retried or will resolve on their own.`}
+	all := cmd.Flags().Bool("all", false, fmt.Sprintf("list up to 100 problems instead of %d", maxCausesShown))
+	settings.CommandLineOnly(cmd, "all")
+	AddAPIFlags(s, cmd)
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.Overview, error) { return c.GetOverview(ctx) })
+		if err != nil {
+			return err
+		}
+		if c.json {
+			return operate.PrintJSON(c.out, answer.Body)
+		}
+		lines := strings.Split(overviewText(&answer.Value, *all), "\n")
+		for i, line := range lines {
+			if !strings.HasPrefix(line, "    jetmesh ") { // a command is there to be copied
+				lines[i] = operate.Wrap(line, 2, operate.Width(c.out))
+			}
+		}
+		_, err = fmt.Fprint(c.out, strings.Join(lines, "\n"))
+		return err
+	})
+}
+
+func overviewText(o *client.Overview, all bool) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s\n", operate.Printable(o.Verdict))
+	for _, server := range o.Servers {
+		if server.Since.IsZero() || server.AsOf.IsZero() {
+			continue
+		}
+		state := "down"
+		if server.Slow {
+			state = "slow"
+		}
+		fmt.Fprintf(&b, "Figures from %s are as of %s, because it is %s.\n", server.Name, operate.Time(server.AsOf), state)
+	}
+	if c := o.Counts; c != nil && c.All != (client.Counts{}) {
+		fmt.Fprintf(&b, "Events: %s.\n", countsText(&c.All))
+	}
+	shown := o.Causes
+	if !all {
+		shown = shown[:min(len(shown), maxCausesShown)]
+	}
+	for _, cause := range shown {
+		mark := " "
+		if cause.NeedsPerson {
+			mark = "!"
+		}
+		fmt.Fprintf(&b, "\n%s %s\n    jetmesh %s\n", mark, operate.Printable(cause.Text), operate.Printable(cause.Command))
+	}
+	b.WriteString(omittedCauses(o, shown))
+	others := slices.DeleteFunc(slices.Clone(o.Outboxes), func(outbox client.Outbox) bool { return outbox.Own || outbox.ConsoleUrl == "" })
+	for i, outbox := range others {
+		if i == maxOutboxesShown && !all {
+			fmt.Fprintf(&b, "\n--all lists the consoles of %s.\n", operate.Count(len(others)-i, "more outbox", "more outboxes"))
+			break
+		}
+		fmt.Fprintf(&b, "\nOutbox %s has its own console: %s\n", operate.Printable(outbox.Name), operate.Printable(outbox.ConsoleUrl))
+	}
+	return b.String()
+}
+
+// listOfCauses is the command that lists all problems of a kind.
+var listOfCauses = map[string]string{
+	"events": "events summary --errors", "commands": "commands summary", "saga": "sagas ls --outcome dead", "subscription": "subs ls", "webhook": "webhooks ls",
+}
+
+// omittedCauses counts the problems that are not shown by kind, so that many of one kind cannot hide another.
+func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
+	total, urgent := map[string]int{}, map[string]int{}
+	count := func(causes []client.Cause, n int) {
+		for _, c := range causes {
+			if total[string(c.Kind)] += n; c.NeedsPerson {
+				urgent[string(c.Kind)] += n
+			}
+		}
+	}
+	for _, t := range o.CauseTotals {
+		total[t.Kind], urgent[t.Kind] = t.NeedsPerson+t.Ongoing, t.NeedsPerson
+	}
+	if len(o.CauseTotals) == 0 { // an older server
+		count(o.Causes, 1)
+	}
+	count(shown, -1)
+	for _, kind := range slices.Sorted(maps.Keys(total)) {
+		if total[kind] <= 0 {
+			continue
+		}
+		mark, noun := " ", "more "+operate.Printable(strings.TrimSuffix(kind, "s"))+" problem"
+		if urgent[kind] > 0 {
+			mark = "!"
+		}
+		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, operate.Count(total[kind], noun, noun+"s"), operate.Number(urgent[kind]), cmp.Or(listOfCauses[kind], "doctor"))
+	}
+	if len(shown) < len(o.Causes) {
+		text += fmt.Sprintf("\n--all lists %s.\n", operate.Count(len(o.Causes), "problem", "problems"))
+	}
+	return text
+}
+
+func countsText(c *client.Counts) string {
+	return fmt.Sprintf("%d pending, %d in flight, %d blocked, %d retrying, %d exhausted, %d skipped", c.Pending, c.InFlight, c.Blocked, c.Retrying, c.Exhausted, c.Skipped)
+}

@@ -1,0 +1,35 @@
+package remote
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"jetmesh/admin/client"
+)
+
+func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
+	o := client.Overview{Verdict: "1000 problems need attention.", CauseTotals: []client.CauseTotal{{Kind: "subscription", NeedsPerson: 1000}, {Kind: "webhook", Ongoing: 1}}}
+	for i := range 100 { // the API's limit
+		o.Causes = append(o.Causes, client.Cause{Kind: "subscription", NeedsPerson: true, Text: fmt.Sprintf("No process is running s%d.", i), Command: fmt.Sprint("subs show s", i)})
+		o.Outboxes = append(o.Outboxes, client.Outbox{Name: fmt.Sprint("db", i), ConsoleUrl: "https://mesh.example.com"})
+	}
+	text := overviewText(&o, false)
+	if lines := strings.Count(text, "\n"); lines > 50 {
+		t.Errorf("%d lines:\n%s", lines, text)
+	}
+	for _, want := range []string{"! 990 more subscription problems, 990 needing attention.", "1 more webhook problem,", "jetmesh webhooks ls", "97 more outboxes"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing:\n%s", want, text)
+		}
+	}
+	if all := overviewText(&o, true); !strings.Contains(all, "subs show s99") || !strings.Contains(all, "900 more subscription problems") {
+		t.Errorf("with --all:\n%s", all)
+	}
+}
+
+func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
+	if within, beyond := retries(10, 10), retries(11, 10); within != "10/10" || beyond != "11" {
+		t.Errorf("%q and %q", within, beyond)
+	}
+}

@@ -1,0 +1,15 @@
+package remote
+
+import (
+	"github.com/spf13/cobra"
+
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+// Commands returns the top-level commands that call the admin API.
+func Commands(s *settings.Settings) []*cobra.Command {
+	return []*cobra.Command{
+		newOverview(s), newEvents(s), newScheduled(s), newCommands(s), newDead(s), newSagas(s), newRelays(s),
+		newAudit(s), newJobs(s), newTrace(s), newRules(s), newWebhooksGroup(s),
+	}
+}

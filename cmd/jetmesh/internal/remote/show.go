@@ -1,0 +1,174 @@
+package remote
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/mesh"
+)
+
+// content is what a record carries.
+type content struct {
+	contentType string
+	headers     map[string]string
+	payload     json.RawMessage
+	base64      string
+}
+
+func (p content) show(t *operate.Table) {
+	t.Field("content type", p.contentType)
+	for _, name := range slices.Sorted(maps.Keys(p.headers)) {
+		t.Field("header", name+": "+p.headers[name])
+	}
+	switch {
+	case len(p.payload) > 0:
+		t.Field("payload", string(p.payload))
+	case p.base64 != "":
+		if raw, err := base64.StdEncoding.DecodeString(p.base64); err == nil {
+			t.Field("payload", fmt.Sprintf("%s, %q", operate.Count(len(raw), "byte", "bytes"), raw))
+		}
+	}
+}
+
+func showAttempts(t *operate.Table, name string, attempts []client.Attempt) {
+	for _, a := range attempts {
+		text := fmt.Sprintf("%d", a.Attempt)
+		if a.Generation > 0 {
+			text = fmt.Sprintf("%d of generation %d", a.Attempt, a.Generation)
+		}
+		if !a.StartedAt.IsZero() {
+			text += ", " + operate.PreciseTime(a.StartedAt)
+		}
+		if a.DurationMs > 0 {
+			text += ", took " + time.Duration(float64(a.DurationMs)*float64(time.Millisecond)).Round(10*time.Microsecond).String()
+		}
+		if a.Instance != "" {
+			text += ", at " + a.Instance
+		}
+		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, failure(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
+	}
+	if n := len(attempts); n > 0 {
+		t.Field("stack", attempts[n-1].Stack) // of a panic
+	}
+}
+
+// showWithheld says why there is no payload.
+func showWithheld(t *operate.Table, permission string) {
+	if permission != "" {
+		t.Field("withheld", "payload, headers, errors and attempts: the token lacks "+permission)
+	}
+}
+
+func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
+	e := a.Value
+	t.Field("id", e.Id)
+	t.Field("etag", a.ETag)
+	t.Field("consumer", e.Consumer)
+	t.Field("type", e.EventType)
+	t.Field("aggregate", what(e.AggregateType, e.AggregateId))
+	t.Field("key", e.IdempotencyKey)
+	t.Field("trace", e.TraceId)
+	t.Field("status", stateCell(e.Status, e.NextRetryAt))
+	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
+	t.Field("next retry", e.NextRetryAt)
+	t.Field("error", e.ErrorCode)
+	t.Field("message", e.ErrorMessage)
+	t.Field("locked by", e.LockedBy)
+	t.Field("locked at", e.LockedAt)
+	t.Field("duplicate of", e.DuplicateOf)
+	t.Field("replaced by", e.ReplacedBy)
+	t.Field("replaces", e.Replaces)
+	if e.Unowned && e.ContentType == mesh.ErasedContentType {
+		t.Field("unowned", "only taps have received it; it was erased, so no owner gets it")
+	} else if e.Unowned {
+		t.Field("unowned", "only taps have received it; an owner that starts within its retention gets it")
+	}
+	t.Field("created", e.CreatedAt)
+	t.Field("updated", e.UpdatedAt)
+	t.Field("published", e.PublishedAt)
+	t.Field("settled", e.SettledAt)
+	showWithheld(t, e.Withheld)
+	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	showAttempts(t, "attempt", e.Attempts)
+	for _, r := range e.Records {
+		name, state := t.Subscription(r.Subscription), t.Text(stateCell(r.Status, r.NextRetryAt))
+		text := fmt.Sprintf("%s: %s, generation %d, failed %s times", name, state, r.Generation, outOf(r.RetryCount, " of ", r.MaxRetries))
+		if r.Exhausted && state != "exhausted" {
+			text += ", exhausted"
+		}
+		if !r.NextRetryAt.IsZero() {
+			text += ", next attempt " + operate.Time(r.NextRetryAt)
+		}
+		if r.ErrorCode != "" {
+			text += ", " + failure(r.ErrorCode, r.ErrorMessage)
+		}
+		if r.DecidedBy != "" {
+			text += ", decided by " + r.DecidedBy
+		}
+		if r.Reason != "" {
+			text += " because: " + r.Reason
+		}
+		t.Field("at subscription", text)
+		showAttempts(t, name+"'s attempt", r.Attempts)
+	}
+	for _, seq := range e.DeadLetters {
+		t.Field("dead letter", seq)
+	}
+}
+
+func showCommand(t *operate.Table, a operate.Answer[client.CommandDetail]) {
+	e := a.Value
+	t.Field("id", e.Id)
+	t.Field("etag", a.ETag)
+	t.Field("consumer", e.Consumer)
+	t.Field("type", e.CommandType)
+	t.Field("aggregate", what(e.AggregateType, e.AggregateId))
+	t.Field("key", e.IdempotencyKey)
+	t.Field("trace", e.TraceId)
+	t.Field("status", stateCell(e.Status, e.NextRetryAt))
+	t.Field("retries", outOf(e.RetryCount, " of ", e.MaxRetries))
+	t.Field("not before", e.NotBefore)
+	t.Field("next retry", e.NextRetryAt)
+	t.Field("error", e.ErrorCode)
+	t.Field("message", e.ErrorMessage)
+	t.Field("locked by", e.LockedBy)
+	t.Field("locked at", e.LockedAt)
+	t.Field("lease until", e.LeaseUntil)
+	t.Field("decided by", e.DecidedBy)
+	t.Field("reason", e.Reason)
+	t.Field("created", e.CreatedAt)
+	t.Field("updated", e.UpdatedAt)
+	t.Field("settled", e.SettledAt)
+	showWithheld(t, e.Withheld)
+	if e.Trimmed {
+		t.Field("dropped", "everything else, because the commands bucket was half full")
+	}
+	content{e.ContentType, e.Headers, e.Payload, e.PayloadBase64}.show(t)
+	showAttempts(t, "attempt", e.Attempts)
+}
+
+func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
+	d := a.Value
+	t.Field("seq", d.Seq)
+	t.Field("event", d.EventId)
+	t.Field("subscription", operate.Subscription(d.Subscription))
+	t.Field("consumer", d.Consumer)
+	t.Field("type", d.EventType)
+	t.Field("aggregate", what(d.AggregateType, d.AggregateId))
+	t.Field("key", d.IdempotencyKey)
+	t.Field("trace", d.TraceId)
+	t.Field("retries", d.RetryCount)
+	t.Field("error", d.ErrorCode)
+	t.Field("message", d.ErrorMessage)
+	t.Field(t.Text(operate.Worded{Terminal: "exhausted", Piped: "died"}), d.DiedAt)
+	showWithheld(t, d.Withheld)
+	content{d.ContentType, d.Headers, d.Payload, d.PayloadBase64}.show(t)
+	showAttempts(t, "attempt", d.Attempts)
+}

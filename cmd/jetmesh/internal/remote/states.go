@@ -1,0 +1,74 @@
+package remote
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+)
+
+// stateWord is the word of docs/concepts.md for a status of the API.
+func stateWord(status string, retrying bool) string {
+	switch {
+	case status == "dispatching":
+		return "in flight"
+	case status == "dispatched":
+		return "handled"
+	case status == "failed" && retrying:
+		return "retrying"
+	case status == "failed":
+		return "exhausted"
+	}
+	return status
+}
+
+// stateCell shows a record's state on a terminal. Scripts compare the API's status.
+func stateCell[S ~string](status S, nextRetry time.Time) operate.Worded {
+	return operate.Worded{Terminal: stateWord(string(status), !nextRetry.IsZero()), Piped: string(status)}
+}
+
+// groupStateCell is stateCell where retrying and exhausted records are not told apart.
+func groupStateCell[S ~string](status S) operate.Worded {
+	if status == "failed" {
+		return operate.Worded{Terminal: "failing", Piped: "failed"}
+	}
+	return stateCell(status, time.Time{})
+}
+
+var retryingColumn = operate.Worded{Terminal: "RETRYING", Piped: "RETRYABLE"}
+
+// statusOfState lets --status take the words that lists show.
+var statusOfState = map[string]string{
+	"in-flight": "dispatching", "in flight": "dispatching", "handled": "dispatched", "retrying": "failed", "exhausted": "failed", "failing": "failed",
+}
+
+// eventStates is the value of --status for events.
+type eventStates struct {
+	statuses  *string // the API's values, with commas
+	exhausted *bool   // set by the words retrying and exhausted
+}
+
+func (s *eventStates) String() string { return *s.statuses }
+func (s *eventStates) Type() string   { return "string" }
+
+// Set refuses to combine retrying or exhausted with other states, since the API's filter would drop those.
+func (s *eventStates) Set(value string) error {
+	words := strings.Split(value, ",")
+	retrying, exhausted := slices.Contains(words, "retrying"), slices.Contains(words, "exhausted")
+	s.exhausted = nil
+	if retrying != exhausted {
+		if len(words) > 1 {
+			return errors.New("retrying and exhausted cannot be combined with other states: use failing")
+		}
+		s.exhausted = &exhausted
+	}
+	for i, word := range words {
+		if status, ok := statusOfState[word]; ok {
+			words[i] = status
+		}
+	}
+	*s.statuses = strings.Join(distinct(words), ",")
+	return nil
+}

@@ -1,0 +1,135 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+var ofSubscriptions = kind{noun: "subscription", command: "subs", id: "NAME"}
+
+func NewSubsPause(s *settings.Settings) *cobra.Command {
+	until := operate.Moment{Ahead: true}
+	pause := action{name: "pause", short: "Pause subscriptions in all their processes, until a given time",
+		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+			return c.PauseSubscription(ctx, id, client.PauseAction{Until: until.Time, Reason: a.reason}, client.PauseSubscriptionParams{IdempotencyKey: a.keyOf(id)})
+		},
+		told: toldOfSubscription}
+	cmd := newAction(s, ofSubscriptions, pause)
+	cmd.Flags().Var(&until, "until", "when the pause ends: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d (required)")
+	settings.CommandLineOnly(cmd, "until")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if err := ofSubscriptions.oneOrMore()(cmd, args); err != nil {
+			return err
+		}
+		if until.Time.IsZero() {
+			return settings.NewUsageError(errors.New("until when? Give --until, a time or a duration like 90m"))
+		}
+		return nil
+	}
+	cmd.ValidArgsFunction = CompleteSubscriptions(s)
+	return AddAPIFlags(s, cmd)
+}
+
+func NewSubsResume(s *settings.Settings) *cobra.Command {
+	resume := action{name: "resume", short: "Resume paused subscriptions",
+		do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.keyOf(id)})
+		},
+		told: toldOfSubscription}
+	cmd := newAction(s, ofSubscriptions, resume)
+	cmd.ValidArgsFunction = CompleteSubscriptions(s)
+	return AddAPIFlags(s, cmd)
+}
+
+func toldOfSubscription(answer any) string {
+	sub := answer.(client.Subscription)
+	switch {
+	case !sub.Paused:
+		return "was resumed"
+	case sub.PausedUntil.IsZero():
+		return "is paused"
+	}
+	return "is paused until " + operate.Time(sub.PausedUntil)
+}
+
+// SubsListViaAPI makes cmd list the subscriptions through the admin API.
+func SubsListViaAPI(s *settings.Settings, cmd *cobra.Command) {
+	withAPI(s, AddAPIFlags(s, cmd), listAsked)
+}
+
+// SubsShowViaAPI makes cmd show one subscription through the admin API.
+func SubsShowViaAPI(s *settings.Settings, cmd *cobra.Command) {
+	withAPI(s, AddAPIFlags(s, cmd), showAsked)
+}
+
+func listAsked(c *adminCall, _ []string) error {
+	return one(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {
+		t.Header("NAME", "KIND", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
+		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE")
+		for _, sub := range a.Value.Items {
+			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, askedState(sub), sub.Floor, strings.Join(sub.Consumers, ","))
+		}
+	})
+}
+
+func showAsked(c *adminCall, args []string) error {
+	name, err := c.endpoints.Subscription(args[0])
+	if err != nil {
+		return err
+	}
+	return one(c, func(ctx context.Context) (client.Subscription, error) {
+		return c.GetSubscription(ctx, name)
+	}, func(t *operate.Table, a operate.Answer[client.Subscription]) {
+		sub := a.Value
+		t.Field("name", operate.Subscription(sub.Name))
+		t.Field("kind", sub.Kind)
+		t.Field("consumers", strings.Join(sub.Consumers, ", "))
+		t.Field("state", askedState(sub))
+		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
+		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
+		if sub.Counts != nil {
+			t.Field("events", countsText(sub.Counts))
+		}
+		for i, key := range sub.BlockedKeys {
+			if i < len(sub.BlockedAggregates) { // an older server sends only the keys
+				key = BlockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
+			}
+			t.Field("blocked", key)
+		}
+		for _, h := range sub.Hung {
+			t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
+		}
+		for _, p := range sub.PassedOver {
+			why := "no handler"
+			if p.NeedsRefill {
+				why = "has a handler now; jetmesh doctor prints the refill"
+			}
+			t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
+		}
+	})
+}
+
+func BlockedText(aggregate, eventID string, followers int) string {
+	if followers <= 0 {
+		return fmt.Sprintf("%s by event %s", aggregate, eventID)
+	}
+	return fmt.Sprintf("%s: %d behind event %s", aggregate, followers, eventID)
+}
+
+func askedState(sub client.Subscription) string {
+	switch {
+	case !sub.Exists:
+		return "removed"
+	case sub.Paused:
+		return "paused until " + operate.Time(sub.PausedUntil)
+	}
+	return "active"
+}

@@ -1,0 +1,74 @@
+package remote
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+func newTrace(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "trace ID", Short: "Show the timeline of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Show the timeline of an id: writes, publishes, attempts, outcomes, webhook deliveries,
+notifications, operators' actions, and the saga that wrote an event. Attempts that failed the same
+way share a line. Planned retries come last.
+
+ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
+Webhook-Id of a batch.`}
+	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
+	settings.CommandLineOnly(cmd, "all")
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		ids, err := kind{}.ids(cmd, args)
+		if err != nil {
+			return err
+		}
+		var incomplete []string
+		err = one(c, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) },
+			func(t *operate.Table, a operate.Answer[client.Trace]) {
+				incomplete = a.Value.Incomplete
+				lines := traceLines(&a.Value)
+				if !*all {
+					lines = foldAttempts(lines)
+				}
+				lines = append(lines, nextAttempts(&a.Value, time.Now())...)
+				if c.terminal() {
+					showTimeline(t, lines)
+					return
+				}
+				t.Header("TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY")
+				for _, l := range lines {
+					t.Row(operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary)
+				}
+			})
+		if len(incomplete) > 0 {
+			c.note("The trace is incomplete. Missing: %s.", operate.Printable(strings.Join(incomplete, ", ")))
+		}
+		return operate.About(ids[0], err)
+	})
+	return AddAPIFlags(s, cmd)
+}
+
+// showTimeline prints a time and a sentence for each line. Several records are told apart by the end of their ids.
+func showTimeline(t *operate.Table, lines []traceLine) {
+	several := slices.ContainsFunc(lines, func(l traceLine) bool { return l.record != "" && l.record != lines[0].record })
+	seen := map[string]bool{"": true}
+	for _, l := range lines {
+		when, text := operate.PreciseTime(l.at), l.summary
+		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery names its endpoint
+			text = t.Subscription(l.subscription) + ": " + text
+		}
+		if several && l.record != "" {
+			when += "  …" + l.record[max(len(l.record)-6, 0):]
+		}
+		if !seen[l.record] {
+			seen[l.record], text = true, text+" ("+l.record+")"
+		}
+		t.Row(when, text)
+	}
+}

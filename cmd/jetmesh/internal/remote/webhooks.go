@@ -1,0 +1,212 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+var ofWebhooks = kind{noun: "endpoint", command: "webhooks", id: "ID"}
+
+func newWebhooksGroup(s *settings.Settings) *cobra.Command {
+	get := (*client.Client).GetWebhookEndpoint
+	told := func(what string) func(any) string { return func(any) string { return what } }
+	actions := []action{
+		{name: "rm", short: "Remove endpoints, and drop their unsent events", told: told("was removed"),
+			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+				return c.DeleteWebhookEndpoint(ctx, id, client.DeleteWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+			}},
+		{name: "enable", short: "Enable endpoints; waiting events are sent first", told: told("is enabled"),
+			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+				return c.EnableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.EnableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+			}},
+		{name: "disable", short: "Disable endpoints; their events wait until they are enabled", told: told("is disabled"),
+			do: func(ctx context.Context, c *client.Client, id string, a *actFlags) (any, error) {
+				return c.DisableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.DisableWebhookEndpointParams{IdempotencyKey: a.keyOf(id), IfMatch: a.ifMatch})
+			}},
+	}
+	commands := []*cobra.Command{newShow(s, ofWebhooks, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s), newWebhooksRedeliver(s),
+		newWebhooksStats(s), newWebhooksReplay(s, false), newWebhooksReplay(s, true)}
+	for _, a := range actions {
+		a.flags.hasIfMatch = true
+		commands = append(commands, newAction(s, ofWebhooks, a))
+	}
+	for _, c := range commands {
+		c.Use = strings.Replace(c.Use, "ID", "NAME|ID", 1)
+		c.ValidArgsFunction = completeFrom(s, func(ctx context.Context, c *client.Client) (ids []string, err error) {
+			list, err := c.ListWebhookEndpoints(ctx)
+			for _, e := range list.Items {
+				ids = append(ids, e.Id, e.Name)
+			}
+			return ids, err
+		})
+	}
+	cmd := newGroup(s, "webhooks", "Manage webhook endpoints, by name or id", append(commands, newWebhooksList(s), newWebhooksCreate(s), newWebhooksTypes(s), newWebhooksGuide(s))...)
+	completeNames(s, cmd)
+	return cmd
+}
+
+func newWebhooksList(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "ls", Short: "List all endpoints, oldest first", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `List all endpoints, oldest first. Endpoints from a process's settings appear only after they failed or were disabled.`}
+	var p client.ListWebhookEndpointsParams
+	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
+	settings.CommandLineOnly(cmd, "tenant")
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
+		return one(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
+			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS", "PAUSED UNTIL")
+			t.Piped("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE")
+			for _, e := range a.Value.Items {
+				t.Row(e.Id, e.Name, yesNo(e.Enabled), e.FailingSince, e.Url, operate.Clip(strings.Join(e.EventTypes, " "), 60), strings.Join(e.Consumers, " "), operate.Time(e.PausedUntil))
+			}
+		})
+	})
+}
+
+func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
+	e := a.Value
+	t.Field("id", e.Id)
+	t.Field("etag", a.ETag)
+	t.Field("name", e.Name)
+	enabled := yesNo(e.Enabled)
+	if e.EnabledChangedBy != "" {
+		enabled += ", by " + e.EnabledChangedBy + " at " + operate.Time(e.EnabledChangedAt)
+	}
+	if e.EnabledReason != "" {
+		enabled += ": " + e.EnabledReason
+	}
+	t.Field("enabled", enabled)
+	t.Field("failing since", e.FailingSince)
+	t.Field("paused until", e.PausedUntil)
+	if e.Queued {
+		t.Field("waiting", operate.Count(e.Waiting, "event", "events"))
+	}
+	t.Field("subscription", e.Subscription)
+	if e.Configured {
+		t.Field("settings", "from a process's configuration")
+		return
+	}
+	t.Field("url", e.Url)
+	t.Field("consumers", strings.Join(e.Consumers, ", "))
+	t.Field("owner of", e.Owner)
+	t.Field("types", cmp.Or(strings.Join(e.EventTypes, ", "), "all"))
+	showWebhookOptions(t, &e)
+	t.Field("signing", yesNo(e.SigningEnabled))
+	t.Field("signature scheme", e.SignatureScheme)
+	for _, secret := range e.Secrets {
+		if secret.EndsAt.IsZero() {
+			t.Field("secret", "signs")
+		} else {
+			t.Field("secret", "signs until "+operate.Time(secret.EndsAt))
+		}
+	}
+	t.Field("method", e.Method)
+	t.Field("content type", e.ContentType)
+	t.Field("headers", strings.Join(slices.Sorted(maps.Keys(e.Headers)), ", "))
+	for _, setting := range []struct {
+		name  string
+		value int
+		unit  time.Duration
+	}{
+		{"success from", e.SuccessStatusMin, 0}, {"success to", e.SuccessStatusMax, 0}, {"request timeout", e.RequestTimeoutSeconds, time.Second},
+		{"concurrency", e.Concurrency, 0}, {"requests a second", e.RatePerSecond, 0}, {"retries", e.MaxRetries, 0}, {"disabled after", e.DisableAfterSeconds, time.Second},
+	} {
+		switch {
+		case setting.value == 0: // the default
+		case setting.value < 0:
+			t.Field(setting.name, "never")
+		case setting.unit > 0:
+			t.Field(setting.name, (time.Duration(setting.value) * setting.unit).String())
+		default:
+			t.Field(setting.name, setting.value)
+		}
+	}
+	t.Field("created", e.CreatedAt)
+	t.Field("updated", e.UpdatedAt)
+	t.Field("updated by", e.UpdatedBy)
+}
+
+func newWebhooksPing(s *settings.Settings) *cobra.Command {
+	var flags actFlags
+	cmd := &cobra.Command{Use: "ping ID", Short: "Send a webhook.ping event to an endpoint, even if it is disabled", Args: settings.CheckArgs(cobra.ExactArgs(1))}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		if err := flags.prepare(1); err != nil {
+			return err
+		}
+		ids, err := c.ids(ofWebhooks, args)
+		if err != nil {
+			return err
+		}
+		return c.each(ofWebhooks.noun, ids, flags.key, func(id string) error {
+			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookAttempt, error) {
+				return c.PingWebhookEndpoint(ctx, id, client.Action{Reason: flags.reason}, client.PingWebhookEndpointParams{IdempotencyKey: flags.key})
+			})
+			if err != nil {
+				return err
+			}
+			a := answer.Value
+			if c.json {
+				err = operate.PrintJSON(c.out, answer.Body)
+			} else if a.Succeeded {
+				_, err = fmt.Fprintf(c.out, "endpoint %s answered %d in %s: %s\n", operate.Printable(c.shown(ofWebhooks, id)), a.Status, took(a.DurationMs), operate.Printable(cmp.Or(a.Answer, "nothing")))
+			}
+			if err == nil && !a.Succeeded {
+				err = operate.Failed("the ping was not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
+			}
+			return err
+		})
+	})
+	flags.register(cmd)
+	return cmd
+}
+
+func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
+	var flags actFlags
+	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return settings.NewUsageError(errors.New("give the endpoint's name or ID and at least one event id, or - for stdin"))
+			}
+			return nil
+		}}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		endpoint, err := c.ids(ofWebhooks, args[:1])
+		if err != nil {
+			return err
+		}
+		ids, err := ofEvents.ids(cmd, args[1:])
+		if err != nil {
+			return err
+		}
+		if err := flags.prepare(len(ids)); err != nil {
+			return err
+		}
+		return c.each(ofEvents.noun, ids, flags.key, func(id string) error {
+			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
+				return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.keyOf(id)})
+			})
+			if err != nil {
+				return err
+			}
+			if c.json {
+				return operate.PrintJSON(c.out, answer.Body)
+			}
+			_, err = fmt.Fprintf(c.out, "event %s is queued for the endpoint\n", operate.Printable(id))
+			return err
+		})
+	})
+	flags.register(cmd)
+	return cmd
+}

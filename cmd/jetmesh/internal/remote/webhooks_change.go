@@ -1,0 +1,250 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/input"
+)
+
+// hookFlags are the flags for an endpoint's fields, under the same names.
+type hookFlags struct {
+	input                        client.WebhookEndpointInput
+	method, scheme               string
+	headers, removeHeaders       []string
+	signing, retryClientErrors   bool
+	requestTimeout, disableAfter time.Duration
+	options                      hookOptions
+	act                          actFlags
+}
+
+func (f *hookFlags) register(cmd *cobra.Command) {
+	flags, in := cmd.Flags(), &f.input
+	flags.StringVar(&in.Name, "name", "", "name of the endpoint")
+	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
+	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or of a prefix such as order.*; may be repeated")
+	flags.StringArrayVar(&f.headers, "header", nil, "extra request header, NAME=VALUE; may be repeated")
+	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
+	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
+	flags.StringVar(&f.method, "method", "", "POST, PUT, PATCH or DELETE (default POST)")
+	flags.StringVar(&in.ContentType, "content-type", "", "content type of requests (default: the event's own)")
+	flags.IntVar(&in.SuccessStatusMin, "success-status-min", 0, "lowest HTTP status that counts as success (default 200)")
+	flags.IntVar(&in.SuccessStatusMax, "success-status-max", 0, "highest HTTP status that counts as success (default 299)")
+	flags.BoolVar(&f.retryClientErrors, "retry-client-errors", true, "retry after a 4xx response")
+	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "request timeout, from connecting to the end of the response, 1s to 5m (default 15s)")
+	flags.IntVar(&in.Concurrency, "concurrency", 0, "concurrent requests (default 16)")
+	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
+	flags.IntVar(&in.MaxRetries, "max-retries", 0, "failed attempts before an event is exhausted (default 300: about a day; 10 for an owner)")
+	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
+	settings.CommandLineOnly(cmd, "name", "url", "type", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
+		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
+	complete(cmd, "signature-scheme", "sha256", "standard", "both")
+	complete(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
+	f.options.register(cmd)
+	f.act.register(cmd)
+}
+
+// apply sets the fields whose flags were given. Headers are added; other lists replace the old ones.
+func (f *hookFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInput) error {
+	errs := []error{f.options.apply(cmd, to)}
+	for _, name := range f.removeHeaders {
+		if !removeHeader(to.Headers, name) {
+			errs = append(errs, errors.New("--remove-header names a header that the endpoint does not have: `jetmesh webhooks show` lists them"))
+		}
+	}
+	for name, take := range map[string]func(){
+		"name": func() { to.Name = f.input.Name }, "url": func() { to.Url = f.input.Url }, "type": func() { to.EventTypes = f.input.EventTypes },
+		"signing": func() { to.SigningEnabled = &f.signing }, "signature-scheme": func() { to.SignatureScheme = client.WebhookEndpointInputSignatureScheme(f.scheme) },
+		"method":             func() { to.Method = client.WebhookEndpointInputMethod(strings.ToUpper(f.method)) },
+		"content-type":       func() { to.ContentType = f.input.ContentType },
+		"success-status-min": func() { to.SuccessStatusMin = f.input.SuccessStatusMin }, "success-status-max": func() { to.SuccessStatusMax = f.input.SuccessStatusMax },
+		"retry-client-errors": func() { to.RetryClientErrors = &f.retryClientErrors },
+		"concurrency":         func() { to.Concurrency = f.input.Concurrency }, "rate": func() { to.RatePerSecond = f.input.RatePerSecond },
+		"max-retries": func() { to.MaxRetries = f.input.MaxRetries },
+		"request-timeout": func() {
+			if to.RequestTimeoutSeconds = int(f.requestTimeout / time.Second); f.requestTimeout%time.Second != 0 {
+				errs = append(errs, errors.New("--request-timeout must be whole seconds"))
+			}
+		},
+		"disable-after": func() {
+			if to.DisableAfterSeconds = max(int(f.disableAfter/time.Second), -1); f.disableAfter%time.Second != 0 {
+				errs = append(errs, errors.New("--disable-after must be whole seconds"))
+			}
+		},
+		"header": func() {
+			if to.Headers == nil {
+				to.Headers = map[string]string{}
+			}
+			for _, text := range f.headers {
+				name, value, err := cutHeader(text)
+				removeHeader(to.Headers, name)
+				to.Headers[name], errs = value, append(errs, err)
+			}
+		},
+	} {
+		if cmd.Flags().Changed(name) {
+			take()
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return settings.NewUsageError(err)
+	}
+	return nil
+}
+
+// removeHeader ignores case, and reports whether the header was there.
+func removeHeader(headers map[string]string, name string) bool {
+	before := len(headers)
+	maps.DeleteFunc(headers, func(have, _ string) bool { return strings.EqualFold(have, name) })
+	return len(headers) < before
+}
+
+// toldWebhook prints a created or changed endpoint, and a newly generated secret: the API never returns secrets.
+func (c *adminCall) toldWebhook(what, made string, change func(context.Context) (client.WebhookEndpoint, error)) error {
+	answer, err := operate.Ask(c.ctx, change)
+	if err != nil {
+		return err
+	}
+	for _, warning := range answer.Value.Warnings {
+		if !strings.HasPrefix(warning, "PUT ") { // update leaves out only what a flag has removed
+			c.note("warning: %s", operate.Printable(warning))
+		}
+	}
+	if !c.json {
+		name := answer.Value.Id
+		if c.terminal() {
+			name = answer.Value.Name + " (" + name + ")"
+		}
+		text := fmt.Sprintf("endpoint %s %s\n", operate.Printable(name), what)
+		if made != "" {
+			text += fmt.Sprintf("secret %s\n", made)
+		}
+		_, err = fmt.Fprint(c.out, text)
+		return err
+	}
+	body := answer.Body
+	if made != "" {
+		var fields map[string]any
+		if err := json.Unmarshal(body, &fields); err != nil {
+			return err
+		}
+		fields["secret"] = made
+		if body, err = json.Marshal(fields); err != nil {
+			return err
+		}
+	}
+	return operate.PrintJSON(c.out, body)
+}
+
+func newWebhooksCreate(s *settings.Settings) *cobra.Command {
+	var f hookFlags
+	var secret secretFlag
+	var consumers []string
+	var owner, tenant string
+	var ordered bool
+	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: settings.CheckArgs(noArgsBesideHeaders),
+		Long: `Create an endpoint for events published from now on.
+
+Requests are signed: give the receiver the secret that is printed. It is shown only once.
+
+With --owner the endpoint is the handler of a consumer, for a service in any language. It also gets
+the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422, and otherwise retried.`}
+	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		f.input.Name = cmp.Or(f.input.Name, owner)
+		if f.input.Name == "" || f.input.Url == "" {
+			return settings.NewUsageError(errors.New("give --name and --url"))
+		}
+		e := client.WebhookEndpointInput{Name: f.input.Name, Consumers: consumers, Owner: owner, Tenant: tenant, Ordered: ordered}
+		if err := errors.Join(f.apply(cmd, &e), f.act.prepare(1)); err != nil {
+			return err
+		}
+		made := ""
+		if f.signing {
+			text, isNew, err := secret.read()
+			if err != nil {
+				return err
+			}
+			if e.Secret = text; isNew {
+				made = text
+			}
+		}
+		return c.withSecret("new endpoint", []string{f.input.Name}, f.act.key, made, func(string) error {
+			return c.toldWebhook("was created", made, func(ctx context.Context) (client.WebhookEndpoint, error) {
+				return c.CreateWebhookEndpoint(ctx, e, client.CreateWebhookEndpointParams{IdempotencyKey: f.act.key})
+			})
+		})
+	})
+	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "consumer whose events the endpoint gets; may be repeated, and cannot be changed (default webhook)")
+	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
+	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
+	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
+	settings.CommandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
+	f.register(cmd)
+	secret.register(cmd)
+	return cmd
+}
+
+func newWebhooksUpdate(s *settings.Settings) *cobra.Command {
+	f := hookFlags{act: actFlags{hasIfMatch: true}}
+	var secret string
+	cmd := &cobra.Command{Use: "update ID", Short: "Change the given fields of an endpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Change the given fields of an endpoint. It is refused if someone else changes the endpoint meanwhile.`}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		ids, err := c.ids(ofWebhooks, args)
+		if err != nil {
+			return err
+		}
+		if err := f.act.prepare(1); err != nil {
+			return err
+		}
+		text := ""
+		if secret != "" {
+			if text, err = input.ReadSecret(secret, input.SigningKey); err != nil {
+				return settings.NewUsageError(fmt.Errorf("--secret-file: %w", err))
+			}
+		}
+		return c.each(ofWebhooks.noun, ids, f.act.key, func(id string) error {
+			before, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEndpoint, error) {
+				return c.GetWebhookEndpoint(ctx, id)
+			})
+			if err != nil {
+				return err
+			}
+			e := inputOf(before.Value)
+			e.Secret = text
+			if err := f.apply(cmd, &e); err != nil {
+				return err
+			}
+			return c.toldWebhook("was updated", "", func(ctx context.Context) (client.WebhookEndpoint, error) {
+				return c.UpdateWebhookEndpoint(ctx, id, e, client.UpdateWebhookEndpointParams{IdempotencyKey: f.act.key, IfMatch: cmp.Or(f.act.ifMatch, before.ETag)})
+			})
+		})
+	})
+	f.register(cmd)
+	cmd.Flags().StringVar(&secret, "secret-file", "", "file with a signing secret that replaces all others at once; for an overlap use rotate (default: the secrets stay)")
+	cmd.Flags().StringArrayVar(&f.removeHeaders, "remove-header", nil, "stop sending the header of this name; may be repeated")
+	settings.CommandLineOnly(cmd, "secret-file", "remove-header")
+	return cmd
+}
+
+// inputOf returns an input that leaves e unchanged. Masked values that are sent back keep their stored values.
+func inputOf(e client.WebhookEndpoint) client.WebhookEndpointInput {
+	return client.WebhookEndpointInput{
+		Name: e.Name, Url: e.Url, Consumers: e.Consumers, EventTypes: e.EventTypes, SigningEnabled: &e.SigningEnabled,
+		SignatureScheme: client.WebhookEndpointInputSignatureScheme(e.SignatureScheme), Method: client.WebhookEndpointInputMethod(e.Method), ContentType: e.ContentType,
+		Headers: e.Headers, SuccessStatusMin: e.SuccessStatusMin, SuccessStatusMax: e.SuccessStatusMax, RetryClientErrors: e.RetryClientErrors,
+		RequestTimeoutSeconds: e.RequestTimeoutSeconds, Concurrency: e.Concurrency, RatePerSecond: e.RatePerSecond, MaxRetries: e.MaxRetries,
+		DisableAfterSeconds: e.DisableAfterSeconds, Tls: e.Tls, Oauth: e.Oauth,
+	}
+}

@@ -1,0 +1,134 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+)
+
+func took(ms float32) string {
+	return time.Duration(float64(ms) * float64(time.Millisecond)).Round(time.Millisecond).String()
+}
+
+func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
+	var p paging
+	var q client.SearchWebhookDeliveriesParams
+	var since, until operate.Moment
+	cmd := &cobra.Command{Use: "deliveries [ID]", Short: "Search the latest requests to an endpoint, or to all, newest first", Args: settings.CheckArgs(cobra.MaximumNArgs(1)),
+		Long: `Search the latest requests to an endpoint, or to all, newest first.
+
+--outcome failed searches the failure log, which reaches further back.
+-o json shows each request's headers too.`}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		q.From, q.To = since.Time, until.Time
+		filtered := q != client.SearchWebhookDeliveriesParams{}
+		header := []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"}
+		if len(args) == 0 {
+			header = []string{"AT", "ENDPOINT", "STATUS", "TYPE", "ANSWER", "EVENT"}
+		} else if ids, err := c.ids(ofWebhooks, args); err != nil {
+			return err
+		} else {
+			q.EndpointId = ids[0]
+		}
+		return listing[client.WebhookAttempt]{
+			many: "deliveries", header: header,
+			fetch: func(ctx context.Context, p paging) (any, error) {
+				if q.Limit, q.Cursor = p.limit, p.cursor; filtered || q.EndpointId == "" {
+					return c.SearchWebhookDeliveries(ctx, q)
+				}
+				// Admin servers of the first release know only this operation.
+				return c.ListWebhookDeliveries(ctx, q.EndpointId, client.ListWebhookDeliveriesParams{Limit: p.limit, Cursor: p.cursor})
+			},
+			row: func(a client.WebhookAttempt) []any {
+				status, text := fmt.Sprint(a.Status), a.Answer
+				if a.Status == 0 {
+					status, text = "-", a.Error
+				}
+				if a.Location != "" {
+					text = "redirect to " + a.Location
+				}
+				if len(a.HalvedEventIds) > 0 {
+					text = strings.TrimSpace("(sent again in halves) " + text)
+				}
+				if q.EndpointId == "" {
+					return []any{a.StartedAt, c.shown(ofWebhooks, a.EndpointId), status, a.EventType, operate.Clip(text, 80), a.EventId}
+				}
+				return []any{a.StartedAt, a.EventId, a.EventType, a.Attempt, status, took(a.DurationMs), operate.Clip(text, 80)}
+			},
+		}.run(c, p)
+	})
+	flags := cmd.Flags()
+	flags.StringVar(&q.Outcome, "outcome", "", "succeeded or failed")
+	flags.IntVar(&q.Status, "status", 0, "HTTP status of the response")
+	flags.StringVar(&q.EventId, "event", "", "id of the event, or the Webhook-Id of a batch")
+	flags.StringVar(&q.EventType, "type", "", "type of the event")
+	flags.Var(&since, "since", "from this time on: 2026-01-31T08:00:00Z, or 90m ago")
+	flags.Var(&until, "until", "before this time")
+	settings.CommandLineOnly(cmd, "outcome", "status", "event", "type", "since", "until")
+	complete(cmd, "outcome", "succeeded", "failed")
+	p.register(cmd)
+	return cmd
+}
+
+func newWebhooksStats(s *settings.Settings) *cobra.Command {
+	cmd := newShow(s, ofWebhooks, "Show the success rate and latency of an endpoint's latest requests", (*client.Client).GetWebhookStats,
+		func(t *operate.Table, a operate.Answer[client.WebhookStats]) {
+			st := a.Value
+			if t.Field("attempts", operate.Number(st.Attempts)); st.Attempts > 0 {
+				t.Field("since", st.Since)
+				t.Field("succeeded", fmt.Sprintf("%s (%.1f%%)", operate.Number(st.Succeeded), 100*st.SuccessRate))
+				t.Field("latency", fmt.Sprintf("median %s, p95 %s, p99 %s", took(st.P50Ms), took(st.P95Ms), took(st.P99Ms)))
+			}
+		})
+	cmd.Use, cmd.Aliases = "stats ID...", nil
+	return cmd
+}
+
+// newWebhooksReplay makes the command replay, or retry for the failed events alone.
+func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
+	var act actFlags
+	var bulk bulkFlags
+	var since, until operate.Moment
+	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: settings.CheckArgs(cobra.ExactArgs(1))}
+	when := "written"
+	if failedOnly {
+		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Resend an endpoint's exhausted events in a time range", "exhausted"
+	}
+	withAPI(s, cmd, func(c *adminCall, args []string) error {
+		if since.Time.IsZero() {
+			return settings.NewUsageError(errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z"))
+		}
+		ids, err := c.ids(ofWebhooks, args)
+		if err != nil {
+			return err
+		}
+		again := act.key != ""
+		if err := act.prepare(1); err != nil {
+			return err
+		}
+		r := client.WebhookReplay{From: since.Time, To: until.Time, FailedOnly: failedOnly, Reason: act.reason, PerSecond: bulk.perSecond}
+		return c.batch(ofEvents, toReplay, batch{
+			preview: func(ctx context.Context) (client.BatchPreview, error) {
+				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
+			},
+			start: func(ctx context.Context, key, preview string) (client.Job, error) {
+				r.Preview = preview
+				return c.ReplayToWebhookEndpoint(ctx, ids[0], r, client.ReplayToWebhookEndpointParams{IdempotencyKey: key})
+			},
+		}, bulk, act.key, again)
+	})
+	cmd.Flags().Var(&since, "since", "events "+when+" from this time on: 2026-01-31T08:00:00Z, or 90m ago")
+	cmd.Flags().Var(&until, "until", "end of the range (default: now)")
+	settings.CommandLineOnly(cmd, "since", "until")
+	act.register(cmd)
+	bulk.register(cmd, toReplay)
+	return cmd
+}

@@ -1,0 +1,138 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh"
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/input"
+	"jetmesh/webhook/catalog"
+)
+
+var ofEventTypes = kind{noun: "event type", command: "webhooks types", id: "NAME"}
+
+func newWebhooksTypes(s *settings.Settings) *cobra.Command {
+	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+		return one(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
+			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
+			for _, e := range a.Value.Items {
+				t.Row(e.Name, yesNo(e.Schema != nil), yesNo(e.Deprecated), operate.Clip(e.Description, 80))
+			}
+		})
+	})
+	document := withAPI(s, &cobra.Command{Use: "asyncapi", Short: "Print the catalogue as an AsyncAPI 3.0 document", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
+		answer, err := operate.Ask(c.ctx, c.GetWebhookAsyncAPI)
+		if err != nil {
+			return err
+		}
+		return operate.PrintJSON(c.out, answer.Body)
+	})
+	remove := newAction(s, ofEventTypes, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
+		told: func(any) string { return "was removed" },
+		do: func(ctx context.Context, c *client.Client, name string, a *actFlags) (any, error) {
+			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.keyOf(name)})
+		}})
+	cmd := &cobra.Command{Use: "types", Short: "Describe the event types that partners can receive", Args: settings.CheckArgs(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd.AddCommand(list, newWebhooksTypesApply(s), remove, document)
+	return cmd
+}
+
+func newWebhooksTypesApply(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "apply FILE", Short: "Add or replace the event types of a YAML or JSON file", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Add or replace the event types of a YAML or JSON file. Other types stay.
+
+  order.paid:
+    description: The customer has paid.
+    schema: {type: object, required: [total], properties: {total: {type: integer}}}
+    example: {total: 490}`}
+	return withAPI(s, cmd, func(c *adminCall, args []string) error {
+		types, err := readEventTypes(args[0])
+		if err != nil {
+			return settings.NewUsageError(err)
+		}
+		return c.each(ofEventTypes.noun, slices.Sorted(maps.Keys(types)), "", func(name string) error {
+			answer, err := operate.Ask(c.ctx, func(ctx context.Context) (client.WebhookEventType, error) {
+				return c.PutWebhookEventType(ctx, name, types[name])
+			})
+			if err != nil {
+				return err
+			}
+			if c.json {
+				return operate.PrintJSON(c.out, answer.Body)
+			}
+			_, err = fmt.Fprintf(c.out, "event type %s is stored\n", name)
+			return err
+		})
+	})
+}
+
+// An eventTypeEntry is an event type in the file.
+type eventTypeEntry struct {
+	Description string          `yaml:"description"`
+	Schema      json.RawMessage `yaml:"schema"`
+	Example     json.RawMessage `yaml:"example"`
+	Deprecated  bool            `yaml:"deprecated"`
+}
+
+// readEventTypes checks the whole file, so that a mistake stores nothing.
+func readEventTypes(path string) (map[string]client.WebhookEventTypeInput, error) {
+	entries, err := input.DecodeYAML[eventTypeEntry](path, input.Prose)
+	if err != nil {
+		return nil, err
+	}
+	if len(entries) == 0 {
+		return nil, fmt.Errorf("%s: holds no event types", path)
+	}
+	types := map[string]client.WebhookEventTypeInput{}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(entries)) {
+		e := entries[name]
+		t := client.WebhookEventTypeInput{Description: e.Description, Deprecated: e.Deprecated}
+		if e.Example != nil {
+			t.Example = e.Example
+		}
+		err := catalog.Type{Name: name, Description: e.Description, Schema: e.Schema, Example: e.Example}.Validate()
+		schema := json.NewDecoder(bytes.NewReader(e.Schema))
+		schema.UseNumber()
+		if e.Schema != nil && schema.Decode(&t.Schema) != nil {
+			err = fmt.Errorf("schema of %s must be a mapping, such as {type: object}", name)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", path, err))
+		}
+		types[name] = t
+	}
+	return types, errors.Join(errs...)
+}
+
+func newWebhooksGuide(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "guide", Short: "Print the page for partners, with your event types, as Markdown", Args: settings.CheckArgs(cobra.NoArgs)}
+	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		answer, err := operate.Ask(c.ctx, c.ListWebhookEventTypes)
+		if err != nil {
+			return err
+		}
+		var list struct{ Items []catalog.Type }
+		if err := json.Unmarshal(answer.Body, &list); err != nil {
+			return err
+		}
+		guide := jetmesh.WebhookGuide + catalog.Markdown(list.Items)
+		if c.json {
+			return settings.PrintJSON(c.out, map[string]string{"markdown": guide})
+		}
+		_, err = io.WriteString(c.out, guide)
+		return err
+	})
+}
