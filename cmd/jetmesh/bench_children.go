@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/lab/bench"
@@ -37,7 +38,7 @@ func newBareRelay() *cobra.Command {
 		Hidden:             true,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			defer runtime.KeepAlive(ballast()) // as serve
+			defer runtime.KeepAlive(serve.Ballast()) // as serve
 			relay := bench.BareRelay{
 				DatabaseURL: os.Getenv(settings.VariableOf("database-url")), NATSURL: os.Getenv(settings.VariableOf("nats-url")), Output: cmd.OutOrStdout(),
 			}
@@ -57,7 +58,7 @@ func runBenchPart(ctx context.Context, part benchPart, args []string) (err error
 	if err := flags.Parse(args); err != nil {
 		return settings.NewUsageError(err)
 	}
-	stopProfile, err := startProfile(*profileFile)
+	stopProfile, err := serve.StartProfile(*profileFile)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin"
+	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/mesh"
@@ -55,7 +56,7 @@ kept for the next start. Interrupt to drain and stop everything that was started
 				if s.From["rate"] == "" {
 					d.rate = 1
 				}
-				d.webhookSettings.cfg.Client.AllowedHosts = append(d.webhookSettings.cfg.Client.AllowedHosts, "127.0.0.1") // the demo's partners
+				d.webhookSettings.Cfg.Client.AllowedHosts = append(d.webhookSettings.Cfg.Client.AllowedHosts, "127.0.0.1") // the demo's partners
 			}
 			d.Settings = *s
 			if s.From["database-url"] == settings.FallbackVariables["database-url"] {
@@ -79,8 +80,8 @@ kept for the next start. Interrupt to drain and stop everything that was started
 	flags.Float64Var(&d.rate, "rate", 5, "orders per second that the example service places; 0 for none. With --demo: customer actions per second, 1 by default")
 	flags.Uint64Var(&d.seed, "seed", 1, "random seed for the customers of --demo")
 	flags.StringVar(&d.metrics, "listen", "", "address of GET /metrics, /livez and /readyz (default: only the admin API's address)")
-	d.adminSettings.register(flags)
-	d.webhookSettings.register(flags)
+	d.AdminSettings.Register(flags)
+	d.webhookSettings.Register(flags)
 	flags.IntVar(&d.postgresPort, "postgres-port", 0, "Postgres port on 127.0.0.1 (default: the last one used, or a free one)")
 	flags.IntVar(&d.natsPort, "nats-port", 0, "NATS port on 127.0.0.1 (default: 4222, from nats.conf)")
 	return cmd
@@ -108,14 +109,14 @@ type dev struct {
 	handlers     *mesh.Mesh // of the mesh itself
 	services     *mesh.Mesh // of the example
 	example      example
-	monitor      *monitor
+	monitor      *serve.Monitor
 
 	mustListen bool // the admin API's address was given: that it is taken is an error
 
-	webhookSettings webhookSettings
-	webhooks        *webhooks
+	webhookSettings serve.WebhookSettings
+	webhooks        *serve.Webhooks
 
-	adminSettings
+	serve.AdminSettings
 	adminListener net.Listener // nil: it has no address
 	admin         *admin.Admin
 	adminMesh     *mesh.Mesh
@@ -132,7 +133,7 @@ type dev struct {
 func (d *dev) run(ctx context.Context) error {
 	err := d.start(ctx)
 	if err == nil {
-		err = d.monitor.serveDuring(ctx, d.work)
+		err = d.monitor.ServeDuring(ctx, d.work)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil // interrupted while it started
@@ -173,7 +174,7 @@ func (d *dev) printReady(w io.Writer) {
 		fmt.Fprintf(w, "The admin API is at http://%s/api/v1/admin/outbox, described at /openapi.json.\n", d.adminListener.Addr())
 		fmt.Fprintf(w, "The console is at http://%s, for everybody on this machine.\n", d.adminListener.Addr())
 	}
-	if url := d.monitor.url(); url != "" {
+	if url := d.monitor.URL(); url != "" {
 		fmt.Fprintf(w, "Metrics are at %s.\n", url)
 	} else if d.adminListener != nil {
 		fmt.Fprintf(w, "Metrics are at http://%s/metrics.\n", d.adminListener.Addr())

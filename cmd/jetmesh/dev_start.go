@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
+	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -162,16 +163,16 @@ func (d *dev) migrate(ctx context.Context) error {
 
 // assemble builds the components without starting them.
 func (d *dev) assemble(ctx context.Context) (err error) {
-	if d.relay, d.relayMesh, err = newRelay(ctx, &d.Settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
+	if d.relay, d.relayMesh, err = serve.NewRelay(ctx, &d.Settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err
 	}
-	if d.sagas, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: defaultOrphanAfter, Logger: d.log}); err != nil {
+	if d.sagas, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: serve.DefaultOrphanAfter, Logger: d.log}); err != nil {
 		return d.Explain(err)
 	}
 	if d.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
-	if d.webhooks, err = newWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+	if d.webhooks, err = serve.NewWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
 	d.handlers.Handle(command.Bridge(command.Commands{Mesh: d.handlers}))
@@ -188,31 +189,31 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 
 // observe takes the addresses, or does without that of the admin API, and shows what is going to run.
 func (d *dev) observe(context.Context) (err error) {
-	d.monitor = newMonitor(d.pool, d.Schema, d.log)
-	if err := d.monitor.listen(d.metrics); err != nil {
+	d.monitor = serve.NewMonitor(d.pool, d.Schema, d.log)
+	if err := d.monitor.Listen(d.metrics); err != nil {
 		return err
 	}
 	if d.adminMesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
-	client, err := d.webhookSettings.client()
+	client, err := d.webhookSettings.Client()
 	if err != nil {
 		return err
 	}
 	d.onStop(func() error { client.CloseIdleConnections(); return nil })
-	notifying, err := d.adminSettings.notify.config(client)
+	notifying, err := d.AdminSettings.Notify.Config(client)
 	if err != nil {
 		return err
 	}
-	cfg := d.adminSettings.config()
+	cfg := d.AdminSettings.Config()
 	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.Schema), d.adminMesh, true
-	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.clientConfig(), d.monitor.registry, d.log
+	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.ClientConfig(), d.monitor.Registry, d.log
 	d.admin, err = admin.New(cfg)
 	if err != nil {
 		return d.Explain(err)
 	}
-	if d.listen != "" && d.listen != "none" {
-		l, err := net.Listen("tcp", d.listen)
+	if d.Listen != "" && d.Listen != "none" {
+		l, err := net.Listen("tcp", d.Listen)
 		if err != nil && d.demo && !d.mustListen {
 			l, err = net.Listen("tcp", "127.0.0.1:0") // the demo's operator needs one
 		}
@@ -226,11 +227,11 @@ func (d *dev) observe(context.Context) (err error) {
 			d.log.Info().Err(err).Msg("the admin API has no address: give one with --admin-listen")
 		}
 	}
-	d.monitor.addMeshes(func() []*mesh.Mesh {
-		return append([]*mesh.Mesh{d.adminMesh, d.handlers, d.services}, d.webhooks.meshes()...)
+	d.monitor.AddMeshes(func() []*mesh.Mesh {
+		return append([]*mesh.Mesh{d.adminMesh, d.handlers, d.services}, d.webhooks.Meshes()...)
 	})
-	d.monitor.relay.Store(d.relay)
-	_, err = d.monitor.watch(d.relayMesh, d.relay.Collector(), d.sagas.Collector(), d.webhookSettings.cfg.Metrics, d.admin.Collector())
+	d.monitor.Relay.Store(d.relay)
+	_, err = d.monitor.Watch(d.relayMesh, d.relay.Collector(), d.sagas.Collector(), d.webhookSettings.Cfg.Metrics, d.admin.Collector())
 	return err
 }
 
@@ -239,5 +240,5 @@ func (d *dev) administer(ctx context.Context) error {
 	if d.adminListener == nil {
 		return nil
 	}
-	return serveAPI(ctx, d.adminMesh, d.admin, d.adminListener)
+	return serve.ServeAPI(ctx, d.adminMesh, d.admin, d.adminListener)
 }

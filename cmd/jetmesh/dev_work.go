@@ -38,7 +38,7 @@ func (d *dev) work(ctx context.Context) error {
 	// The handlers first: a relay that finds their durable leaves no event behind.
 	part(&handlers, handling, d.handlers.Run)
 	part(&handlers, handling, d.example.handle)
-	part(&handlers, handling, d.webhooks.run)
+	part(&handlers, handling, d.webhooks.Run)
 	part(&handlers, handling, command.Sweeper{Mesh: d.handlers, Logger: d.log}.Run)
 	err := d.awaitBound(ctx)
 	if err == nil {

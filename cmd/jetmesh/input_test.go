@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/admin/notify"
+	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
 )
@@ -74,9 +75,9 @@ func TestCredentialsOfOtherServersDropTheByteOrderMark(t *testing.T) {
 		}
 	}
 	smtp := func(password string) (notify.Config, error) {
-		var a adminSettings
-		parse(a.register, "--smtp-password-file", settingsFile(t, password))
-		return a.notify.config(nil)
+		var a serve.AdminSettings
+		parse(a.Register, "--smtp-password-file", settingsFile(t, password))
+		return a.Notify.Config(nil)
 	}
 	for text, want := range map[string]string{input.BOM + "pass word\r\n": "pass word", "": ""} {
 		if cfg, err := smtp(text); err != nil || cfg.SMTP.Password != want {

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
+	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/obs/version"
 )
@@ -63,7 +64,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.SetFlagErrorFunc(s.FlagError)
 	s.Register(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.Complete(cmd) }
-	root.AddCommand(newServe(&s), newDev(&s), newConfig(&s), newVersion(), newMan())
+	root.AddCommand(serve.Command(&s), newDev(&s), newConfig(&s), newVersion(), newMan())
 	root.AddCommand(remote.Commands(&s)...)
 	root.AddCommand(directCommands(&s)...)
 	root.AddCommand(benchCommands(&s)...)

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -13,16 +13,16 @@ import (
 )
 
 // runRelay runs the role relay over the losses of its connection.
-func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *monitor, log zerolog.Logger, started func()) error {
+func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, topology mesh.Topology, cfg outbox.RelayConfig, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleRelay, "")
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		relay, m, err := newRelay(ctx, s, pool, nc, topology, cfg, log)
+		relay, m, err := NewRelay(ctx, s, pool, nc, topology, cfg, log)
 		if err != nil {
 			return err
 		}
-		monitor.relay.Store(relay)
-		done, err := monitor.watch(m, relay.Collector())
+		monitor.Relay.Store(relay)
+		done, err := monitor.Watch(m, relay.Collector())
 		if err != nil {
 			return err
 		}
@@ -32,8 +32,8 @@ func runRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, top
 	})
 }
 
-// newRelay prepares the streams and makes a relay that is ready to run, and its mesh.
-func newRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
+// NewRelay prepares the streams and makes a relay that is ready to run, and its mesh.
+func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc *nats.Conn, topology mesh.Topology, cfg outbox.RelayConfig, log zerolog.Logger) (*outbox.Relay, *mesh.Mesh, error) {
 	m, err := mesh.New(nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleRelay, Logger: log})
 	if err != nil {
 		return nil, nil, s.Explain(err)

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // runCommands runs the role commands on a connection of its own, over its losses.
-func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
+func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleHandler, r.commandsURL)
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
@@ -22,9 +22,9 @@ func runCommands(ctx context.Context, s *settings.Settings, r *serveRoles, topol
 			return s.Explain(err)
 		}
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))
-		defer monitor.addMeshes(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()
+		defer monitor.AddMeshes(func() []*mesh.Mesh { return []*mesh.Mesh{m} })()
 		if !r.has[serveRelay] {
-			done, err := monitor.watch(m)
+			done, err := monitor.Watch(m)
 			if err != nil {
 				return err
 			}

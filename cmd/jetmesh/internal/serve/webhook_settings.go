@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"errors"
@@ -15,9 +15,9 @@ import (
 	"jetmesh/webhook"
 )
 
-// webhookSettings are those of events and notifications that go out by HTTP.
-type webhookSettings struct {
-	cfg                     webhook.Config
+// WebhookSettings are those of events and notifications that go out by HTTP.
+type WebhookSettings struct {
+	Cfg                     webhook.Config
 	secret                  string
 	enabled                 bool
 	signing, block, schemes bool
@@ -25,11 +25,11 @@ type webhookSettings struct {
 	denied, nat64           []string
 }
 
-func (w *webhookSettings) register(flags *pflag.FlagSet) {
-	w.cfg.Metrics = webhook.NewMetrics()
-	e := &w.cfg.Endpoint
+func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
+	w.Cfg.Metrics = webhook.NewMetrics()
+	e := &w.Cfg.Endpoint
 	flags.BoolVar(&w.enabled, "webhook-enabled", false, "deliver the events of --webhook-consumer by HTTP with these settings; endpoints from jetmesh webhooks do not need them")
-	flags.StringVar(&w.cfg.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
+	flags.StringVar(&w.Cfg.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
 	flags.StringVar(&e.URL, "webhook-endpoint", "", "URL of the default endpoint (default: none)")
 	flags.StringVar(&w.secret, "webhook-secret", "", "signing secret; prefer JETMESH_WEBHOOK_SECRET, since other users can see command lines")
 	flags.BoolVar(&w.signing, "webhook-signing-enabled", true, "sign requests")
@@ -41,19 +41,19 @@ func (w *webhookSettings) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&e.ConnectTimeout, "webhook-connect-timeout", 5*time.Second, "connect timeout")
 	flags.DurationVar(&e.RequestTimeout, "webhook-request-timeout", 15*time.Second, "request timeout, up to the end of the response")
 	flags.StringVar(&w.endpointsFile, "webhook-endpoints-file", "", "YAML file of additional endpoints, keyed by event type or by the key that an event names")
-	flags.BoolVar(&w.cfg.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
+	flags.BoolVar(&w.Cfg.RefuseOverrides, "webhook-refuse-overrides", false, "turn off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled")
 	flags.BoolVar(&w.block, "webhook-ssrf-block-private-networks", true, "send webhooks and notifications to public addresses only")
-	flags.StringSliceVar(&w.cfg.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
+	flags.StringSliceVar(&w.Cfg.Client.AllowedHosts, "webhook-ssrf-allowed-hosts", nil, "hosts that may be reached though their addresses are not public (default: none)")
 	flags.StringSliceVar(&w.denied, "webhook-ssrf-denied-networks", nil, "networks that are refused though they are public, such as 198.51.100.0/24: your own (default: none)")
 	flags.StringSliceVar(&w.nat64, "webhook-ssrf-nat64-prefixes", nil, "prefixes of NAT64 gateways, beside 64:ff9b::/96 and the one that DNS64 reveals (default: none)")
 	flags.BoolVar(&w.schemes, "webhook-ssrf-restrict-to-http-schemes", true, "refuse URL schemes other than http and https; cannot be turned off")
-	flags.StringVar(&w.cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY is ignored)")
+	flags.StringVar(&w.Cfg.Client.Proxy, "webhook-proxy-url", "", "egress proxy for all requests (default: none; HTTP_PROXY is ignored)")
 }
 
 // config reads the files that the settings name, and validates the result.
-func (w *webhookSettings) config() (webhook.Config, error) {
-	cfg := w.cfg
-	cfg.Client = w.clientConfig()
+func (w *WebhookSettings) config() (webhook.Config, error) {
+	cfg := w.Cfg
+	cfg.Client = w.ClientConfig()
 	if !w.schemes {
 		return cfg, settings.NewUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
 	}
@@ -73,10 +73,10 @@ func (w *webhookSettings) config() (webhook.Config, error) {
 	return cfg, nil
 }
 
-// clientConfig limits the addresses that notifications and operators' endpoints may use.
-func (w *webhookSettings) clientConfig() webhook.ClientConfig {
-	cfg := w.cfg.Client
-	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.block, w.cfg.Endpoint.ConnectTimeout
+// ClientConfig limits the addresses that notifications and operators' endpoints may use.
+func (w *WebhookSettings) ClientConfig() webhook.ClientConfig {
+	cfg := w.Cfg.Client
+	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.block, w.Cfg.Endpoint.ConnectTimeout
 	for _, text := range w.denied {
 		network, _ := netip.ParsePrefix(strings.TrimSpace(text)) // validation reports an invalid prefix
 		cfg.DeniedNetworks = append(cfg.DeniedNetworks, network)
@@ -88,9 +88,9 @@ func (w *webhookSettings) clientConfig() webhook.ClientConfig {
 	return cfg
 }
 
-// client returns the HTTP client for notifications.
-func (w *webhookSettings) client() (*webhook.Client, error) {
-	client, err := webhook.NewClient(w.clientConfig())
+// Client returns the HTTP client for notifications.
+func (w *WebhookSettings) Client() (*webhook.Client, error) {
+	client, err := webhook.NewClient(w.ClientConfig())
 	if err != nil {
 		return nil, settings.NewUsageError(fmt.Errorf("webhook settings: %w", err))
 	}

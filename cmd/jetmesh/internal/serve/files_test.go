@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"os"
@@ -28,7 +28,7 @@ func TestEndpointsOfAllDocumentsAreRead(t *testing.T) {
 // The page's example is read as it stands.
 func TestEndpointsOfThePageAreRead(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/webhooks.md")
+	page, err := os.ReadFile("../../../../docs/webhooks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,4 +86,20 @@ func loadSettings(path string) error {
 		return err
 	}
 	return s.Complete(cmd)
+}
+
+// widen encodes ASCII as little-endian UTF-16 or UTF-32.
+func widen(text string, size int) string {
+	zeros := strings.Repeat("\x00", size-1)
+	return strings.Join(strings.Split(text, ""), zeros) + zeros
+}
+
+// settingsFile writes lines to a temporary file and returns its path.
+func settingsFile(t *testing.T, lines ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "jetmesh.yaml")
+	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func newServe(s *settings.Settings) *cobra.Command {
+func Command(s *settings.Settings) *cobra.Command {
 	var topology mesh.Topology
 	var cfg outbox.RelayConfig
 	var profileFile string
@@ -51,11 +51,11 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			ctx := cmd.Context()
-			defer runtime.KeepAlive(ballast())
+			defer runtime.KeepAlive(Ballast())
 			log := s.Logger(cmd.ErrOrStderr())
 			settings.LogVersion(log)
 			defer settings.StartTracing(ctx, log)()
-			stopProfile, err := startProfile(profileFile)
+			stopProfile, err := StartProfile(profileFile)
 			if err != nil {
 				return err
 			}
@@ -76,18 +76,18 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 				return err
 			}
 			ready := sync.OnceFunc(func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: ready") })
-			monitor := newMonitor(pool, s.Schema, log)
+			monitor := NewMonitor(pool, s.Schema, log)
 			monitor.health.Roles = slices.Collect(maps.Keys(roles.has))
 			if !roles.needNATS() {
 				monitor.health.Conn = nil
 			}
-			if err := monitor.listen(listen); err != nil {
+			if err := monitor.Listen(listen); err != nil {
 				return err
 			}
-			if url := monitor.url(); url != "" {
+			if url := monitor.URL(); url != "" {
 				fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: metrics at", url)
 			}
-			return monitor.serveDuring(ctx, func(ctx context.Context) error {
+			return monitor.ServeDuring(ctx, func(ctx context.Context) error {
 				return roles.serve(ctx, ready, map[string]role{
 					serveRelay: func(ctx context.Context, started func()) error {
 						return runRelay(ctx, s, pool, topology, cfg, monitor, log, started)
@@ -102,7 +102,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 						return runWebhook(ctx, s, &roles, topology, monitor, log, started)
 					},
 					serveAdmin: func(ctx context.Context, started func()) error {
-						say := func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: admin API at http://"+roles.admin.listen) }
+						say := func() { fmt.Fprintln(cmd.OutOrStdout(), "jetmesh serve: admin API at http://"+roles.admin.Listen) }
 						return runAdmin(ctx, s, &roles, pool, topology, monitor, log, say, started)
 					},
 				})

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -14,24 +14,24 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// webhooks deliver events to the endpoints of the settings, and to those that operators make.
-type webhooks struct {
+// Webhooks deliver events to the endpoints of the settings, and to those that operators make.
+type Webhooks struct {
 	configured *mesh.Mesh     // nil: there are none
 	config     webhook.Config // of configured
 	made       *endpoints.Runner
 }
 
-// newWebhooks makes them on a connection of the webhook role.
-func newWebhooks(s *settings.Settings, w *webhookSettings, nc *nats.Conn, cfg mesh.Config) (*webhooks, error) {
+// NewWebhooks makes them on a connection of the webhook role.
+func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg mesh.Config) (*Webhooks, error) {
 	config, err := w.config()
 	if err != nil {
 		return nil, err
 	}
-	made, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.clientConfig(), Metrics: w.cfg.Metrics})
+	made, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: cfg, Client: w.ClientConfig(), Metrics: w.Cfg.Metrics})
 	if err != nil {
 		return nil, s.Explain(err)
 	}
-	works := &webhooks{made: made, config: config}
+	works := &Webhooks{made: made, config: config}
 	if !w.enabled {
 		if config.Endpoint.URL != "" || len(config.Endpoints) > 0 {
 			cfg.Logger.Warn().Msg("configured webhook endpoints get no events: --webhook-enabled is off")
@@ -46,7 +46,7 @@ func newWebhooks(s *settings.Settings, w *webhookSettings, nc *nats.Conn, cfg me
 	return works, nil
 }
 
-func (w *webhooks) meshes() []*mesh.Mesh {
+func (w *Webhooks) Meshes() []*mesh.Mesh {
 	list := w.made.Meshes()
 	if w.configured != nil {
 		list = append(list, w.configured)
@@ -55,7 +55,7 @@ func (w *webhooks) meshes() []*mesh.Mesh {
 }
 
 // checkConsumer waits for NATS and refuses a service's consumer. Other faults, such as missing streams, are Run's to mend or report.
-func (w *webhooks) checkConsumer(ctx context.Context) error {
+func (w *Webhooks) checkConsumer(ctx context.Context) error {
 	for {
 		err := w.config.CheckConsumer(ctx, w.configured)
 		if wrong := (*mesh.FieldError)(nil); errors.As(err, &wrong) {
@@ -72,8 +72,8 @@ func (w *webhooks) checkConsumer(ctx context.Context) error {
 	}
 }
 
-// run delivers until ctx ends or a part fails.
-func (w *webhooks) run(ctx context.Context) error {
+// Run delivers until ctx ends or a part fails.
+func (w *Webhooks) Run(ctx context.Context) error {
 	if w.configured == nil {
 		return w.made.Run(ctx)
 	}
@@ -90,21 +90,21 @@ func (w *webhooks) run(ctx context.Context) error {
 }
 
 // runWebhook runs the role webhook on a connection of its own, over its losses.
-func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *monitor, log zerolog.Logger, started func()) error {
+func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, started func()) error {
 	own := s.ForRole(mesh.RoleWebhook, r.webhookURL)
 	if _, err := r.webhook.config(); err != nil { // before a server is waited for
 		return err
 	}
 	connect := func() (*nats.Conn, error) { return own.ConnectNATS(ctx, log) }
 	return mesh.KeepConnected(ctx, connect, func(ctx context.Context, nc *nats.Conn) error {
-		works, err := newWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
+		works, err := NewWebhooks(s, &r.webhook, nc, mesh.Config{Prefix: s.Prefix, Topology: topology, CreateStreams: true, Role: mesh.RoleWebhook, Logger: log})
 		if err != nil {
 			return err
 		}
-		defer monitor.addMeshes(works.meshes)()
-		show := func() (func(), error) { return monitor.addCollectors(r.webhook.cfg.Metrics) }
+		defer monitor.AddMeshes(works.Meshes)()
+		show := func() (func(), error) { return monitor.addCollectors(r.webhook.Cfg.Metrics) }
 		if !r.has[serveRelay] {
-			show = func() (func(), error) { return monitor.watch(works.made.Meshes()[0], r.webhook.cfg.Metrics) }
+			show = func() (func(), error) { return monitor.Watch(works.made.Meshes()[0], r.webhook.Cfg.Metrics) }
 		}
 		done, err := show()
 		if err != nil {
@@ -112,6 +112,6 @@ func runWebhook(ctx context.Context, s *settings.Settings, r *serveRoles, topolo
 		}
 		defer done()
 		started()
-		return works.run(ctx)
+		return works.Run(ctx)
 	})
 }

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"errors"
@@ -27,8 +27,8 @@ func (n *notifySettings) register(flags *pflag.FlagSet) {
 	flags.StringVar(&n.passwordFile, "smtp-password-file", "", "file that holds the SMTP password")
 }
 
-// config builds the notifier's settings and reads the password file. client sends the webhooks.
-func (n *notifySettings) config(client notify.HTTPClient) (notify.Config, error) {
+// Config builds the notifier's settings and reads the password file. client sends the webhooks.
+func (n *notifySettings) Config(client notify.HTTPClient) (notify.Config, error) {
 	cfg := notify.Config{SMTP: n.smtp, HTTP: client}
 	if n.passwordFile == "" {
 		return cfg, nil

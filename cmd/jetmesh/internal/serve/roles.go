@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -19,9 +19,9 @@ type serveRoles struct {
 	commandsURL string
 	webhookURL  string
 	adminURL    string
-	admin       adminSettings
+	admin       AdminSettings
 	saga        sagaSettings
-	webhook     webhookSettings
+	webhook     WebhookSettings
 
 	has     map[string]bool // the names, checked
 	applied func()          // called once the role admin has created the missing streams
@@ -40,9 +40,9 @@ func (r *serveRoles) register(flags *pflag.FlagSet) {
 	flags.StringVar(&r.commandsURL, "commands-nats-url", "", "NATS to use for the role commands, as the handler user (default: --nats-url)")
 	flags.StringVar(&r.webhookURL, "webhook-nats-url", "", "NATS to use for the role webhook, as the webhook user (default: --nats-url)")
 	flags.StringVar(&r.adminURL, "admin-nats-url", "", "NATS to use for the role admin, as the admin user (default: --nats-url)")
-	r.admin.register(flags)
+	r.admin.Register(flags)
 	r.saga.register(flags)
-	r.webhook.register(flags)
+	r.webhook.Register(flags)
 }
 
 func (r *serveRoles) complete(s *settings.Settings) error {

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -21,12 +21,12 @@ import (
 	"jetmesh/outbox"
 )
 
-// monitor serves GET /metrics, /livez and /readyz, without authentication.
-type monitor struct {
+// Monitor serves GET /metrics, /livez and /readyz, without authentication.
+type Monitor struct {
 	log      zerolog.Logger
-	registry *prometheus.Registry
+	Registry *prometheus.Registry
 	mesh     atomic.Pointer[mesh.Mesh]    // nil while there is no connection
-	relay    atomic.Pointer[outbox.Relay] // nil if the process has none
+	Relay    atomic.Pointer[outbox.Relay] // nil if the process has none
 	listener net.Listener                 // nil: it does not listen
 	health   *admin.Health
 
@@ -34,16 +34,16 @@ type monitor struct {
 	handling []*func() []*mesh.Mesh // of the parts that run subscriptions
 }
 
-func newMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *monitor {
-	m := &monitor{log: log, registry: prometheus.NewRegistry()}
-	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, More: m.problems, Gatherer: m.registry, Logger: log}
-	m.registry.MustRegister(mesh.CollectorOf(m.meshes), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+func NewMonitor(pool *pgxpool.Pool, schema string, log zerolog.Logger) *Monitor {
+	m := &Monitor{log: log, Registry: prometheus.NewRegistry()}
+	m.health = &admin.Health{DB: pool, Schema: outbox.Schema(schema), Conn: m.conn, Mesh: m.mesh.Load, More: m.problems, Gatherer: m.Registry, Logger: log}
+	m.Registry.MustRegister(mesh.CollectorOf(m.meshes), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
 // problems names why the relay is not ready, and the rights that the users of the other connections lack.
-func (m *monitor) problems() (reasons []string) {
-	if relay := m.relay.Load(); relay != nil {
+func (m *Monitor) problems() (reasons []string) {
+	if relay := m.Relay.Load(); relay != nil {
 		if err := relay.Ready(); err != nil {
 			reasons = append(reasons, err.Error())
 		}
@@ -64,15 +64,15 @@ func (m *monitor) problems() (reasons []string) {
 }
 
 // conn returns nil while there is no connection.
-func (m *monitor) conn() *nats.Conn {
+func (m *Monitor) conn() *nats.Conn {
 	if on := m.mesh.Load(); on != nil {
 		return on.Conn()
 	}
 	return nil
 }
 
-// listen takes the address; "" means that it does not listen.
-func (m *monitor) listen(address string) (err error) {
+// Listen takes the address; "" means that it does not listen.
+func (m *Monitor) Listen(address string) (err error) {
 	if address == "" || address == "none" {
 		return nil
 	}
@@ -82,16 +82,16 @@ func (m *monitor) listen(address string) (err error) {
 	return nil
 }
 
-// url of the metrics, "" if it does not listen.
-func (m *monitor) url() string {
+// URL of the metrics, "" if it does not listen.
+func (m *Monitor) URL() string {
 	if m.listener == nil {
 		return ""
 	}
 	return "http://" + m.listener.Addr().String() + "/metrics"
 }
 
-// addMeshes shows meshes, which may come and go, until done is called.
-func (m *monitor) addMeshes(meshes func() []*mesh.Mesh) (done func()) {
+// AddMeshes shows meshes, which may come and go, until done is called.
+func (m *Monitor) AddMeshes(meshes func() []*mesh.Mesh) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.handling = append(m.handling, &meshes)
@@ -102,7 +102,7 @@ func (m *monitor) addMeshes(meshes func() []*mesh.Mesh) (done func()) {
 	}
 }
 
-func (m *monitor) meshes() (list []*mesh.Mesh) {
+func (m *Monitor) meshes() (list []*mesh.Mesh) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, of := range m.handling {
@@ -111,8 +111,8 @@ func (m *monitor) meshes() (list []*mesh.Mesh) {
 	return list
 }
 
-// watch monitors a mesh's connection and streams, and exports the collectors, until done is called.
-func (m *monitor) watch(on *mesh.Mesh, works ...prometheus.Collector) (done func(), err error) {
+// Watch monitors a mesh's connection and streams, and exports the collectors, until done is called.
+func (m *Monitor) Watch(on *mesh.Mesh, works ...prometheus.Collector) (done func(), err error) {
 	m.mesh.Store(on)
 	gone, err := m.addCollectors(works...)
 	if err != nil {
@@ -123,14 +123,14 @@ func (m *monitor) watch(on *mesh.Mesh, works ...prometheus.Collector) (done func
 }
 
 // addCollectors adds metrics until done is called.
-func (m *monitor) addCollectors(works ...prometheus.Collector) (done func(), err error) {
+func (m *Monitor) addCollectors(works ...prometheus.Collector) (done func(), err error) {
 	done = func() {
 		for _, c := range works {
-			m.registry.Unregister(c)
+			m.Registry.Unregister(c)
 		}
 	}
 	for _, c := range works {
-		if err := m.registry.Register(c); err != nil {
+		if err := m.Registry.Register(c); err != nil {
 			done()
 			return nil, fmt.Errorf("register metrics: %w", err)
 		}
@@ -138,8 +138,8 @@ func (m *monitor) addCollectors(works ...prometheus.Collector) (done func(), err
 	return done, nil
 }
 
-// serveDuring answers as long as work takes.
-func (m *monitor) serveDuring(ctx context.Context, work func(context.Context) error) error {
+// ServeDuring answers as long as work takes.
+func (m *Monitor) ServeDuring(ctx context.Context, work func(context.Context) error) error {
 	if m.listener == nil {
 		return work(ctx)
 	}
@@ -160,7 +160,7 @@ func (m *monitor) serveDuring(ctx context.Context, work func(context.Context) er
 }
 
 // app is bounded in every way: tools ask a few times a minute.
-func (m *monitor) app() *fiber.App {
+func (m *Monitor) app() *fiber.App {
 	app := fiber.New(fiber.Config{
 		Immutable: true, GETOnly: true, DisableStartupMessage: true,
 		ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: time.Minute,

@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"context"
@@ -20,11 +20,11 @@ import (
 	"jetmesh/outbox"
 )
 
-// adminSettings are those of the admin API.
-type adminSettings struct {
-	listen string
+// AdminSettings are those of the admin API.
+type AdminSettings struct {
+	Listen string
 	hosts  []string
-	notify notifySettings
+	Notify notifySettings
 
 	consoleURL, traceURL, runbookURL string
 	hidden                           []string
@@ -35,8 +35,8 @@ type adminSettings struct {
 	commandRetention                 time.Duration
 }
 
-func (a *adminSettings) register(flags *pflag.FlagSet) {
-	flags.StringVar(&a.listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
+func (a *AdminSettings) Register(flags *pflag.FlagSet) {
+	flags.StringVar(&a.Listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
 	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names that the admin API accepts besides localhost and IP addresses (default: none)")
 	flags.StringVar(&a.consoleURL, "console-url", "", "public URL of this server for links in notifications, such as https://mesh.example.com (default: links are paths)")
 	flags.StringVar(&a.environment, "console-environment", "", "name shown in the console's header and browser tab, such as production (default: none)")
@@ -47,27 +47,27 @@ func (a *adminSettings) register(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&a.proxies, "admin-trusted-proxies", nil, "networks of the proxies that may name the user, such as 10.0.0.0/8 (default: none)")
 	settings.RegisterBackupKey(flags, &a.backupKey)
 	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is kept after an operator skipped it or marked it succeeded (default 720h)")
-	a.notify.register(flags)
+	a.Notify.register(flags)
 }
 
-// config is that of the API without its servers.
-func (a *adminSettings) config() admin.Config {
+// Config is that of the API without its servers.
+func (a *AdminSettings) Config() admin.Config {
 	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hidden, ProxyUserHeader: a.userHeader, TrustedProxies: a.proxies,
 		Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
 }
 
 // runAdmin runs the role admin on a connection of its own, over its losses.
-func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *monitor, log zerolog.Logger, say, started func()) error {
+func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pgxpool.Pool, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, say, started func()) error {
 	own := s.ForRole(mesh.RoleAdmin, r.adminURL)
-	if r.admin.listen == "" || r.admin.listen == "none" {
+	if r.admin.Listen == "" || r.admin.Listen == "none" {
 		return settings.NewUsageError(errors.New("the role admin needs an address: --admin-listen"))
 	}
-	client, err := r.webhook.client()
+	client, err := r.webhook.Client()
 	if err != nil {
 		return err
 	}
 	defer client.CloseIdleConnections()
-	notifying, err := r.admin.notify.config(client)
+	notifying, err := r.admin.Notify.Config(client)
 	if err != nil {
 		return err
 	}
@@ -85,29 +85,29 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 		if err != nil {
 			return s.Explain(err)
 		}
-		cfg := r.admin.config()
-		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifying, r.webhook.clientConfig(), monitor.registry, log
+		cfg := r.admin.Config()
+		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifying, r.webhook.ClientConfig(), monitor.Registry, log
 		a, err := admin.New(cfg)
 		if err != nil {
 			return s.Explain(err)
 		}
 		show := func() (func(), error) { return monitor.addCollectors(a.Collector()) }
 		if !r.has[serveRelay] && !r.has[serveCommands] && !r.has[serveWebhook] {
-			show = func() (func(), error) { return monitor.watch(m, a.Collector()) }
+			show = func() (func(), error) { return monitor.Watch(m, a.Collector()) }
 		}
 		done, err := show()
 		if err != nil {
 			return err
 		}
 		defer done()
-		l, err := net.Listen("tcp", r.admin.listen)
+		l, err := net.Listen("tcp", r.admin.Listen)
 		if err != nil {
 			return fmt.Errorf("--admin-listen: %w", err)
 		}
-		r.admin.listen = l.Addr().String() // the same port again, after the connection was lost for good
+		r.admin.Listen = l.Addr().String() // the same port again, after the connection was lost for good
 		say()
 		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return serveAPI(ctx, m, a, l) })
+		g.Go(func() error { return ServeAPI(ctx, m, a, l) })
 		g.Go(func() error {
 			if err := await(ctx); err != nil {
 				return err
@@ -123,8 +123,8 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *serveRoles, pool *pg
 	})
 }
 
-// serveAPI runs the API until ctx ends, its connection is closed for good, or it fails.
-func serveAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
+// ServeAPI runs the API until ctx ends, its connection is closed for good, or it fails.
+func ServeAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
 	ctx, stop := m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	ctx, end := context.WithCancel(ctx)

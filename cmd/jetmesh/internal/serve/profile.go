@@ -1,4 +1,4 @@
-package main
+package serve
 
 import (
 	"fmt"
@@ -6,9 +6,9 @@ import (
 	"runtime/pprof"
 )
 
-// startProfile writes a profile of the processor's time to a file, until stop is called. Without a
+// StartProfile writes a profile of the processor's time to a file, until stop is called. Without a
 // file it does nothing.
-func startProfile(file string) (stop func() error, err error) {
+func StartProfile(file string) (stop func() error, err error) {
 	if file == "" {
 		return func() error { return nil }, nil
 	}

@@ -1,13 +1,13 @@
-package main
+package serve
 
 import (
 	"os"
 	"runtime/debug"
 )
 
-// ballast is untouched memory: it is not resident, but raises the garbage collector's target. A relay's heap is only a few
+// Ballast is untouched memory: it is not resident, but raises the garbage collector's target. A relay's heap is only a few
 // megabytes, so collections would otherwise take a fifth of its time. GOGC or GOMEMLIMIT, if set, take precedence.
-func ballast() [][]byte {
+func Ballast() [][]byte {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" || debug.SetMemoryLimit(-1) < 128<<20 { // it counts against the limit
 		return nil
 	}
