@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -148,7 +147,12 @@ func dataDir(t *testing.T) string {
 func preparedDir(t *testing.T) string {
 	t.Helper()
 	dir := dataDir(t)
-	if err := errors.Join(makeDataDir(dir, os.Geteuid() == 0), postgres.Prepare(t.Context(), filepath.Join(dir, "postgres"))); err != nil {
+	if os.Geteuid() == 0 { // Postgres runs as another user, who must pass through the folder
+		if err := os.Chmod(dir, 0o711); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := postgres.Prepare(t.Context(), filepath.Join(dir, "postgres")); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin"
+	"jetmesh/internal/doctor"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -76,4 +77,12 @@ func TestSupportWorksWhenNothingElseDoes(t *testing.T) {
 	if code, _, errs := runCommand(t, args...); code != exitUsage || !strings.Contains(errs, "exists") {
 		t.Errorf("a file is overwritten: code %d: %s", code, errs)
 	}
+}
+
+// supportFile lists every field of the file, because documents refuses unknown ones.
+type supportFile struct {
+	CreatedAt, Version, Platform       string
+	NotCollected                       []string
+	Doctor                             doctor.Report
+	LastErrors, Log, Settings, Metrics any
 }

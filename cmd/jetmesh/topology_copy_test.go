@@ -243,3 +243,6 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 		return !errors.Is(err, jetstream.ErrConsumerNotFound)
 	})
 }
+
+// copyRights are the subjects that `jetmesh topology copy` asks the operator to allow.
+const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`

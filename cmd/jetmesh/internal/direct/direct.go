@@ -1,4 +1,4 @@
-package main
+package direct
 
 import (
 	"github.com/spf13/cobra"
@@ -6,8 +6,8 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// directCommands returns the top-level commands that connect to Postgres or NATS.
-func directCommands(s *settings.Settings) []*cobra.Command {
+// Commands returns the top-level commands that connect to Postgres or NATS.
+func Commands(s *settings.Settings) []*cobra.Command {
 	return []*cobra.Command{
 		newMigrate(s), newOutbox(s), newSubs(s), newTopology(s), newToken(s), newDoctor(s), newSupport(s), newErase(s),
 	}
