@@ -12,6 +12,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/dev"
 	"jetmesh/cmd/jetmesh/internal/direct"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
@@ -65,7 +66,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.SetFlagErrorFunc(s.FlagError)
 	s.Register(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.Complete(cmd) }
-	root.AddCommand(serve.Command(&s), newDev(&s), newConfig(&s), newVersion(), newMan())
+	root.AddCommand(serve.Command(&s), dev.Command(&s), newConfig(&s), newVersion(), newMan())
 	root.AddCommand(remote.Commands(&s)...)
 	root.AddCommand(direct.Commands(&s)...)
 	root.AddCommand(benchCommands(&s)...)

@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"context"
@@ -25,7 +25,7 @@ import (
 // Bounds of --rate. More than that is the work of `jetmesh bench`.
 const minRate, maxRate = 0.01, 1000
 
-func newDev(s *settings.Settings) *cobra.Command {
+func Command(s *settings.Settings) *cobra.Command {
 	d := &dev{}
 	cmd := &cobra.Command{
 		Use:   "dev",

@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"net"
@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {
@@ -58,3 +61,18 @@ func TestStateDirIsTheUsersOwn(t *testing.T) {
 		}
 	}
 }
+
+// dataDir is a folder that the user of Postgres may enter, unlike testing's own.
+func dataDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "jetmesh-dev-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { // a Postgres whose dev was killed may still write there while it ends
+		meshtest.Await(t, "the folder to be removed", func() bool { return os.RemoveAll(dir) == nil })
+	})
+	return dir
+}
+
+func TestMain(m *testing.M) { os.Exit(leaktest.Run(m.Run)) }
