@@ -12,6 +12,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/bench"
 	"jetmesh/cmd/jetmesh/internal/dev"
 	"jetmesh/cmd/jetmesh/internal/direct"
 	"jetmesh/cmd/jetmesh/internal/operate"
@@ -69,7 +70,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.AddCommand(serve.Command(&s), dev.Command(&s), newConfig(&s), newVersion(), newMan())
 	root.AddCommand(remote.Commands(&s)...)
 	root.AddCommand(direct.Commands(&s)...)
-	root.AddCommand(benchCommands(&s)...)
+	root.AddCommand(bench.Commands(&s)...)
 	settings.AcceptDays(root)
 	wrapHelp(root)
 	return root

@@ -1,4 +1,4 @@
-package main
+package bench
 
 import (
 	"context"
@@ -17,8 +17,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// benchCommands returns `jetmesh bench` and the hidden commands that it runs as child processes.
-func benchCommands(s *settings.Settings) []*cobra.Command {
+// Commands returns `jetmesh bench` and the hidden commands that it runs as child processes.
+func Commands(s *settings.Settings) []*cobra.Command {
 	return []*cobra.Command{newBench(s), newNATSServer(), newBareRelay(), newSizeHost()}
 }
 
