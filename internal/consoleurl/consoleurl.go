@@ -1,4 +1,3 @@
-// Package consoleurl makes the addresses of the web console's pages.
 package consoleurl
 
 import (
@@ -8,7 +7,7 @@ import (
 	"strings"
 )
 
-// Page is the address of a page: of a list, whose filters have the names of the API's parameters, or of one record.
+// Page returns the URL of a console page: a list, whose filters are named like the API's parameters, or one record.
 //
 //	Page("https://mesh.example.com", nil, "events", id)
 //	Page("https://mesh.example.com", url.Values{"status": {"failed"}}, "events")
@@ -23,14 +22,15 @@ func Page(console string, filter url.Values, path ...string) string {
 	return address
 }
 
-// pages are called otherwise than the API's lists; "" is the overview.
+// pages maps each list of the admin API to the console page that shows it; "" is the overview.
 var pages = map[string]string{
 	"events": "events", "failure-groups": "failures", "compensation-commands": "commands", "sagas": "sagas", "subscriptions": "subscriptions", "webhook-endpoints": "webhooks",
 	"dead-letters": "dead-letters", "jobs": "jobs", "audit": "audit", "notification-rules": "notifications", "trace": "find", "overview": "", "relays": "",
 	"scheduled-events": "scheduled",
 }
 
-// OfAnswer is the page that shows what a GET request to the admin API answers, "" if none does.
+// OfAnswer returns the URL of the console page that shows the result of an admin API GET request, or "" if there is no
+// such page.
 func OfAnswer(console string, asked *url.URL) string {
 	_, path, ok := strings.Cut(asked.EscapedPath(), "/api/v1/admin/outbox/")
 	list, id, one := strings.Cut(path, "/")
@@ -52,9 +52,9 @@ func OfAnswer(console string, asked *url.URL) string {
 		return Page(console, nil)
 	case page == "find":
 		return Page(console, url.Values{"id": {id}}, page)
-	case page == "notifications": // has all rules
+	case page == "notifications": // one page shows all rules
 		return Page(console, nil, page)
-	case page == "dead-letters" && !one: // are listed on no page
+	case page == "dead-letters" && !one: // no page lists dead letters
 		return ""
 	case page == "failures" && filter.Has("eventType"):
 		filter["type"] = filter["eventType"]

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkClashes looks for subscriptions that processes run in different ways.
+// checkClashes reports subscriptions whose processes run different programs or use different MaxRetries.
 var checkClashes = check{"subscription.programs", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
@@ -34,8 +34,8 @@ var checkClashes = check{"subscription.programs", func(ctx context.Context, e *e
 	return findings, nil
 }}
 
-// checkChange looks for a command that has left subscriptions stopped.
-var checkChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkUnfinishedChange reports an unfinished operator command that has left subscriptions stopped.
+var checkUnfinishedChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
 	command, err := e.m.Engine(sibling.Only).UnfinishedChange(ctx)
 	if command == "" {
 		return nil, err

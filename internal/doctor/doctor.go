@@ -1,7 +1,3 @@
-// Package doctor examines a mesh: its servers, schema, streams, permissions and backlogs. It changes nothing.
-//
-// Each check ends in one or more findings. An unreachable server is one finding, and only the checks that need it are skipped. A
-// read-only user of Postgres suffices; findings name any missing grant.
 package doctor
 
 import (
@@ -22,67 +18,68 @@ import (
 	"jetmesh/outbox"
 )
 
-// Config says what to examine. Zero bounds mean the documented defaults.
+// Config selects the mesh to examine and the thresholds. A zero threshold means the documented default.
 type Config struct {
-	// DatabaseURL of the outbox; without one nothing of Postgres is examined.
+	// DatabaseURL is the URL of the outbox's database. Without it or Pool, Postgres is not examined.
 	DatabaseURL string
-	// ConnectNATS opens a connection, which is closed at the end; nil: nothing of NATS is examined.
+	// ConnectNATS opens a connection, which Run closes at the end. Without it or Conn, NATS is not examined.
 	ConnectNATS func(ctx context.Context) (*nats.Conn, error)
-	// Pool and Conn replace DatabaseURL and ConnectNATS in a program that is connected. Doctor makes a small pool of its own, and leaves Conn open.
+	// Pool and Conn replace DatabaseURL and ConnectNATS in a program that is already connected. Run opens its own small
+	// pool from Pool, and leaves Conn open.
 	Pool *pgxpool.Config
 	Conn *nats.Conn
 
 	Schema outbox.Schema // default "mesh"
 	Prefix string        // default "mesh"
-	// Timeout of each check; default 5s.
+	// Timeout bounds each check; default 5s.
 	Timeout time.Duration
 
-	Unpublished time.Duration // age of the oldest unpublished event that is worth a warning; default 30s, ten times that is an error
-	Unsettled   time.Duration // likewise of the oldest unsettled event; default 15m
-	Transaction time.Duration // age of the oldest open transaction that is worth a warning; default 5m, an hour is an error
-	Lag         uint64        // messages of one subscription that are worth a warning; default 10,000, ten times that is an error
-	ClockSkew   time.Duration // difference between clocks that is worth a warning; default 2s
+	Unpublished time.Duration // warn if an unpublished event is older; default 30s; error at ten times that
+	Unsettled   time.Duration // the same for unsettled events; default 15m
+	Transaction time.Duration // warn if an open transaction is older; default 5m; error at twelve times that
+	Lag         uint64        // warn if a subscription lags by more messages; default 10,000; error at ten times that
+	ClockSkew   time.Duration // warn if clocks differ by more; default 2s
 }
 
 func (c Config) withDefaults() Config {
-	orElse(&c.Schema, outbox.DefaultSchema)
-	orElse(&c.Timeout, 5*time.Second)
-	orElse(&c.Unpublished, 30*time.Second)
-	orElse(&c.Unsettled, 15*time.Minute)
-	orElse(&c.Transaction, 5*time.Minute)
-	orElse(&c.Lag, 10_000)
-	orElse(&c.ClockSkew, 2*time.Second)
+	setDefault(&c.Schema, outbox.DefaultSchema)
+	setDefault(&c.Timeout, 5*time.Second)
+	setDefault(&c.Unpublished, 30*time.Second)
+	setDefault(&c.Unsettled, 15*time.Minute)
+	setDefault(&c.Transaction, 5*time.Minute)
+	setDefault(&c.Lag, 10_000)
+	setDefault(&c.ClockSkew, 2*time.Second)
 	return c
 }
 
-func orElse[T comparable](field *T, def T) {
+func setDefault[T comparable](field *T, def T) {
 	var zero T
 	if *field == zero {
 		*field = def
 	}
 }
 
-// A check examines one thing and returns what it found. An error is a finding too.
+// A check examines one aspect of the mesh and returns its findings. A returned error is reported as a finding too.
 type check struct {
 	name string
 	run  func(ctx context.Context, e *examination) ([]Finding, error)
 }
 
-// examination is the checks' shared state. Postgres and NATS are examined side by side; either side's checks run one after the
-// other, and only they use its fields.
+// An examination is the state that the checks share. The Postgres checks and the NATS checks run in two goroutines.
+// Until both are done, each field is used by only one of them.
 type examination struct {
 	Config
 	db      *pgxpool.Pool
 	m       *mesh.Mesh
-	sources outbox.Sources // once both sides are done
+	sources outbox.Sources // set by checkLease; for the checks that need both servers
 
-	obstacle   string // the check that found why no relay can work
-	unreadable bool   // a lock keeps readers from a table of the outbox
+	blockingCheck string // name of the check that found why relays cannot write
+	tableLocked   bool   // a lock blocks reads of an outbox table
 
-	resting map[string]bool // taps that do not run, since their webhook endpoints are disabled
+	disabledTaps map[string]bool // taps that are idle because their webhook endpoint is disabled
 }
 
-// Run examines everything. It returns within a few times the timeout of a check, whatever hangs.
+// Run runs all checks and returns their findings. Each check has a timeout, so Run returns even if a server hangs.
 func Run(ctx context.Context, cfg Config) Report {
 	e := &examination{Config: cfg.withDefaults()}
 	var postgres, nats []Finding
@@ -98,7 +95,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	}
 	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
 	if e.m != nil {
-		findings = append(findings, e.run(ctx, checkPassed)...)
+		findings = append(findings, e.run(ctx, checkPassedOver)...)
 	}
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)
@@ -118,14 +115,14 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPrepared, checkSlots, checkConnections, checkDisk, checkLocks} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
-	if e.unreadable {
+	if e.tableLocked {
 		return findings
 	}
 	schema := e.run(ctx, checkSchema)
 	findings = append(findings, schema...)
 	for _, f := range schema {
 		if f.Level == Error {
-			return findings // its tables cannot be read, or are others
+			return findings // the remaining checks need the schema's tables to be readable and current
 		}
 	}
 	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailed, checkWaiting, checkStalled, checkScheduled, checkTable, checkSagas} {
@@ -142,14 +139,14 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkStarved, checkChange, checkDeadLetters, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkClashes, checkHung, checkStarved, checkUnfinishedChange, checkDeadLetters, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	e.nameEndpoints(ctx, findings)
 	return findings
 }
 
-// run bounds a check, and makes a finding of an error.
+// run runs one check with a timeout, and converts its error to a finding.
 func (e *examination) run(ctx context.Context, c check) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
@@ -159,8 +156,8 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 			findings[i].Check = c.name
 		}
 	}
-	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) { // which streams.configuration says
-		findings = append(findings, failed(c.name, err))
+	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) { // streams.configuration reports missing streams
+		findings = append(findings, errorFinding(c.name, err))
 	}
 	return findings
 }
@@ -168,7 +165,7 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 // read runs do in a short-lived, read-only transaction.
 func (e *examination) read(ctx context.Context, do func(tx pgx.Tx) error) error {
 	return pgx.BeginTxFunc(ctx, e.db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
-		// Statistics may be wrong; no statement may read a whole table.
+		// Forbid full table scans, which the planner might choose if its statistics are wrong.
 		const bounds = `select set_config('statement_timeout', $1, true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
 		if _, err := tx.Exec(ctx, bounds, fmt.Sprint(e.Timeout.Milliseconds())); err != nil {
 			return err

@@ -8,10 +8,11 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// EndpointFact holds the name of the webhook endpoint that a finding is about. The subject stays its id.
+// EndpointFact is the key of the fact that holds a webhook endpoint's name. The finding's Subject is the endpoint's id.
 const EndpointFact = "endpoint"
 
-// nameEndpoints adds endpoints' names to the findings about them. If the names cannot be read, the ids suffice.
+// nameEndpoints adds the endpoint's name to each finding about a webhook endpoint. If the names cannot be read, the
+// findings keep only the ids.
 func (e *examination) nameEndpoints(ctx context.Context, findings []Finding) {
 	about := map[string][]*Finding{}
 	for i := range findings {

@@ -9,7 +9,8 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkHung names the processes whose handlers have ignored their Timeout. Only a restart frees what those hold.
+// checkHung reports processes whose handlers have ignored their Timeout. Only a restart frees the resources that such
+// handlers hold.
 var checkHung = check{"subscription.hung", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {

@@ -7,9 +7,10 @@ import (
 	"jetmesh/internal/engine/upkeep"
 )
 
-const namedJobs = 20
+const maxListedJobs = 20
 
-// checkJobs names the bulk jobs of all outboxes that make no progress. Only the NATS user admin may read jobs.
+// checkJobs reports bulk jobs, of any outbox, that make no progress. It is skipped unless the NATS user may read jobs,
+// as the admin role may.
 var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) ([]Finding, error) {
 	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
 	defer cancel()
@@ -19,18 +20,18 @@ var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) 
 	}
 	jobs, err := upkeep.StalledJobs(ctx, e.m, upkeep.JobStalledAfter)
 	var findings []Finding
-	for _, j := range jobs[:min(len(jobs), namedJobs)] {
-		f := stalledJob(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.For))
+	for _, j := range jobs[:min(len(jobs), maxListedJobs)] {
+		f := stalledJobFinding(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.For))
 		f.Subject = j.ID
 		findings = append(findings, f)
 	}
-	if more := len(jobs) - namedJobs; more > 0 {
+	if more := len(jobs) - maxListedJobs; more > 0 {
 		findings = append(findings, ok("and %d more jobs", more).level(Warning, "`jetmesh jobs ls` lists all"))
 	}
 	return findings, err
 }}
 
-func stalledJob(j upkeep.StalledJob) Finding {
+func stalledJobFinding(j upkeep.StalledJob) Finding {
 	outbox := "its outbox"
 	if j.Outbox != "" {
 		outbox = "outbox " + cmp.Or(j.OutboxName, j.Outbox)

@@ -7,13 +7,13 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// Below these a limit is worth a warning.
+// A NATS limit below one of these values causes a warning.
 const (
-	fewAckPending   = 1000
-	shortDuplicates = 2 * time.Minute
+	minAckPending      = 1000
+	minDuplicateWindow = 2 * time.Minute
 )
 
-// checkLimits names each limit of the NATS account and server, with its consequence.
+// checkLimits reports each limit of the NATS account and server, with its consequence.
 var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination) ([]Finding, error) {
 	l, err := natsconn.Of(e.m.JetStream()).Limits(ctx, e.m.Names.EventsStream(), e.m.Names.DeadStream())
 	var findings []Finding
@@ -25,14 +25,14 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("max_bytes_required", true, ok("every stream is created with a size"))
 	}
 	if n := l.MaxStreamBytes; n > 0 {
-		add("disk_max_stream_bytes", n, ok("%s: no stream is larger", size(n)))
+		add("disk_max_stream_bytes", n, ok("%s: no stream is larger", formatBytes(n)))
 	}
 	if n := l.MaxConsumers; n > 0 {
 		add("max_consumers", n, ok("%d: each subscription and each outbox takes one", n))
 	}
 	if n := l.MaxAckPending; n > 0 {
 		f := ok("%d: a subscription pauses while that many of its events run or wait for a retry", n)
-		if n < fewAckPending {
+		if n < minAckPending {
 			f = f.level(Warning, "have the limit raised, then run `jetmesh topology apply --change`")
 		}
 		add("max_ack_pending", n, f)
@@ -42,7 +42,7 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 	}
 	if d := l.DuplicateWindow; d > 0 {
 		f := ok("%s: a message that is published again later than that is stored twice", age(d))
-		if d < shortDuplicates {
+		if d < minDuplicateWindow {
 			f = f.level(Warning, "expect more repeated deliveries after a relay's crash; handlers must be idempotent, as with outbox.Once")
 		}
 		add("duplicate_window", seconds(d), f)

@@ -14,10 +14,10 @@ import (
 	"jetmesh/internal/jsx/natsrights"
 )
 
-// slowPing is a round trip at which requests begin to time out.
+// slowPing is the round-trip time at which requests begin to time out.
 const slowPing = 2 * time.Second
 
-// connect returns the connection to examine, and the function that gives it up.
+// connect returns the NATS connection to examine, and a function that closes it if connect opened it.
 func (e *examination) connect(ctx context.Context) (nc *nats.Conn, release func(), err error) {
 	switch {
 	case e.Conn == nil:
@@ -44,7 +44,7 @@ func serverURL(nc *nats.Conn) string {
 var checkNATS = check{"nats.connection", func(ctx context.Context, e *examination) ([]Finding, error) {
 	nc, release, err := e.connect(ctx)
 	if err != nil {
-		f := failed("", err)
+		f := errorFinding("", err)
 		f.Advice = "is the server running, and reachable from here? Check host, port and credentials in JETMESH_NATS_URL"
 		return []Finding{f}, nil
 	}
@@ -74,7 +74,7 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 
 var checkServer = check{"nats.server", func(ctx context.Context, e *examination) ([]Finding, error) {
 	nc := e.m.Conn()
-	f := ok("nats-server %s, JetStream is on, max_payload %s", nc.ConnectedServerVersion(), size(nc.MaxPayload())).
+	f := ok("nats-server %s, JetStream is on, max_payload %s", nc.ConnectedServerVersion(), formatBytes(nc.MaxPayload())).
 		fact("version", nc.ConnectedServerVersion()).fact("maxPayload", nc.MaxPayload())
 	if err := e.m.CheckServer(ctx); err != nil {
 		f.Found = err.Error()
@@ -86,14 +86,14 @@ var checkServer = check{"nats.server", func(ctx context.Context, e *examination)
 var checkNATSClock = check{"clock.nats", func(ctx context.Context, e *examination) ([]Finding, error) {
 	began := time.Now()
 	if stream, err := e.m.Events(ctx); err == nil {
-		return []Finding{e.clock("NATS", stream.CachedInfo().TimeStamp, began, time.Now())}, nil
+		return []Finding{e.clockFinding("NATS", stream.CachedInfo().TimeStamp, began, time.Now())}, nil
 	}
 	began = time.Now()
 	info, err := askUserInfo(ctx, e.m.Conn())
 	if err != nil {
 		return nil, err
 	}
-	return []Finding{e.clock("NATS", info.Server.Time, began, time.Now())}, nil
+	return []Finding{e.clockFinding("NATS", info.Server.Time, began, time.Now())}, nil
 }}
 
 // userInfo is the NATS server's description of the connected user.

@@ -11,7 +11,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// checkLease reads the one row of table meta.
+// checkLease reports whether a relay holds the lease. It reads the single row of table meta.
 var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var st outbox.State
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
@@ -38,21 +38,22 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	default:
 		f.Found = fmt.Sprintf("no active relay: the lease of %s, epoch %d, expired %s ago: the relay was killed or cannot reach Postgres", l.Holder, l.Epoch, age(-l.Left))
 	}
-	if !held && e.obstacle != "" {
+	if !held && e.blockingCheck != "" {
 		f.Found = "no relay holds the lease, and Postgres is blocking writes"
-		f = f.level(Error, "see %s first: a running relay then resumes on its own", e.obstacle)
+		f = f.level(Error, "see %s first: a running relay then resumes on its own", e.blockingCheck)
 	} else if !held {
 		f = f.level(Error, "run `jetmesh serve`: committed events are not published without a relay")
 	}
 	findings := []Finding{f}
-	if f, copied := copied(st, e.sources); copied {
+	if f, copied := copyFinding(st, e.sources); copied {
 		findings = append(findings, f)
 	}
 	return findings, nil
 }}
 
-// copied reports that the outbox is a copy, until its relay runs or an operator adopts it.
-func copied(st outbox.State, is outbox.Sources) (Finding, bool) {
+// copyFinding returns a finding if the outbox is a copy of another outbox. The finding persists until the copy's relay
+// runs or an operator adopts the copy.
+func copyFinding(st outbox.State, is outbox.Sources) (Finding, bool) {
 	const beware = "if both databases are in use, the copy's unsettled events are published too, under the same keys; the relay gives the copy a new source id"
 	var f Finding
 	switch {
@@ -70,8 +71,8 @@ func copied(st outbox.State, is outbox.Sources) (Finding, bool) {
 	return f.fact("original", is.Original), true
 }
 
-// checkBacklog looks at some 20,000 rows while a relay works, and counts at most 100,000 of each kind by indexes: see
-// outbox.Schema.Backlog.
+// checkBacklog reports old unpublished and unsettled events. While a relay is active it reads about 20,000 rows, and it
+// counts at most 100,000 of each kind using indexes; see outbox.Schema.Backlog.
 var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examination) ([]Finding, error) {
 	b, err := e.Schema.Backlog(ctx, e.db)
 	if err != nil {
@@ -81,9 +82,9 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 	if b.Estimated {
 		about = "about "
 	}
-	unpublished := e.waits("outbox.unpublished", about, b.Pending, b.OldestPending, e.Unpublished,
+	unpublished := e.backlogFinding("outbox.unpublished", about, b.Pending, b.OldestPending, e.Unpublished,
 		"check that a relay is active and that owners keep up: see relay.lease, outbox.waiting and subscription.lag")
-	unsettled := e.waits("outbox.unsettled", "", 0, b.OldestUnsettled, e.Unsettled,
+	unsettled := e.backlogFinding("outbox.unsettled", "", 0, b.OldestUnsettled, e.Unsettled,
 		"check whether the event's handler is stuck or not running; see subscription.lag")
 	if b.OldestUnsettled > 0 {
 		unsettled.Found = "the oldest for " + age(b.OldestUnsettled)
@@ -92,7 +93,7 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 	return []Finding{unpublished, unsettled}, nil
 }}
 
-func (e *examination) waits(name, about string, n int64, oldest, bound time.Duration, advice string) Finding {
+func (e *examination) backlogFinding(name, about string, n int64, oldest, bound time.Duration, advice string) Finding {
 	f := ok("none").fact("count", n).fact("oldestAgeSeconds", seconds(oldest))
 	f.Check = name
 	if n > 0 {
@@ -107,7 +108,7 @@ func (e *examination) waits(name, about string, n int64, oldest, bound time.Dura
 	return f
 }
 
-// checkFailed counts at most 100,000 rows by an index.
+// checkFailed reports retrying and exhausted events. It counts at most 100,000 rows using an index.
 var checkFailed = check{"outbox.failed", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var retrying, exhausted int64
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
@@ -124,7 +125,7 @@ var checkFailed = check{"outbox.failed", func(ctx context.Context, e *examinatio
 	return []Finding{f}, nil
 }}
 
-// checkWaiting jumps from consumer to consumer in an index.
+// checkWaiting reports consumers whose events wait for an owner. It uses a skip scan over an index, so it stays cheap.
 var checkWaiting = check{"outbox.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var list []outbox.WaitingConsumer
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {
@@ -148,7 +149,7 @@ var checkWaiting = check{"outbox.waiting", func(ctx context.Context, e *examinat
 	return findings, nil
 }}
 
-// checkSagas counts at most 100,000 of each kind by partial indexes.
+// checkSagas reports dead and overdue sagas. It counts at most 100,000 of each kind using partial indexes.
 var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var dead, open int64
 	var overdue float64
@@ -174,15 +175,16 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	return []Finding{f}, nil
 }}
 
-// sagaOverdue exceeds the longest wait under a healthy relay: a dead relay's lease, plus a margin.
+// sagaOverdue is how long a due saga may wait before doctor warns. It is the longest wait under a healthy relay (the
+// lease of a dead relay), plus a margin.
 const sagaOverdue = 5 * time.Minute
 
 const (
-	deadRows  = 100_000 // dead rows that are not worth a word
-	deadShare = 0.5     // of the living
+	maxDeadRows     = 100_000 // warn only if there are more dead rows than this,
+	maxDeadFraction = 0.5     // and more than this fraction of the live rows
 )
 
-// checkTable asks for the sizes of files and for the statistics of one table, and reads no row of it.
+// checkTable reports the outbox table's size and bloat. It reads only file sizes and statistics, no rows.
 var checkTable = check{"outbox.table", func(ctx context.Context, e *examination) ([]Finding, error) {
 	const query = `select pg_total_relation_size(c.oid), pg_indexes_size(c.oid), greatest(s.n_live_tup, 0), greatest(s.n_dead_tup, 0),
 			greatest(s.last_autovacuum, s.last_vacuum), clock_timestamp()
@@ -201,9 +203,9 @@ var checkTable = check{"outbox.table", func(ctx context.Context, e *examination)
 	if vacuumed != nil {
 		when = fmt.Sprintf("vacuumed %s ago", age(now.Sub(*vacuumed)))
 	}
-	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. Postgres does not report free disk space", size(total), size(indexes), live, dead, when).
+	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. Postgres does not report free disk space", formatBytes(total), formatBytes(indexes), live, dead, when).
 		fact("bytes", total).fact("indexBytes", indexes).fact("liveRows", live).fact("deadRows", dead)
-	if dead > deadRows && float64(dead) > deadShare*float64(live) {
+	if dead > maxDeadRows && float64(dead) > maxDeadFraction*float64(live) {
 		f = f.level(Warning, "autovacuum is not keeping up, or is held back: see postgres.oldest_transaction, then `vacuum %s.outbox`", strings.ToLower(string(e.Schema)))
 	}
 	return []Finding{f}, nil

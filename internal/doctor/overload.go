@@ -17,7 +17,8 @@ const (
 	diskAdvice        = "free or enlarge the disk of Postgres; postgres.replication_slots and outbox.table may show what fills it"
 )
 
-// overloadAdvice is the remedy for an error of a Postgres that runs but lacks a resource; "" for other errors.
+// overloadAdvice returns the remedy for an error from a Postgres that is running but short of a resource. It returns ""
+// for other errors.
 func overloadAdvice(err error) string {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) {
@@ -40,24 +41,27 @@ func overloadAdvice(err error) string {
 	return ""
 }
 
-// checkConnections reads one row per session of the server.
+// checkConnections warns when Postgres is close to its connection limit. It reads one row per session.
 var checkConnections = check{"postgres.connections", func(ctx context.Context, e *examination) ([]Finding, error) {
 	const query = `select (sum(count(*)) over ())::int, current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
 			count(*), usename::text, coalesce(application_name, '')
 		from pg_stat_activity where datname is not null and usename is not null group by 4, 5 order by 3 desc limit 1`
-	var used, limit, most int
+	var used, limit, largest int
 	var user, application string
-	if err := e.read(ctx, func(tx pgx.Tx) error { return tx.QueryRow(ctx, query).Scan(&used, &limit, &most, &user, &application) }); err != nil {
+	if err := e.read(ctx, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, query).Scan(&used, &limit, &largest, &user, &application)
+	}); err != nil {
 		return nil, err
 	}
-	f := ok("%d of %d in use, %d by user %s, application %q", used, limit, most, user, application).fact("used", used).fact("limit", limit)
+	f := ok("%d of %d in use, %d by user %s, application %q", used, limit, largest, user, application).fact("used", used).fact("limit", limit)
 	if used*10 >= limit*9 {
 		f = f.level(Warning, connectionsAdvice)
 	}
 	return []Finding{f}, nil
 }}
 
-// checkDisk has Postgres write a temporary file of about 1 MB, which a read-only user may do. SQL cannot ask for free space.
+// checkDisk detects a full disk by making Postgres write a temporary file of about 1 MB, which even a read-only user
+// may do. SQL cannot query free space.
 var checkDisk = check{"postgres.disk", func(ctx context.Context, e *examination) ([]Finding, error) {
 	err := e.read(ctx, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('work_mem', '64kB', true), set_config('temp_tablespaces', '', true)`); err != nil {
@@ -69,7 +73,7 @@ var checkDisk = check{"postgres.disk", func(ctx context.Context, e *examination)
 	var pg *pgconn.PgError
 	switch {
 	case errors.As(err, &pg) && pg.Code == "53100":
-		e.obstacle = "postgres.disk"
+		e.blockingCheck = "postgres.disk"
 		return []Finding{ok("the disk is full: %s", pg.Message).level(Error, diskAdvice)}, nil
 	case errors.As(err, &pg) && pg.Code == "53400":
 		return []Finding{ok("not checked: temp_file_limit forbids the test file")}, nil
@@ -79,17 +83,18 @@ var checkDisk = check{"postgres.disk", func(ctx context.Context, e *examination)
 	return []Finding{ok("accepts writes")}, nil
 }}
 
-// A blocker is a transaction that keeps others from a table of the outbox.
+// A blocker is a transaction whose lock blocks access to an outbox table.
 type blocker struct {
-	PID                      int // 0: a prepared transaction
+	PID                      int // 0 for a prepared transaction
 	Table, Mode              string
 	StopsReaders             bool
 	User, Application, State string
-	Began                    float64 // in Unix seconds; 0 if this user may not see it
-	Seconds                  float64 // since then
+	Began                    float64 // transaction start in Unix seconds; 0 if hidden from this user
+	Seconds                  float64 // time since Began
 }
 
-// selectBlockers finds the owners of table locks that stop writers, and of any lock for which somebody waits.
+// selectBlockers finds the holders of table locks that block writers, and of any lock that another session is waiting
+// for.
 const selectBlockers = `
 with locks as materialized (
 	select l.pid, l.locktype, l.mode, l.granted, c.relname::text
@@ -109,7 +114,8 @@ select distinct on (o.pid) o.pid, o.relname, o.mode, o.stops_readers, coalesce(a
 from owners o left join pg_stat_activity a on a.pid = o.pid
 order by o.pid, o.stops_readers desc, o.rank, o.relname limit 10`
 
-// checkLocks reads no table of the outbox, so no lock holds it up. It looks twice, since short locks are normal.
+// checkLocks reports transactions that block the outbox. It reads no outbox table, so no lock can block the check
+// itself. It samples twice, since short locks are normal.
 var checkLocks = check{"postgres.locks", func(ctx context.Context, e *examination) ([]Finding, error) {
 	before, err := e.blockers(ctx)
 	var now []blocker
@@ -125,9 +131,9 @@ var checkLocks = check{"postgres.locks", func(ctx context.Context, e *examinatio
 		if slices.ContainsFunc(before, func(a blocker) bool { return a.PID == b.PID && a.Began == b.Began }) {
 			f := b.finding()
 			if f.Level == Error {
-				e.obstacle = "postgres.locks"
+				e.blockingCheck = "postgres.locks"
 			}
-			e.unreadable = e.unreadable || b.StopsReaders
+			e.tableLocked = e.tableLocked || b.StopsReaders
 			findings = append(findings, f)
 		}
 	}
@@ -155,7 +161,7 @@ func (b blocker) finding() Finding {
 		owner, advice = "a prepared transaction", "commit it or roll it back: see postgres.prepared_transactions"
 	}
 	level := Error
-	if b.Mode == "a row lock" && b.Table != "meta" { // the other rows go on; the row of meta is the relay's lease
+	if b.Mode == "a row lock" && b.Table != "meta" { // other rows are unaffected, but meta's row holds the relay's lease
 		level = Warning
 	}
 	f := ok("%s holds %s", owner, b.Mode).level(level, "%s", advice).fact("pid", b.PID).fact("user", b.User).fact("application", b.Application)

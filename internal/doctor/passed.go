@@ -15,15 +15,16 @@ import (
 	"jetmesh/mesh"
 )
 
-// A refill selects rows by the clock of Postgres, and spans are by that of NATS. A margin after the span repeats events that the new
-// handler has had, so it is the smaller one.
+// These margins widen a refill, because it selects rows by Postgres' clock while spans use the NATS clock. The margin
+// after the span is smaller, since it repeats events that the new handler has already seen.
 const (
-	refillBefore = time.Minute
-	refillAfter  = 5 * time.Second
+	refillMarginBefore = time.Minute
+	refillMarginAfter  = 5 * time.Second
 )
 
-// checkPassed lists the event types that taps pass over, and gives the refill for those that have a handler now.
-var checkPassed = check{"subscription.passed_over", func(ctx context.Context, e *examination) ([]Finding, error) {
+// checkPassedOver reports the event types that taps pass over. For types that now have a handler, it suggests the
+// refill command.
+var checkPassedOver = check{"subscription.passed_over", func(ctx context.Context, e *examination) ([]Finding, error) {
 	taps, err := taptypes.All(ctx, kv.Open(e.m.JetStream(), e.m.Names.FloorsBucket()))
 	maps.DeleteFunc(taps, func(_ string, t taptypes.Types) bool { return len(t.Passed) == 0 })
 	if err != nil || len(taps) == 0 {
@@ -34,7 +35,7 @@ var checkPassed = check{"subscription.passed_over", func(ctx context.Context, e 
 		return nil, err
 	}
 	durables, err := e.m.Durables(ctx)
-	if err != nil && !errors.As(err, new(*mesh.UnansweredError)) { // which the check of subscriptions reports
+	if err != nil && !errors.As(err, new(*mesh.UnansweredError)) { // checkSubscriptions reports unresponsive durables
 		return nil, err
 	}
 	var findings []Finding
@@ -44,13 +45,13 @@ var checkPassed = check{"subscription.passed_over", func(ctx context.Context, e 
 			t.Passed = slices.DeleteFunc(t.Passed, func(s taptypes.Span) bool {
 				return s.Expired(e.m.Now()) || !slices.Contains(d.Consumers, s.Consumer)
 			})
-			findings = append(findings, e.passed(d.Subscription, t)...)
+			findings = append(findings, e.passedOverFindings(d.Subscription, t)...)
 		}
 	}
 	return findings, nil
 }}
 
-func (e *examination) passed(tap string, t taptypes.Types) (findings []Finding) {
+func (e *examination) passedOverFindings(tap string, t taptypes.Types) (findings []Finding) {
 	var unhandled []string
 	for _, s := range t.Passed {
 		if !t.Handles(s.Consumer, s.Type) {
@@ -59,11 +60,11 @@ func (e *examination) passed(tap string, t taptypes.Types) (findings []Finding) 
 	}
 	if slices.Sort(unhandled); len(unhandled) > 0 {
 		unhandled = slices.Compact(unhandled)
-		f := ok("has no handler for, and passes over: %s", firstOf(unhandled, ", ")).fact("types", unhandled)
+		f := ok("has no handler for, and passes over: %s", joinFirstFew(unhandled, ", ")).fact("types", unhandled)
 		f.Subject = tap
 		findings = append(findings, f)
 	}
-	for due := t.Due(); len(due) > 0; { // types that one deploy has added share a command
+	for due := t.Due(); len(due) > 0; { // types added by the same deploy share one command
 		span := due[0]
 		var types []string
 		due = slices.DeleteFunc(due, func(s taptypes.Span) bool {
@@ -76,12 +77,12 @@ func (e *examination) passed(tap string, t taptypes.Types) (findings []Finding) 
 			}
 			return joins
 		})
-		findings = append(findings, e.refillPassed(tap, span, types))
+		findings = append(findings, e.refillFinding(tap, span, types))
 	}
 	return findings
 }
 
-func (e *examination) refillPassed(tap string, s taptypes.Span, types []string) Finding {
+func (e *examination) refillFinding(tap string, s taptypes.Span, types []string) Finding {
 	slices.Sort(types)
 	command := fmt.Sprintf("jetmesh subs refill %s --consumer %s", tap, s.Consumer)
 	if !slices.Contains(types, taptypes.Any) {
@@ -89,9 +90,9 @@ func (e *examination) refillPassed(tap string, s taptypes.Span, types []string) 
 	}
 	from, since := s.Since, ""
 	if from.After(taptypes.Beginning) {
-		from, since = from.Add(-refillBefore), " since "+s.Since.Format(time.RFC3339)
+		from, since = from.Add(-refillMarginBefore), " since "+s.Since.Format(time.RFC3339)
 	}
-	command += fmt.Sprintf(" --from %s --to %s", from.Format(time.RFC3339), s.Until.Add(refillAfter+time.Second).Format(time.RFC3339))
+	command += fmt.Sprintf(" --from %s --to %s", from.Format(time.RFC3339), s.Until.Add(refillMarginAfter+time.Second).Format(time.RFC3339))
 	where := ""
 	if s.Source != "" && !e.sources.Owns(s.Source) {
 		where = ", with the --database-url of outbox " + s.Source
@@ -100,7 +101,7 @@ func (e *examination) refillPassed(tap string, s taptypes.Span, types []string) 
 	for _, eventType := range types {
 		names = append(names, typeName(eventType))
 	}
-	f := ok("has a handler now for events of %s that it passed over%s: %s", s.Consumer, since, firstOf(names, ", ")).
+	f := ok("has a handler now for events of %s that it passed over%s: %s", s.Consumer, since, joinFirstFew(names, ", ")).
 		level(Warning, "run `%s`%s; add --dismiss if the tap does not need them", command, where).
 		fact("consumer", s.Consumer).fact("types", types).fact("source", s.Source).fact("command", command)
 	f.Subject = tap

@@ -11,7 +11,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// permissionsTimeout is short: a user who may not even ask gets no answer.
+// permissionsTimeout is short, because the server never responds to a user who may not query its permissions.
 const permissionsTimeout = 2 * time.Second
 
 var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *examination) ([]Finding, error) {
@@ -19,7 +19,7 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	defer cancel()
 	info, err := askUserInfo(asking, e.m.Conn())
 	if err != nil {
-		f := failed("", err)
+		f := errorFinding("", err)
 		f.Found = "this user's permissions are unknown: " + err.Error()
 		return []Finding{f.level(Warning, "let it publish to $SYS.REQ.USER.INFO, and subscribe to its inbox")}, nil
 	}
@@ -29,14 +29,14 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 		return []Finding{f.fact("roles", []string{"relay", "handler", "webhook", "admin"})}, nil
 	}
 	may, lacks := []string{}, map[mesh.Role][]string{}
-	var meant mesh.Role // the one of which least is missing
+	var closestRole mesh.Role // the role with the fewest missing permissions
 	for _, role := range mesh.Roles() {
-		lacks[role] = slices.DeleteFunc(info.lacks(e.m.Names.Permissions(role)), hookstream.Of(e.m.Names).IsRight)
+		lacks[role] = slices.DeleteFunc(info.missingPermissions(e.m.Names.Permissions(role)), hookstream.Of(e.m.Names).IsRight)
 		if len(lacks[role]) == 0 {
 			may = append(may, string(role))
 		}
-		if meant == "" || len(lacks[role]) < len(lacks[meant]) {
-			meant = role
+		if closestRole == "" || len(lacks[role]) < len(lacks[closestRole]) {
+			closestRole = role
 		}
 	}
 	f = f.fact("roles", may)
@@ -44,13 +44,14 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 		f.Found += " has all permissions for " + strings.Join(may, ", ")
 		return []Finding{f}, nil
 	}
-	f.Found += fmt.Sprintf(" has too few permissions for any role; for the role %s it lacks %s", meant, firstOf(lacks[meant], ", "))
-	f = f.fact("role", string(meant)).fact("lacks", lacks[meant])
+	f.Found += fmt.Sprintf(" has too few permissions for any role; for the role %s it lacks %s", closestRole, joinFirstFew(lacks[closestRole], ", "))
+	f = f.fact("role", string(closestRole)).fact("lacks", lacks[closestRole])
 	return []Finding{f.level(Error, "grant the missing permissions: `jetmesh topology permissions` prints them")}, nil
 }}
 
-// lacks lists the role's permissions that the user does not have. The user may have its own inbox prefix.
-func (i userInfo) lacks(p mesh.Permissions) []string {
+// missingPermissions returns the publish permissions in p that the user lacks. Subscribe permissions are not compared,
+// because the user may have its own inbox prefix.
+func (i userInfo) missingPermissions(p mesh.Permissions) []string {
 	var missing []string
 	for _, subject := range p.Publish {
 		if !i.Data.Permissions.Publish.All(subject) {

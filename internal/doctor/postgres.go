@@ -32,12 +32,12 @@ func (e *examination) poolConfig() (*pgxpool.Config, error) {
 
 var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *examination) ([]Finding, error) {
 	cfg, err := e.poolConfig()
-	if err != nil { // which may cite the password
+	if err != nil { // do not report err: it may quote the password
 		return []Finding{ok("the database URL cannot be parsed").level(Error, "it must look like postgres://user:password@host:5432/database")}, nil
 	}
 	cfg.MaxConns, cfg.MinConns, cfg.MinIdleConns = 2, 0, 0
 	cfg.ConnConfig.ConnectTimeout = e.Timeout
-	// Works through every kind of proxy.
+	// This mode works through every kind of connection pooler.
 	cfg.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
 	cfg.ConnConfig.RuntimeParams["application_name"] = "jetmesh doctor"
 	db, err := pgxpool.NewWithConfig(ctx, cfg)
@@ -47,7 +47,7 @@ var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *ex
 	began := time.Now()
 	if err := db.Ping(ctx); err != nil {
 		db.Close()
-		f := failed("", fmt.Errorf("connect to Postgres: %w", err))
+		f := errorFinding("", fmt.Errorf("connect to Postgres: %w", err))
 		f.Advice = cmp.Or(overloadAdvice(err), "is the server running, and reachable from here? Check host, port, user and password in JETMESH_DATABASE_URL")
 		return []Finding{f}, nil
 	}
@@ -95,27 +95,27 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 		return []Finding{ok("none: connected directly to Postgres").fact("proxy", false)}, nil
 	}
 	// A proxy reports another backend PID. LISTEN shows whether it pools sessions or transactions.
-	hears, err := hears(ctx, e)
+	works, err := notifyWorks(ctx, e)
 	if err != nil {
 		return nil, fmt.Errorf("listen through a proxy: %w", err)
 	}
-	f := ok("a proxy that pools sessions").fact("proxy", true).fact("listen", hears)
-	if !hears {
+	f := ok("a proxy that pools sessions").fact("proxy", true).fact("listen", works)
+	if !works {
 		f.Found = "a proxy that pools transactions or statements: LISTEN does not work through it"
 		f = f.level(Warning, "services may write through the proxy; give jetmesh serve a direct database URL, or an idle relay finds events only at its poll interval (1s)")
 	}
 	return []Finding{f}, nil
 }}
 
-const hearWithin = 500 * time.Millisecond
+const notifyTimeout = 500 * time.Millisecond
 
-// hears reports whether a notification arrives.
-func hears(ctx context.Context, e *examination) (bool, error) {
+// notifyWorks reports whether a NOTIFY reaches a connection that ran LISTEN.
+func notifyWorks(ctx context.Context, e *examination) (bool, error) {
 	listener, err := e.db.Acquire(ctx)
 	if err != nil {
 		return false, err
 	}
-	conn := listener.Hijack() // it may have a channel left
+	conn := listener.Hijack() // keep it out of the pool, since it may still be listening
 	defer conn.Close(context.WithoutCancel(ctx))
 	const channel = "jetmesh_doctor"
 	if _, err := conn.Exec(ctx, "listen "+channel); err != nil {
@@ -124,7 +124,7 @@ func hears(ctx context.Context, e *examination) (bool, error) {
 	if _, err := e.db.Exec(ctx, `select pg_notify('`+channel+`', '')`); err != nil {
 		return false, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, hearWithin)
+	waiting, cancel := context.WithTimeout(ctx, notifyTimeout)
 	defer cancel()
 	n, err := conn.WaitForNotification(waiting)
 	if err != nil && waiting.Err() == nil {
@@ -191,26 +191,26 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 }}
 
 var checkPostgresClock = check{"clock.postgres", func(ctx context.Context, e *examination) ([]Finding, error) {
-	var said time.Time
+	var serverTime time.Time
 	began := time.Now()
-	if err := (readcommitted.DB{Pool: e.db}).QueryRow(ctx, `select clock_timestamp()`).Scan(&said); err != nil {
+	if err := (readcommitted.DB{Pool: e.db}).QueryRow(ctx, `select clock_timestamp()`).Scan(&serverTime); err != nil {
 		return nil, err
 	}
-	return []Finding{e.clock("Postgres", said, began, time.Now())}, nil
+	return []Finding{e.clockFinding("Postgres", serverTime, began, time.Now())}, nil
 }}
 
-// clock compares a server's time, read between began and ended, with this machine's.
-func (e *examination) clock(whose string, said, began, ended time.Time) Finding {
+// clockFinding compares a server's time, read between began and ended, with this machine's clock.
+func (e *examination) clockFinding(server string, serverTime, began, ended time.Time) Finding {
 	half := ended.Sub(began) / 2
-	off := said.Sub(began.Add(half))
-	f := ok("%s and this machine differ by %s (± %s)", whose, off.Abs().Round(time.Millisecond), half.Round(time.Millisecond)).
+	off := serverTime.Sub(began.Add(half))
+	f := ok("%s and this machine differ by %s (± %s)", server, off.Abs().Round(time.Millisecond), half.Round(time.Millisecond)).
 		fact("differenceSeconds", seconds(off)).fact("uncertaintySeconds", seconds(half))
 	if off.Abs()-half > e.ClockSkew {
 		word := "ahead of"
 		if off < 0 {
 			word = "behind"
 		}
-		f.Found = fmt.Sprintf("the clock of %s is %s %s this machine's", whose, age(off.Abs()), word)
+		f.Found = fmt.Sprintf("the clock of %s is %s %s this machine's", server, age(off.Abs()), word)
 		f = f.level(Warning, "synchronize both clocks with NTP: retries are not affected, but times in rows, records and logs disagree")
 	}
 	return f

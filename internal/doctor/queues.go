@@ -9,10 +9,10 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// queueLate is how long an event may wait in a webhook queue before doctor names the queue.
+// queueLate is how long an event may wait in a webhook queue before doctor reports the queue.
 var queueLate = hookqueue.Late
 
-// queueBacklogs names the webhook queues that are full or late, and sums up the others.
+// queueBacklogs returns a finding for each webhook queue that is full or late, and a summary of all queues.
 func queueBacklogs(ctx context.Context, e *examination, paused func(queue string) bool) (findings []Finding, summary Finding, err error) {
 	backlogs, err := hookqueue.Of(e.m).Backlogs(ctx)
 	events, oldest := 0, time.Duration(0)
@@ -29,7 +29,7 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 			g := b.Gaps[0]
 			f.Found += fmt.Sprintf("; its queue was full, and events since %s wait in outbox %s", g.Since.UTC().Format(time.RFC3339), g.Source)
 			f = f.fact("since", g.Since).level(Warning, "fix the endpoint before --retention purges the events; an admin server on that outbox refills the queue")
-		case waited >= queueLate && !e.resting[b.Queue] && !paused(b.Queue): // those have a line already
+		case waited >= queueLate && !e.disabledTaps[b.Queue] && !paused(b.Queue): // disabled and paused endpoints have their own finding
 			f = f.level(Warning, "`jetmesh webhooks deliveries %s` shows whether requests fail or are slow; if they are slow, raise --concurrency", id)
 		default:
 			continue

@@ -10,18 +10,20 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// farBehind is the lag, in operations, of a replica that is catching up. Under traffic a healthy one lags by up to some hundred.
-const farBehind = 10_000
+// maxReplicaLag is the lag, in operations, at which a replica counts as catching up. Under load a healthy replica lags
+// by up to a few hundred.
+const maxReplicaLag = 10_000
 
-// A serverState is what the leaders of all streams say about one server.
+// A serverState combines the reports of all stream leaders about one server.
 type serverState struct {
-	heard  bool     // it leads a stream, or follows one
-	silent []string // streams whose leader does not hear from it
-	behind []string
-	lag    uint64 // the largest
+	reachable bool     // the server leads a stream, or is in contact with a leader
+	silent    []string // streams whose leader has lost contact with the server
+	behind    []string
+	lag       uint64 // the largest lag among the streams in behind
 }
 
-// replicaFindings has one finding for each server with a fault, however many streams it holds. It is empty if no stream is replicated.
+// replicaFindings returns one finding for each faulty server, however many streams it holds. It returns none if no
+// stream is replicated.
 func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 	servers := map[string]*serverState{}
 	server := func(name string) *serverState {
@@ -41,15 +43,15 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 			stopped = append(stopped, info.Config.Name)
 			continue
 		}
-		server(info.Cluster.Leader).heard = true
+		server(info.Cluster.Leader).reachable = true
 		for _, follower := range info.Cluster.Replicas {
 			s := server(follower.Name)
 			if natsconn.Silent(info, follower) {
 				s.silent = append(s.silent, info.Config.Name)
 				continue
 			}
-			s.heard = s.heard || follower.Active > 0 // 0: a new leader has not heard from it yet
-			if follower.Lag >= farBehind {
+			s.reachable = s.reachable || follower.Active > 0 // 0 means that a new leader has not heard from it yet
+			if follower.Lag >= maxReplicaLag {
 				s.behind, s.lag = append(s.behind, info.Config.Name), max(s.lag, follower.Lag)
 			}
 		}
@@ -75,7 +77,7 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 
 func (s *serverState) finding(name string) Finding {
 	switch {
-	case len(s.silent) > 0 && !s.heard:
+	case len(s.silent) > 0 && !s.reachable:
 		return ok("server %s is down or unreachable: a replica is missing for %s", name, streamCount(s.silent)).
 			level(Warning, "bring the server back: the loss of another one stops these streams").fact("streams", s.silent)
 	case len(s.silent) > 0:
@@ -88,7 +90,7 @@ func (s *serverState) finding(name string) Finding {
 	return ok("")
 }
 
-// streamCount names one stream, and counts several.
+// streamCount returns "stream NAME" for one stream, and "N streams" for several.
 func streamCount(names []string) string {
 	if len(names) == 1 {
 		return "stream " + names[0]

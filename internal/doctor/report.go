@@ -16,23 +16,23 @@ import (
 	"jetmesh/mesh"
 )
 
-// Levels of a finding. They stand in JSON: renaming one breaks scripts.
+// The levels of a finding. They appear in the JSON output, so renaming one breaks scripts.
 const (
 	OK      = "ok"
 	Warning = "warning" // working, but needs attention
-	Error   = "error"   // something does not work, or soon will not
+	Error   = "error"   // something is broken, or soon will be
 )
 
 // A Finding is one line of a report. Names of checks and facts are stable.
 type Finding struct {
-	Check   string         `json:"check"`             // "postgres.connection"
-	Subject string         `json:"subject,omitempty"` // which one, where there are several: a stream, a subscription
+	Check   string         `json:"check"`             // such as "postgres.connection"
+	Subject string         `json:"subject,omitempty"` // the stream, subscription or other item that the finding is about
 	Level   string         `json:"level"`
 	Found   string         `json:"found"`
-	Advice  string         `json:"advice,omitempty"` // what to do
-	Facts   map[string]any `json:"facts,omitempty"`  // the numbers behind it
+	Advice  string         `json:"advice,omitempty"` // the suggested remedy
+	Facts   map[string]any `json:"facts,omitempty"`  // the underlying values, for scripts
 
-	Runbook string `json:"runbook,omitempty"` // the section of the manual, unless the level is ok
+	Runbook string `json:"runbook,omitempty"` // link to the manual; empty if Level is OK
 }
 
 // A Report holds the findings, in the order of the checks.
@@ -58,7 +58,7 @@ func newReport(findings []Finding) Report {
 	return r
 }
 
-// Write prints the report for people.
+// Write prints the report as a human-readable table.
 func (r Report) Write(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "LEVEL\tCHECK\tFOUND")
@@ -80,26 +80,26 @@ func (r Report) Write(w io.Writer) error {
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
 
-// firstOf names the first of many, and counts the others. The facts of a finding hold them all.
-func firstOf(all []string, between string) string {
-	const most = 3
-	if len(all) <= most+1 {
+// joinFirstFew joins the first three items and counts the rest. A finding's facts hold the full list.
+func joinFirstFew(all []string, between string) string {
+	const maxShown = 3
+	if len(all) <= maxShown+1 {
 		return strings.Join(all, between)
 	}
-	return fmt.Sprintf("%s%sand %d more", strings.Join(all[:most], between), between, len(all)-most)
+	return fmt.Sprintf("%s%sand %d more", strings.Join(all[:maxShown], between), between, len(all)-maxShown)
 }
 
-// inShort is the text of an error of which many may be joined, and some say the same.
-func inShort(err error) string {
+// summarizeError returns a short text for a possibly joined error, without duplicate lines.
+func summarizeError(err error) string {
 	var all []string
-	for _, part := range parts(err) {
+	for _, part := range flattenErrors(err) {
 		for line := range strings.Lines(part.Error()) {
 			if line = strings.TrimSpace(line); !slices.Contains(all, line) {
 				all = append(all, line)
 			}
 		}
 	}
-	return firstOf(all, "; ")
+	return joinFirstFew(all, "; ")
 }
 
 func ok(format string, args ...any) Finding {
@@ -111,7 +111,7 @@ func (f Finding) level(l, advice string, args ...any) Finding {
 	return f
 }
 
-// fact adds a number or a name to a finding.
+// fact returns a copy of the finding with one more fact.
 func (f Finding) fact(name string, value any) Finding {
 	facts := map[string]any{name: value}
 	for k, v := range f.Facts {
@@ -121,9 +121,9 @@ func (f Finding) fact(name string, value any) Finding {
 	return f
 }
 
-// failed makes a finding of a check that could not be carried out.
-func failed(name string, err error) Finding {
-	f := Finding{Check: name, Level: Error, Found: inShort(err), Advice: "see the earlier findings about this server, and the server's log"}
+// errorFinding returns the finding for a check that could not be carried out.
+func errorFinding(name string, err error) Finding {
+	f := Finding{Check: name, Level: Error, Found: summarizeError(err), Advice: "see the earlier findings about this server, and the server's log"}
 	var pg *pgconn.PgError
 	switch {
 	case overloadAdvice(err) != "":
@@ -134,14 +134,14 @@ func failed(name string, err error) Finding {
 	case errors.As(err, &pg) && pg.Code == "57014": // query_canceled
 		f.Found, f.Advice = "could not be checked within the time limit: Postgres is busy", "try again, with a longer --timeout"
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Found, f.Advice = "no answer within the time limit: "+inShort(err), "look at the server's load and log, or try again with a longer --timeout"
+		f.Found, f.Advice = "no answer within the time limit: "+summarizeError(err), "look at the server's load and log, or try again with a longer --timeout"
 	case errors.As(err, new(*mesh.PermissionError)), errors.Is(err, nats.ErrPermissionViolation):
 		f.Level, f.Advice = Warning, "this NATS user lacks the permission: run doctor as the admin user"
 	}
 	return f
 }
 
-// age is a duration as people read it.
+// age formats a duration for people to read.
 func age(d time.Duration) string {
 	switch d = max(d, 0); {
 	case d < time.Minute:
@@ -160,7 +160,7 @@ func age(d time.Duration) string {
 	}
 }
 
-func size(bytes int64) string {
+func formatBytes(bytes int64) string {
 	const unit = 1024
 	if bytes < unit {
 		return fmt.Sprintf("%d B", bytes)

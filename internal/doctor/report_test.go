@@ -17,7 +17,7 @@ func TestAgesAndSizesForPeople(t *testing.T) {
 		}
 	}
 	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 4 << 30: "4.0 GiB"} {
-		if got := size(n); got != want {
+		if got := formatBytes(n); got != want {
 			t.Errorf("%d is %q, want %q", n, got, want)
 		}
 	}
@@ -28,7 +28,7 @@ func TestStreamIsFullInSomeTime(t *testing.T) {
 		share       float64
 		since, want time.Duration
 	}{{0.75, 30 * time.Hour, 10 * time.Hour}, {0.4, 30 * time.Hour, 0}, {0.75, time.Minute, 0}, {1, 30 * time.Hour, 0}} {
-		if got := fullIn(c.share, c.since); got.Round(time.Second) != c.want {
+		if got := timeUntilFull(c.share, c.since); got.Round(time.Second) != c.want {
 			t.Errorf("%v full since %s: in %s, want %s", c.share, c.since, got, c.want)
 		}
 	}
@@ -45,7 +45,7 @@ func TestManyErrorsAreToldInShort(t *testing.T) {
 		"host: refused; other: gone":   errors.New("host: refused\n\thost: refused\n\tother: gone"),
 		"no 0; no 1; no 2; and 6 more": errors.Join(many...),
 	} {
-		if got := inShort(err); got != want {
+		if got := summarizeError(err); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -1,6 +1,6 @@
 package doctor
 
-// runbook is the section of the manual for a check that is not ok.
+// runbook returns the link to the manual's section for a check's warnings and errors.
 func runbook(check string) string {
 	switch check {
 	case "postgres.connection":

@@ -17,7 +17,8 @@ var overdueAdvice = map[string]string{
 	overdue.NotMoved: "run a relay of this release, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
 }
 
-// checkScheduled reports only overdue events. A relay of the first release ignores scheduled events without a log line.
+// checkScheduled reports overdue scheduled events. A relay of the first release ignores scheduled events without
+// logging anything.
 var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var groups []overdue.Group
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// checkSettings names the settings of Postgres that the mesh's transactions cannot override.
+// checkSettings reports harmful Postgres settings that the mesh's transactions cannot override.
 var checkSettings = check{"postgres.settings", func(ctx context.Context, e *examination) ([]Finding, error) {
 	const query = `select current_setting('client_encoding'),
 		coalesce((select setting::bigint from pg_settings where name = 'idle_session_timeout'), 0),
@@ -33,7 +33,7 @@ var checkSettings = check{"postgres.settings", func(ctx context.Context, e *exam
 		add("read_only", ok("default_transaction_read_only is on for the whole database: no event is written or relayed").
 			level(Error, "turn it off, or use the primary in JETMESH_DATABASE_URL; relays reconnect on their own"))
 	}
-	if encoding != "UTF8" && encoding != "SQL_ASCII" { // which converts nothing
+	if encoding != "UTF8" && encoding != "SQL_ASCII" { // SQL_ASCII does no conversion, so it is harmless
 		add("client_encoding", ok("%s, but Go programs send UTF-8: text outside ASCII is stored garbled", encoding).
 			level(Warning, "add client_encoding=UTF8 to the database URLs of services and relays"))
 	}

@@ -8,16 +8,16 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// stalledAfter is how long an event may make no progress before doctor names it.
+// stalledAfter is how long an event may make no progress before doctor reports it.
 const stalledAfter = time.Minute
 
 // stalledEvents finds, for each consumer, the event that has made no progress for the longest time.
 //
-// An event's age would not tell, since a backlog is old and moves. So the query takes each consumer's first event under way, and
-// counts from the last change of that event or of the 100 before it: about as long has it been the next in line. A retry counts from
-// its planned time.
+// An event's age is no guide, since a moving backlog is old too. So the query takes each consumer's first in-flight
+// event, and measures from the last update of that event or of the 100 before it, which is roughly when the event
+// became next in line. A retry is measured from its planned time.
 //
-// It jumps from consumer to consumer in the index outbox_tracked_consumer, and reads at most 20,000 failed rows.
+// The query does a skip scan over the index outbox_tracked_consumer, and reads at most 20,000 failed rows.
 const stalledEvents = `
 with recursive first (state, consumer, seq) as (
 	select s.state, o.consumer, o.seq from unnest(array['dispatching', 'replay', 'republish', 'redeliver']) s (state), lateral (
@@ -46,7 +46,7 @@ waiting as (
 select distinct on (consumer) consumer, id::text, retry, extract(epoch from now() - since)::float8
 from waiting where since < now() - make_interval(secs => $1) order by consumer, since`
 
-// checkStalled names events that are stuck for whatever reason. Other checks name the causes that they know.
+// checkStalled reports events that are stuck for any reason. Other checks report specific causes.
 var checkStalled = check{"outbox.stalled", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	err = e.read(ctx, func(tx pgx.Tx) error {
 		rows, _ := tx.Query(ctx, e.Schema.SQL(stalledEvents), stalledAfter.Seconds()) // CollectRows returns the error

@@ -7,7 +7,8 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkStarved names the processes whose Once handlers get no database connection. That wait fails no attempt, so nothing else shows it.
+// checkStarved reports processes whose Once handlers cannot get a database connection. Waiting for one fails no
+// attempt, so nothing else reveals the problem.
 var checkStarved = check{"subscription.pool", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {

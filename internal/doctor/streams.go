@@ -21,7 +21,7 @@ var checkStreams = check{"streams.configuration", func(ctx context.Context, e *e
 	}
 	var findings []Finding
 	var other []error
-	for _, err := range parts(err) {
+	for _, err := range flattenErrors(err) {
 		var wrong *mesh.TopologyError
 		switch {
 		case !errors.As(err, &wrong):
@@ -40,29 +40,29 @@ var checkStreams = check{"streams.configuration", func(ctx context.Context, e *e
 	return findings, errors.Join(other...)
 }}
 
-// parts takes joined errors apart.
-func parts(err error) []error {
+// flattenErrors returns the individual errors of a possibly joined error.
+func flattenErrors(err error) []error {
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
 		return []error{err}
 	}
 	var all []error
 	for _, e := range joined.Unwrap() {
-		all = append(all, parts(e)...)
+		all = append(all, flattenErrors(e)...)
 	}
 	return all
 }
 
 const (
-	fullWarning = 0.8 // share of the size limit; above it the relay trims events that it would keep for late taps
-	fullError   = 0.9 // new commands are refused
+	fullWarning = 0.8 // fraction of the size limit; above it the relay trims events that it would keep for late taps
+	fullError   = 0.9 // above this fraction, new commands are refused
 )
 
 var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *examination) ([]Finding, error) {
 	infos, err := e.m.Streams(ctx)
 	var findings []Finding
 	for _, info := range infos {
-		f := space(info, e.m.Names)
+		f := streamSpaceFinding(info, e.m.Names)
 		if info.Cluster != nil && info.Config.Replicas > 1 {
 			f = f.fact("leader", info.Cluster.Leader)
 		}
@@ -71,24 +71,24 @@ var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *exami
 	return append(findings, replicaFindings(infos)...), err
 }}
 
-// space says how full a stream is, and what empties it.
-func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
-	name, used, most := info.Config.Name, int64(info.State.Bytes), info.Config.MaxBytes
-	f := ok("%d messages, %s", info.State.Msgs, size(used)).
-		fact("messages", info.State.Msgs).fact("bytes", used).fact("maxBytes", most).fact("replicas", info.Config.Replicas)
+// streamSpaceFinding reports how full a stream is, and how to free space in it.
+func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
+	name, used, limit := info.Config.Name, int64(info.State.Bytes), info.Config.MaxBytes
+	f := ok("%d messages, %s", info.State.Msgs, formatBytes(used)).
+		fact("messages", info.State.Msgs).fact("bytes", used).fact("maxBytes", limit).fact("replicas", info.Config.Replicas)
 	f.Subject = name
-	if most <= 0 {
+	if limit <= 0 {
 		return f
 	}
-	share := float64(used) / float64(most)
-	f.Found += fmt.Sprintf(" of %s (%.0f %%)", size(most), 100*share)
+	share := float64(used) / float64(limit)
+	f.Found += fmt.Sprintf(" of %s (%.0f %%)", formatBytes(limit), 100*share)
 	if info.Config.Discard == jetstream.DiscardOld {
 		if f.Found += "; when full, it drops the oldest messages"; name == names.AuditStream() && share > fullError {
 			return f.level(Warning, "audit entries are dropped early, the oldest is from %s: raise max_bytes", info.State.FirstTime.UTC().Format(time.DateOnly))
 		}
 		return f
 	}
-	if left := fullIn(share, info.TimeStamp.Sub(info.State.FirstTime)); left > 0 {
+	if left := timeUntilFull(share, info.TimeStamp.Sub(info.State.FirstTime)); left > 0 {
 		f.Found += fmt.Sprintf("; if nothing is removed it is full in %s, at the rate since its oldest message", age(left))
 		f = f.fact("fullInSeconds", seconds(left))
 	}
@@ -117,8 +117,9 @@ func space(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	return f
 }
 
-// fullIn is when a stream will be full that took since to fill up to a share of its size; 0 while that is far away, or too young to tell.
-func fullIn(share float64, since time.Duration) time.Duration {
+// timeUntilFull extrapolates when a stream will be full, given that it took since to reach share of its limit. It
+// returns 0 if the stream is under half full, already full, or less than an hour old.
+func timeUntilFull(share float64, since time.Duration) time.Duration {
 	if share < 0.5 || share >= 1 || since < time.Hour {
 		return 0
 	}
@@ -130,12 +131,12 @@ var checkAccountSpace = check{"nats.storage", func(ctx context.Context, e *exami
 	if err != nil {
 		return nil, fmt.Errorf("ask for JetStream's limits: %w", err)
 	}
-	used, most := int64(info.Store), info.Limits.MaxStore
-	f := ok("%s stored, the account has no limit. NATS does not report free disk space to clients", size(used)).
-		fact("bytes", used).fact("maxBytes", most).fact("reservedBytes", info.ReservedStore)
-	if most > 0 {
-		share := float64(used) / float64(most)
-		f.Found = fmt.Sprintf("%s stored of the account's %s (%.0f %%), %s reserved", size(used), size(most), 100*share, size(int64(info.ReservedStore)))
+	used, limit := int64(info.Store), info.Limits.MaxStore
+	f := ok("%s stored, the account has no limit. NATS does not report free disk space to clients", formatBytes(used)).
+		fact("bytes", used).fact("maxBytes", limit).fact("reservedBytes", info.ReservedStore)
+	if limit > 0 {
+		share := float64(used) / float64(limit)
+		f.Found = fmt.Sprintf("%s stored of the account's %s (%.0f %%), %s reserved", formatBytes(used), formatBytes(limit), 100*share, formatBytes(int64(info.ReservedStore)))
 		switch {
 		case share > fullError:
 			f = f.level(Error, "raise the account's max_file: when it is full, nothing is published")

@@ -14,10 +14,10 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// Between two pull requests a durable looks unserved, so the check samples it several times, lookEvery apart.
+// Between two pull requests a durable looks unused, so the checks sample it up to maxSamples times.
 const (
-	looks     = 6
-	lookEvery = 60 * time.Millisecond
+	maxSamples     = 6
+	sampleInterval = 60 * time.Millisecond
 )
 
 var checkSubscriptions = check{"subscription", func(ctx context.Context, e *examination) ([]Finding, error) {
@@ -30,7 +30,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	if err != nil {
 		return nil, err
 	}
-	served, err := e.served(ctx, list)
+	served, err := e.servedDurables(ctx, list)
 	if err != nil {
 		return nil, err
 	}
@@ -41,17 +41,17 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	var findings []Finding
 	for _, s := range list {
 		if s.Durable != nil {
-			findings = append(findings, e.lag(s, served[s.Durable.Name]))
+			findings = append(findings, e.lagFinding(s, served[s.Durable.Name]))
 		}
-		if f, missed := gaps(s); missed {
+		if f, missed := gapFinding(s); missed {
 			findings = append(findings, f)
 		}
 	}
 	return findings, nil
 }}
 
-// served samples the durables to find those that a process fetches from.
-func (e *examination) served(ctx context.Context, first []mesh.SubscriptionState) (map[string]bool, error) {
+// servedDurables samples the durables and returns the names of those that a process fetches from.
+func (e *examination) servedDurables(ctx context.Context, first []mesh.SubscriptionState) (map[string]bool, error) {
 	served, before := map[string]bool{}, map[string]mesh.Durable{}
 	idle := 0
 	note := func(d mesh.Durable) {
@@ -68,11 +68,11 @@ func (e *examination) served(ctx context.Context, first []mesh.SubscriptionState
 			note(*s.Durable)
 		}
 	}
-	for i := 1; i < looks && idle > 0; i++ {
+	for i := 1; i < maxSamples && idle > 0; i++ {
 		select {
 		case <-ctx.Done():
 			return served, nil
-		case <-time.After(lookEvery):
+		case <-time.After(sampleInterval):
 		}
 		list, err := e.m.Durables(ctx)
 		if unanswered := (*mesh.UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
@@ -86,12 +86,12 @@ func (e *examination) served(ctx context.Context, first []mesh.SubscriptionState
 	return served, nil
 }
 
-func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
+func (e *examination) lagFinding(s mesh.SubscriptionState, served bool) Finding {
 	d := s.Durable
 	f := ok("%s of %s: %d pending, %d unacked", s.Kind, strings.Join(s.Consumers, ", "), d.Pending, d.AckPending).
 		fact("kind", s.Kind).fact("consumers", s.Consumers).fact("pending", d.Pending).fact("ackPending", d.AckPending).fact("served", served)
 	f.Check, f.Subject = "subscription.lag", s.Name
-	if e.resting[s.Name] {
+	if e.disabledTaps[s.Name] {
 		f.Found += "; its webhook endpoint is disabled"
 		return f
 	}
@@ -123,7 +123,7 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 		advice = fmt.Sprintf("start `jetmesh serve` with the role webhook, or remove the endpoint with `jetmesh webhooks rm %s`", id)
 	}
 	switch {
-	case d.AckPending > 0: // all handlers of a process may be busy: then it does not ask
+	case d.AckPending > 0: // a process whose handlers are all busy does not fetch either
 		advice += "; if it is running, all its handlers are busy"
 		if f.Level == OK {
 			f.Level = Warning
@@ -136,8 +136,8 @@ func (e *examination) lag(s mesh.SubscriptionState, served bool) Finding {
 	return f.level(f.Level, "%s", advice)
 }
 
-// gaps reports a tap's gaps that were not refilled.
-func gaps(s mesh.SubscriptionState) (Finding, bool) {
+// gapFinding returns a finding if a tap has gaps that were not refilled.
+func gapFinding(s mesh.SubscriptionState) (Finding, bool) {
 	if s.Floor == nil {
 		return Finding{}, false
 	}
@@ -159,7 +159,7 @@ func gaps(s mesh.SubscriptionState) (Finding, bool) {
 	return f, true
 }
 
-// checkDeadLetters asks for the stream's state, which counts them.
+// checkDeadLetters reports the number of dead letters, which it reads from the stream's state.
 var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examination) ([]Finding, error) {
 	s, err := e.m.JetStream().Stream(ctx, e.m.Names.DeadStream())
 	if err != nil {
@@ -179,7 +179,7 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	readers := map[string]mesh.OutcomeReader{}
 	read := map[string]bool{}
-	for i := range looks {
+	for i := range maxSamples {
 		list, err := e.m.Engine(sibling.Only).OutcomeReaders(ctx)
 		if unanswered := (*mesh.UnansweredError)(nil); err != nil && !errors.As(err, &unanswered) {
 			return nil, err
@@ -189,14 +189,14 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			readers[r.Source] = r
 			read[r.Source] = read[r.Source] || r.Waiting > 0 || seen && (r.Pending < before.Pending || r.AckPending != before.AckPending)
 		}
-		if len(read) == count(read) {
+		if len(read) == countTrue(read) {
 			break
 		}
-		if i < looks-1 {
+		if i < maxSamples-1 {
 			select {
 			case <-ctx.Done():
 				return nil, ctx.Err()
-			case <-time.After(lookEvery):
+			case <-time.After(sampleInterval):
 			}
 		}
 	}
@@ -207,7 +207,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 		return nil, err
 	}
 	for source, n := range unread {
-		if _, has := readers[source]; !has { // its durable was deleted, which frees nothing
+		if _, has := readers[source]; !has { // its durable was deleted, but the outcomes remain
 			readers[source] = mesh.OutcomeReader{Pending: n}
 		}
 	}
@@ -220,7 +220,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 		if waits := r.Pending + uint64(r.AckPending); !read[source] && waits > 0 {
 			f := ok("%d outcomes are unread: no relay of this outbox is running", waits).fact("waiting", waits)
 			f.Check, f.Subject = "outboxes.unread", source
-			f = f.level(Warning, "%s", e.unread(source))
+			f = f.level(Warning, "%s", e.unreadAdvice(source))
 			findings = append(findings, f)
 		}
 	}
@@ -232,8 +232,8 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	return append([]Finding{f}, findings...), nil
 }}
 
-// unread says what to do about outcomes that wait under a source id.
-func (e *examination) unread(source string) string {
+// unreadAdvice returns the remedy for unread outcomes under a source id.
+func (e *examination) unreadAdvice(source string) string {
 	switch {
 	case slices.Contains(e.sources.Former, source):
 		return "this is a former id of this outbox: start a relay of this release, older relays do not read its outcomes"
@@ -244,7 +244,7 @@ func (e *examination) unread(source string) string {
 	}
 }
 
-func count(m map[string]bool) (n int) {
+func countTrue(m map[string]bool) (n int) {
 	for _, v := range m {
 		if v {
 			n++

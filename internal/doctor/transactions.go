@@ -8,14 +8,15 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// These checks find obstacles to vacuum. The outbox is updated constantly, and grows while any snapshot can see its dead rows.
+// The checks in this file find obstacles to vacuum. The outbox is updated constantly, and grows while any snapshot can
+// see its dead rows.
 
-const bloats = "until then vacuum cannot remove the outbox's dead rows, so the table grows and reads slow down"
+const bloatConsequence = "until then vacuum cannot remove the outbox's dead rows, so the table grows and reads slow down"
 
-// checkTransactions reads one row per session of the server; no table.
+// checkTransactions reports the oldest open transaction. It reads one row per session, and no table.
 var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Context, e *examination) ([]Finding, error) {
-	// Transactions of other databases hold back nothing here, but for standbys, which report theirs by hot_standby_feedback.
-	// Vacuum itself holds back nothing.
+	// Transactions in other databases do not hold back vacuum here, except those that standbys report through
+	// hot_standby_feedback. Autovacuum workers do not hold it back either.
 	const query = `select pid, coalesce(usename, ''), coalesce(application_name, ''), coalesce(state, backend_type, ''),
 			extract(epoch from clock_timestamp() - xact_start)::float8
 		from pg_stat_activity
@@ -48,9 +49,9 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 	}
 	switch {
 	case open > 12*e.Transaction:
-		f = f.level(Error, "end it, with pg_terminate_backend(%d) if necessary: %s", pid, bloats)
+		f = f.level(Error, "end it, with pg_terminate_backend(%d) if necessary: %s", pid, bloatConsequence)
 	case open > e.Transaction:
-		f = f.level(Warning, "find out why it stays open, or end it with pg_terminate_backend(%d): %s", pid, bloats)
+		f = f.level(Warning, "find out why it stays open, or end it with pg_terminate_backend(%d): %s", pid, bloatConsequence)
 	case !seesAll:
 		f.Found += "; this user cannot see the transactions of other users"
 		f = f.level(Warning, "grant pg_read_all_stats (or pg_monitor) to the user of --database-url")
@@ -72,17 +73,17 @@ var checkPrepared = check{"postgres.prepared_transactions", func(ctx context.Con
 		f.Found = fmt.Sprintf("%d, the oldest prepared %s ago, one of them %q", n, age(time.Duration(secs*float64(time.Second))), gid)
 	}
 	if secs > e.Transaction.Seconds() {
-		f = f.level(Warning, "commit or roll back the abandoned transactions (commit prepared, rollback prepared): %s", bloats)
+		f = f.level(Warning, "commit or roll back the abandoned transactions (commit prepared, rollback prepared): %s", bloatConsequence)
 	}
 	return []Finding{f}, nil
 }}
 
 const (
-	slotWAL = 4 << 30     // bytes kept for a slot that are worth a warning
-	slotXID = 100_000_000 // age of a slot's oldest transaction; half the default autovacuum_freeze_max_age
+	maxSlotWAL    = 4 << 30     // warn if a slot retains more bytes of WAL
+	maxSlotXIDAge = 100_000_000 // warn if a slot's xmin is older; half the default autovacuum_freeze_max_age
 )
 
-// checkSlots reads one row per replication slot.
+// checkSlots reports replication slots that are inactive or far behind. It reads one row per slot.
 var checkSlots = check{"postgres.replication_slots", func(ctx context.Context, e *examination) ([]Finding, error) {
 	const query = `select slot_name::text, active, coalesce(greatest(age(xmin), age(catalog_xmin)), 0)::bigint, xmin is not null,
 			coalesce(case when not pg_is_in_recovery() then pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn) end, 0)::bigint
@@ -111,16 +112,16 @@ var checkSlots = check{"postgres.replication_slots", func(ctx context.Context, e
 	}
 	var findings []Finding
 	for _, s := range slots {
-		f := ok("active, retains %s of WAL", size(s.WAL)).fact("active", s.Active).fact("walBytes", s.WAL).fact("transactions", s.XIDs)
+		f := ok("active, retains %s of WAL", formatBytes(s.WAL)).fact("active", s.Active).fact("walBytes", s.WAL).fact("transactions", s.XIDs)
 		f.Subject = s.Name
 		switch {
 		case !s.Active:
-			f.Found = fmt.Sprintf("inactive, retains %s of WAL", size(s.WAL))
+			f.Found = fmt.Sprintf("inactive, retains %s of WAL", formatBytes(s.WAL))
 			if s.HoldsRows {
 				f.Found += ", and dead rows too"
 			}
 			f = f.level(Warning, "if its reader does not come back, select pg_drop_replication_slot('%s'): the disk fills up", s.Name)
-		case s.WAL > slotWAL || s.XIDs > slotXID:
+		case s.WAL > maxSlotWAL || s.XIDs > maxSlotXIDAge:
 			f.Found += fmt.Sprintf("; it is %d transactions behind", s.XIDs)
 			f = f.level(Warning, "find out why its reader lags")
 		}

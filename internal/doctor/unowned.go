@@ -11,7 +11,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// The consumers share a budget of rows. No index finds unowned rows, but table meta says where they begin.
+// unownedRows counts each consumer's unowned events, within a row budget that all consumers share. No index finds
+// unowned rows, but table meta records where they begin.
 const unownedRows = `
 select u.key, w.unowned, w.looked = budget.most, w.oldest
 from {{schema}}.meta m, lateral (select greatest(100, 50000 / greatest(count(*), 1)) as most from jsonb_object_keys(m.unowned_from)) budget,
@@ -24,7 +25,8 @@ from {{schema}}.meta m, lateral (select greatest(100, 50000 / greatest(count(*),
 	) w
 where w.unowned > 0 order by u.key`
 
-// checkUnowned names the consumers with events that only taps have received. That is a fault only if the consumer has an owner by now.
+// checkUnowned reports consumers with events that only taps have received. This is a problem only if the consumer now
+// has an owner.
 var checkUnowned = check{"outbox.unowned", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	type unowned struct {
 		Consumer string

@@ -12,45 +12,46 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// namedEndpoints is how many endpoints get a line of their own, for their state and for their queue.
-const namedEndpoints = 20
+// maxListedEndpoints bounds the findings about endpoints' states, and separately the findings about their queues.
+const maxListedEndpoints = 20
 
-// checkWebhooks names the endpoints whose events wait: disabled, failing, paused, or in a queue that is full or late.
+// checkWebhooks reports endpoints whose events are waiting: the endpoint is disabled, failing or paused, or its queue
+// is full or late.
 var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) ([]Finding, error) {
 	states, err := webhook.NewStates(e.m).All(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e.resting = map[string]bool{}
+	e.disabledTaps = map[string]bool{}
 	var findings []Finding
 	for _, st := range states {
-		id, made := endpoints.IDOf(st.Subscription)
-		if made {
-			e.resting[st.Subscription] = st.Disabled
+		id, registered := endpoints.IDOf(st.Subscription)
+		if registered {
+			e.disabledTaps[st.Subscription] = st.Disabled
 		} else {
 			id = st.Subscription + "." + st.Endpoint
 		}
-		if f, found := endpointState(id, made, st.State); found {
+		if f, found := endpointFinding(id, registered, st.State); found {
 			f.Subject = id
 			findings = append(findings, f)
 		}
 	}
-	well := ok("no endpoint is disabled or failing")
-	queues, err := webhookQueues(ctx, e, &well)
-	if findings = append(fewEndpoints(findings), fewEndpoints(queues)...); len(findings) == 0 && err == nil {
-		findings = []Finding{well}
+	healthy := ok("no endpoint is disabled or failing")
+	queues, err := webhookQueues(ctx, e, &healthy)
+	if findings = append(truncateEndpoints(findings), truncateEndpoints(queues)...); len(findings) == 0 && err == nil {
+		findings = []Finding{healthy}
 	}
 	return findings, err
 }}
 
-func fewEndpoints(findings []Finding) []Finding {
-	if more := len(findings) - namedEndpoints; more > 0 {
-		return append(findings[:namedEndpoints], ok("and %d more endpoints", more).level(Warning, "`jetmesh webhooks ls` lists all"))
+func truncateEndpoints(findings []Finding) []Finding {
+	if more := len(findings) - maxListedEndpoints; more > 0 {
+		return append(findings[:maxListedEndpoints], ok("and %d more endpoints", more).level(Warning, "`jetmesh webhooks ls` lists all"))
 	}
 	return findings
 }
 
-func endpointState(id string, made bool, st webhook.State) (f Finding, found bool) {
+func endpointFinding(id string, registered bool, st webhook.State) (f Finding, found bool) {
 	switch {
 	case st.Disabled:
 		f = ok("disabled %s ago by %s", age(time.Since(st.ChangedAt)), st.ChangedBy).fact("by", st.ChangedBy).fact("since", st.ChangedAt).fact("reason", st.Reason)
@@ -64,7 +65,7 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 		return f.level(Warning, "wait, or end the pause with `jetmesh webhooks enable %s`", id), true
 	case !st.FailingSince.IsZero():
 		command := "events summary --errors"
-		if made {
+		if registered {
 			command = "webhooks deliveries " + id + " --outcome failed"
 		}
 		f = ok("every request has failed for %s", age(time.Since(st.FailingSince))).fact("failingSince", st.FailingSince)
@@ -73,8 +74,9 @@ func endpointState(id string, made bool, st webhook.State) (f Finding, found boo
 	return f, false
 }
 
-// webhookQueues sets well to the line for a mesh without trouble.
-func webhookQueues(ctx context.Context, e *examination, well *Finding) (findings []Finding, err error) {
+// webhookQueues returns the findings about webhook queues. It sets *healthy to the summary to report if there are no
+// findings.
+func webhookQueues(ctx context.Context, e *examination, healthy *Finding) (findings []Finding, err error) {
 	queues, err := hookqueue.Of(e.m).List(ctx)
 	if err != nil || len(queues) == 0 {
 		return nil, err
@@ -95,7 +97,7 @@ func webhookQueues(ctx context.Context, e *examination, well *Finding) (findings
 	}
 	paused := func(name string) bool { return queues[name].PausedUntil.After(time.Now()) }
 	backlogs, summary, err := queueBacklogs(ctx, e, paused)
-	findings, *well = append(findings, backlogs...), summary
+	findings, *healthy = append(findings, backlogs...), summary
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
 		if paused(name) {
 			f := ok("paused until %s", queues[name].PausedUntil.Format(time.RFC3339)).level(Warning, "`jetmesh subs resume %s` ends the pause", name)

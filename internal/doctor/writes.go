@@ -7,12 +7,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// purgeFailed is the code under which the server passes on an error of a stream's store.
-const purgeFailed = 10051
+// codePurgeFailed is the JetStream error code with which a purge reports an error in the stream's store.
+const codePurgeFailed = 10051
 
-// checkStreamWrites finds streams that refuse every write since one failed. Their state looks normal, and a publish gets no answer. But the
-// server answers a purge with the stored error, so the check asks for one that cannot match: of a subject that no stream has, below
-// sequence 2 (below 1, the store is not asked). A replicated stream moves to another server instead, which streams.state shows.
+// checkStreamWrites finds streams that reject every write after one write has failed. Their state looks normal, and a
+// publish gets no response. A purge does return the stored error, so the check sends a purge that cannot match
+// anything: an unused subject, below sequence 2 (with sequence 1 the server skips the store). A replicated stream moves
+// to another server instead, which streams.state shows.
 var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	asking, cancel := context.WithTimeout(ctx, e.Timeout/2)
 	defer cancel()
@@ -33,7 +34,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 		if err == nil {
 			err = stream.Purge(ctx, jetstream.WithPurgeSubject("jetmesh-doctor-matches-nothing"), jetstream.WithPurgeSequence(2))
 		}
-		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && api.ErrorCode == purgeFailed {
+		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && api.ErrorCode == codePurgeFailed {
 			f := ok("refuses every write after this error: %s", api.Description).level(Error, "free the disk, then restart NATS; events wait in the outbox meanwhile")
 			f.Subject = name
 			findings = append(findings, f)

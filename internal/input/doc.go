@@ -1,5 +1,6 @@
-// Package input reads what people type and save: text files, secrets, YAML, JSON, ids, durations and times.
+// Package input parses user input: text files, secrets, YAML, JSON, ids, durations and times.
 //
-// Each form has one reader. A reader returns what the author meant, or an error with the cause and the remedy; it does not guess.
-// Errors never quote a file, which may hold passwords.
+// Each format has one reader. A reader accepts the harmless variations that editors and copying introduce. If the input
+// is ambiguous, it does not guess, but returns an error with the cause and the remedy. Errors never quote a file, which
+// may hold passwords.
 package input

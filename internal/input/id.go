@@ -13,9 +13,10 @@ import (
 	"github.com/google/uuid"
 )
 
-// ID returns a UUID in canonical form, also one in upper case, in quotes or braces, or without hyphens. Other text is unchanged.
+// ID returns the canonical form of a UUID, which may be in upper case, in quotes or braces, or without hyphens. Any
+// other text is returned unchanged.
 func ID(text string) string {
-	candidate := bare(text)
+	candidate := stripQuotes(text)
 	if uuid.Validate(candidate) != nil {
 		return text
 	}
@@ -33,14 +34,14 @@ func Lines(text string) (lines []string) {
 }
 
 var (
-	// decoration is a line of psql that holds no data: a rule, the row count, or the time of the query.
-	decoration = regexp.MustCompile(`^(?:[-+|:─┼┌┬┐├┤└┴┘ ]{2,}|\(\d+ \pL+\)|Time: [\d.,]+ ms.*)$`)
-	record     = regexp.MustCompile(`^[-─]\[ RECORD \d+ \]`)
-	idColumn   = regexp.MustCompile(`(?i)^(?:\w+_)?(?:id|seq)$`)
+	// decoration matches a line of psql output that holds no data: a rule, the row count, or the query's timing.
+	decoration           = regexp.MustCompile(`^(?:[-+|:─┼┌┬┐├┤└┴┘ ]{2,}|\(\d+ \pL+\)|Time: [\d.,]+ ms.*)$`)
+	expandedRecordHeader = regexp.MustCompile(`^[-─]\[ RECORD \d+ \]`)
+	idColumn             = regexp.MustCompile(`(?i)^(?:\w+_)?(?:id|seq)$`)
 )
 
-// IDs reads a list of ids: one in each line, a JSON array, or a table as psql and spreadsheets write it. Of a table with several
-// columns it takes the one that the header calls column. Each id has passed through [ID].
+// IDs reads a list of ids: one per line, a JSON array, or a table from psql or a spreadsheet. If the table has several
+// columns, IDs reads the one whose header is column. Each id is normalized by [ID].
 func IDs(text, column string) (ids []string, err error) {
 	var array []json.RawMessage
 	if json.Unmarshal([]byte(text), &array) == nil && array != nil {
@@ -48,7 +49,7 @@ func IDs(text, column string) (ids []string, err error) {
 			if item[0] == '{' || item[0] == '[' {
 				return nil, errors.New("the JSON array must hold only ids")
 			}
-			ids = append(ids, ID(bare(string(item))))
+			ids = append(ids, ID(stripQuotes(string(item))))
 		}
 		return ids, nil
 	}
@@ -56,17 +57,17 @@ func IDs(text, column string) (ids []string, err error) {
 	if len(lines) == 0 {
 		return nil, nil
 	}
-	if record.MatchString(lines[0]) {
+	if expandedRecordHeader.MatchString(lines[0]) {
 		return expandedIDs(lines, column)
 	}
 	ruled := len(lines) > 1 && decoration.MatchString(lines[1]) && !strings.ContainsAny(lines[1], "(0123456789")
-	rows, err := table(text)
+	rows, err := parseTable(text)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
 	at, header := 0, rows[0].cells
 	if ruled && !slices.ContainsFunc(header, isID) || slices.ContainsFunc(header, idColumn.MatchString) {
-		if rows = rows[1:]; filled(header) == 1 {
+		if rows = rows[1:]; countFilled(header) == 1 {
 			at = slices.IndexFunc(header, func(name string) bool { return name != "" })
 		} else if at = slices.IndexFunc(header, func(name string) bool { return strings.EqualFold(name, column) }); at < 0 {
 			return nil, fmt.Errorf("the table has no column %s: select only the ids", column)
@@ -76,13 +77,13 @@ func IDs(text, column string) (ids []string, err error) {
 	}
 	for _, r := range rows {
 		switch {
-		case filled(header) <= 1 && filled(r.cells) > 1:
+		case countFilled(header) <= 1 && countFilled(r.cells) > 1:
 			return nil, fmt.Errorf("line %d has several values: give one id in each line, or a header that names the column %s", r.line, column)
-		case filled(header) > 1 && len(r.cells) != len(header):
+		case countFilled(header) > 1 && len(r.cells) != len(header):
 			return nil, fmt.Errorf("line %d does not have the columns of the header: select only the ids", r.line)
 		case header == nil:
 			ids = append(ids, ID(strings.Join(r.cells, "")))
-		case at < len(r.cells) && r.cells[at] != "": // empty where another column's value goes on
+		case at < len(r.cells) && r.cells[at] != "": // the cell is empty on the continuation lines of another column's value
 			ids = append(ids, ID(r.cells[at]))
 		}
 	}
@@ -98,7 +99,7 @@ type row struct {
 	cells []string
 }
 
-func filled(cells []string) (n int) {
+func countFilled(cells []string) (n int) {
 	for _, cell := range cells {
 		if cell != "" {
 			n++
@@ -107,8 +108,8 @@ func filled(cells []string) (n int) {
 	return n
 }
 
-// table splits the lines with data at the first separator that the text has.
-func table(text string) (rows []row, err error) {
+// parseTable splits the data lines of text into cells. The first separator character in the text is the delimiter.
+func parseTable(text string) (rows []row, err error) {
 	var data strings.Builder
 	for line := range strings.SplitSeq(strings.ReplaceAll(text, "│", "|"), "\n") {
 		if !decoration.MatchString(trim(line)) {
@@ -130,9 +131,9 @@ func table(text string) (rows []row, err error) {
 			return nil, err
 		}
 		for i := range cells {
-			cells[i] = bare(cells[i])
+			cells[i] = stripQuotes(cells[i])
 		}
-		if line, _ := r.FieldPos(0); filled(cells) > 0 {
+		if line, _ := r.FieldPos(0); countFilled(cells) > 0 {
 			rows = append(rows, row{line, cells})
 		}
 	}

@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// A SyntaxError is a place in a text, and what is wrong there. Lines and columns count characters from 1.
+// A SyntaxError gives the position of a mistake in a text, and the reason. Lines and columns start at 1, and columns
+// count characters.
 type SyntaxError struct {
 	Line, Column int
 	Reason       string
@@ -18,9 +19,10 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", e.Line, e.Column, e.Reason)
 }
 
-// JSON returns one JSON value as UTF-8 without a byte order mark, and otherwise byte for byte. It takes the encodings of [Text].
+// JSON checks that data is one JSON value in an encoding that [Text] accepts. It returns the value as UTF-8 without a
+// byte order mark, but otherwise unchanged.
 func JSON(data []byte) ([]byte, error) {
-	data, err := decode(data)
+	data, err := toUTF8(data)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +46,7 @@ func CheckJSON(data []byte) *SyntaxError {
 	if json.Valid(data) {
 		return nil
 	}
-	// With a NUL after it, a text that ends early fails at its end, and not at its last character.
+	// Append a NUL, so that the error for a truncated text points at its end and not at its last character.
 	at := len(data)
 	if wrong, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(append(data[:at:at], 0), new(struct{}))); ok {
 		at = min(at, max(int(wrong.Offset)-1, 0))
@@ -69,7 +71,7 @@ func jsonAdvice(before, rest []byte) string {
 		return `unknown escape: write a backslash as \\`
 	case c == '\n' || c == '\r' || c == '\t':
 		return `a value is unfinished: close its quote, or write a line break as \n and a tab as \t`
-	case c < ' ' || c != ' ' && blank(c):
+	case c < ' ' || c != ' ' && isBlank(c):
 		return fmt.Sprintf("invisible character (%U): delete it", c)
 	case c == '`' || c == '~':
 		return "Markdown code fence: delete it"

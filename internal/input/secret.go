@@ -10,30 +10,32 @@ import (
 	"unicode/utf8"
 )
 
-// A SecretKind says what may surround a secret in its file. Line breaks always may.
+// A SecretKind selects which characters may surround a secret in its file. Line breaks are always allowed.
 type SecretKind int
 
 const (
-	// A Token is issued by a server, and never begins or ends with a blank. Blanks and a byte order mark around it are dropped.
+	// A Token is issued by a server, and never begins or ends with white space. Surrounding white space and a byte
+	// order mark are dropped.
 	Token SecretKind = iota
-	// A Password is chosen by a person, so a blank at its edge may be part of it, and is refused. A byte order mark is dropped.
+	// A Password is chosen by a person, so leading or trailing white space is ambiguous and is rejected. A byte order
+	// mark is dropped.
 	Password
-	// A SigningKey is shared with a receiver that may read the same file byte by byte. Dropping a blank or a UTF-8 byte order mark
-	// could change a key that is in use, and nothing would tell the sender. Both are refused.
+	// A SigningKey is shared with a receiver that may read the same file byte for byte. Dropping white space or a UTF-8
+	// byte order mark could silently change a key that is in use, so both are rejected.
 	SigningKey
 )
 
-// ErrNoSecret says that a file is empty or blank.
+// ErrNoSecret means that a secret's file is empty or holds only white space.
 var ErrNoSecret = errors.New("holds no secret")
 
 const (
-	maxSecret      = 64 << 10
-	standardPrefix = "whsec_"
+	maxSecretSize       = 64 << 10
+	webhookSecretPrefix = "whsec_"
 )
 
-// ReadSecret returns the secret in a file. It refuses a file whose meaning is in doubt.
+// ReadSecret returns the secret in a file. It returns an error if the file's content is ambiguous.
 func ReadSecret(path string, kind SecretKind) (string, error) {
-	data, err := ReadFile(path, maxSecret)
+	data, err := ReadFile(path, maxSecretSize)
 	if err != nil {
 		return "", err
 	}
@@ -65,9 +67,9 @@ func ReadSecret(path string, kind SecretKind) (string, error) {
 	return "", fmt.Errorf("%s %s", path, problem)
 }
 
-// secretProblem returns "" for a line that can only mean itself.
+// secretProblem describes why a line is ambiguous as a secret, or returns "" if it is not.
 func secretProblem(secret string) string {
-	hidden := strings.IndexFunc(secret, func(c rune) bool { return c != ' ' && c != '\t' && (blank(c) || unicode.IsControl(c)) })
+	hidden := strings.IndexFunc(secret, func(c rune) bool { return c != ' ' && c != '\t' && (isBlank(c) || unicode.IsControl(c)) })
 	_, quoted := unquote(secret)
 	switch {
 	case !utf8.ValidString(secret):
@@ -81,9 +83,9 @@ func secretProblem(secret string) string {
 		return "ends with a space or tab, which may or may not be part of the secret: delete it"
 	case quoted:
 		return "has quotes around the secret, which may or may not be part of it: delete them"
-	case strings.Contains(secret, "="+standardPrefix), strings.Contains(secret, " "+standardPrefix),
-		strings.Contains(secret, `"`+standardPrefix), strings.Contains(secret, "'"+standardPrefix):
-		return "has text before " + standardPrefix + ": keep only the secret"
+	case strings.Contains(secret, "="+webhookSecretPrefix), strings.Contains(secret, " "+webhookSecretPrefix),
+		strings.Contains(secret, `"`+webhookSecretPrefix), strings.Contains(secret, "'"+webhookSecretPrefix):
+		return "has text before " + webhookSecretPrefix + ": keep only the secret"
 	}
 	return ""
 }

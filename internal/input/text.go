@@ -13,13 +13,13 @@ import (
 	encoding "golang.org/x/text/encoding/unicode"
 )
 
-// MaxFile is the size limit of files of settings, secrets and certificates.
+// MaxFile is the maximum size in bytes of a settings, secret or certificate file.
 const MaxFile = 1 << 20
 
 // BOM is the byte order mark that Windows programs write at the start of UTF-8.
 const BOM = "\ufeff"
 
-// ReadAll reads up to limit bytes. More is an error.
+// ReadAll reads r to its end, and returns an error if r holds more than limit bytes.
 func ReadAll(r io.Reader, limit int) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
 	if err == nil && len(data) > limit {
@@ -55,17 +55,17 @@ func ReadText(path string) (string, error) {
 	return text, nil
 }
 
-// Text decodes UTF-8, and UTF-16 with a byte order mark. It drops the mark, and ends every line with \n.
-// Bytes that are not UTF-8 stay, since they do no harm in a comment.
+// Text decodes UTF-8, or UTF-16 with a byte order mark. It drops the mark and converts all line endings to LF. Invalid
+// UTF-8 bytes are kept, since they do no harm in a comment.
 func Text(data []byte) (string, error) {
-	data, err := decode(data)
+	data, err := toUTF8(data)
 	return newlines.Replace(string(data)), err
 }
 
 var newlines = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 
-// decode is Text without the change of line endings.
-func decode(data []byte) ([]byte, error) {
+// toUTF8 is like Text, but leaves line endings unchanged.
+func toUTF8(data []byte) ([]byte, error) {
 	unsupported := func(name string) ([]byte, error) {
 		return nil, fmt.Errorf("the file is encoded as %s: save it as UTF-8", name)
 	}
@@ -84,10 +84,10 @@ func decode(data []byte) ([]byte, error) {
 	return bytes.TrimPrefix(data, []byte(BOM)), nil
 }
 
-// blank reports whether c is a space or has no width.
-func blank(c rune) bool { return unicode.IsSpace(c) || unicode.Is(unicode.Cf, c) }
+// isBlank reports whether c is white space or a zero-width character.
+func isBlank(c rune) bool { return unicode.IsSpace(c) || unicode.Is(unicode.Cf, c) }
 
-func trim(text string) string { return strings.TrimFunc(text, blank) }
+func trim(text string) string { return strings.TrimFunc(text, isBlank) }
 
 // unquote removes one pair of plain or typographic quotes around text.
 func unquote(text string) (inner string, quoted bool) {
@@ -101,8 +101,8 @@ func unquote(text string) (inner string, quoted bool) {
 	return text, false
 }
 
-// bare is a single value without the blanks and quotes that copying adds.
-func bare(text string) string {
+// stripQuotes removes the white space and quotes that copying and pasting adds around a value.
+func stripQuotes(text string) string {
 	text, _ = unquote(trim(text))
 	return trim(text)
 }

@@ -11,7 +11,7 @@ import (
 var (
 	errDuration = errors.New("must be a duration like 90s, 10m, 24h or 7d")
 	errTime     = errors.New("must be a time like 2026-01-31T08:00:00Z, or a date like 2026-01-31")
-	// ErrNoZone says that a time of day lacks its time zone. It could be UTC, the reader's zone or the database's.
+	// ErrNoZone means that a time of day has no time zone. It is ambiguous: UTC, the user's zone or the database's.
 	ErrNoZone = errors.New("must name its time zone: add Z for UTC, or an offset like +01:00")
 )
 
@@ -19,7 +19,7 @@ var leadingDays = regexp.MustCompile(`^([-+]?)([0-9.]+)d([0-9.].*)?$`)
 
 // Duration is [time.ParseDuration] with days of 24 hours: 7d, 1.5d, 1d12h.
 func Duration(text string) (time.Duration, error) {
-	text = bare(text)
+	text = stripQuotes(text)
 	sign, days, rest := "", "0", text
 	if found := leadingDays.FindStringSubmatch(text); found != nil {
 		sign, days, rest = found[1], found[2], "0s"+found[3]
@@ -37,9 +37,9 @@ func Duration(text string) (time.Duration, error) {
 
 var dateAndTime = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:[.,]\d+)?)? ?(Z|UTC|GMT|[-+]\d\d(?::?\d\d)?)?$`)
 
-// Time reads RFC 3339, what psql prints (2026-01-31 08:00:00.123456+00), and a date, which means its start in UTC.
+// Time parses RFC 3339, psql's format (2026-01-31 08:00:00.123456+00), or a date, which means midnight UTC.
 func Time(text string) (time.Time, error) {
-	text = strings.ToUpper(bare(text))
+	text = strings.ToUpper(stripQuotes(text))
 	for _, layout := range []string{time.RFC3339, time.DateOnly} {
 		if at, err := time.Parse(layout, text); err == nil {
 			return at, nil

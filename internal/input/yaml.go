@@ -9,26 +9,28 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// YAML is a file of YAML or JSON that maps names to values. Several documents count as one.
+// YAML is a parsed YAML or JSON file that maps names to values. Several documents in one file are merged.
 type YAML struct {
 	Path    string
 	Entries []Entry
 }
 
-// An Entry is a name and its value. Neither is an alias.
+// An Entry is a name and its value, with aliases resolved.
 type Entry struct{ Key, Value *yaml.Node }
 
-// Content says what the values of a file are.
+// Content selects how strictly the values of a file are checked.
 type Content int
 
 const (
-	// Settings are exact. Typographic quotes and special spaces beside a value come from an editor or a web page, and are refused.
+	// Settings are exact values. Typographic quotes and special spaces next to a value are rejected as artifacts of an
+	// editor or a web page.
 	Settings Content = iota
-	// Prose may hold any character, and Markdown.
+	// Prose may hold any character, including Markdown.
 	Prose
 )
 
-// ReadYAML reads a file in the encodings of [Text]. After an error, the result holds the entries that could be read.
+// ReadYAML reads a file in any encoding that [Text] accepts. On error, the result still holds the entries that could be
+// read.
 func ReadYAML(path string, content Content) (YAML, error) {
 	f := YAML{Path: path}
 	text, err := ReadText(path)
@@ -60,7 +62,7 @@ func (f YAML) errorf(at *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("%s:%d: %s", f.Path, at.Line, fmt.Sprintf(format, args...))
 }
 
-// Resolve returns the node that an alias stands for, and any other node itself.
+// Resolve returns the target of an alias node. It returns any other node unchanged.
 func Resolve(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
 		return n.Alias
@@ -70,13 +72,13 @@ func Resolve(n *yaml.Node) *yaml.Node {
 
 func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
 
-// Limits of a document with its aliases expanded.
+// These limits apply to a document after its aliases are expanded.
 const (
 	maxNodes = 1 << 20
 	maxDepth = 200
 )
 
-// check refuses aliases without end, and values that YAML's punctuation has swallowed.
+// check rejects recursive or excessive aliases, and values that YAML drops because it reads them as a tag or an anchor.
 func (f YAML) check(n *yaml.Node, depth int, budget *int) error {
 	*budget--
 	switch n = Resolve(n); {
@@ -93,17 +95,17 @@ func (f YAML) check(n *yaml.Node, depth int, budget *int) error {
 	return nil
 }
 
-// plainName matches names that an error may show. A slip of the syntax can turn a secret into a name.
+// plainName matches the names that are safe to show in an error. A syntax mistake can turn a secret into a name.
 var plainName = regexp.MustCompile(`^[\w.-]{1,60}$`)
 
-func shown(key *yaml.Node) string {
+func displayName(key *yaml.Node) string {
 	if plainName.MatchString(key.Value) {
 		return key.Value
 	}
 	return "this name"
 }
 
-// entries lists a mapping, with what its merge keys (<<) bring.
+// entries lists the entries of a mapping, including entries that merge keys (<<) add.
 func (f YAML) entries(mapping *yaml.Node) ([]Entry, error) {
 	var own, merged []Entry
 	var errs []error
@@ -114,12 +116,12 @@ func (f YAML) entries(mapping *yaml.Node) ([]Entry, error) {
 		case key.Kind != yaml.ScalarNode:
 			errs = append(errs, f.errorf(key, "a name is expected"))
 		case key.ShortTag() == "!!merge":
-			more, err := f.merged(value)
+			more, err := f.mergedEntries(value)
 			merged, errs = append(merged, more...), append(errs, err)
 		case key.Style == 0 && trim(key.Value) != key.Value:
 			errs = append(errs, f.errorf(key, "a no-break space or an invisible character stands beside the name: delete it, and indent with plain spaces"))
 		case lines[key.Value] > 0:
-			errs = append(errs, f.errorf(key, "%s was given before, in line %d", shown(key), lines[key.Value]))
+			errs = append(errs, f.errorf(key, "%s was given before, in line %d", displayName(key), lines[key.Value]))
 		default:
 			lines[key.Value] = key.Line
 			own = append(own, Entry{key, value})
@@ -134,7 +136,7 @@ func (f YAML) entries(mapping *yaml.Node) ([]Entry, error) {
 	return own, errors.Join(errs...)
 }
 
-func (f YAML) merged(value *yaml.Node) (all []Entry, err error) {
+func (f YAML) mergedEntries(value *yaml.Node) (all []Entry, err error) {
 	sources := []*yaml.Node{value}
 	if value.Kind == yaml.SequenceNode {
 		sources = value.Content

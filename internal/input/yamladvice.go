@@ -13,17 +13,17 @@ import (
 )
 
 var (
-	// quotedOrComment is where every printable character is taken as meant.
+	// quotedOrComment matches quoted strings and comments, where any printable character is allowed.
 	quotedOrComment = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|(?:^|[ \t])#.*`)
-	// strayBlank is a special space or an invisible character in a name, or at the edge of a value.
-	strayBlank  = regexp.MustCompile(`^[\w .-]*(?::[ \[]*)?(` + blanks + `)|(` + blanks + `)[ \]]*$|\[.*, *(` + blanks + `)`)
-	curlyQuoted = regexp.MustCompile(`(?:^|: |- |\[|, ) *[“”„‘’][^“”‘’]*[“”‘’] *(?:$|[:,\]])`)
-	noSpace     = regexp.MustCompile(`^(?:export )?[\w-]+(?: *=|:\S|：)`)
+	// strayBlank matches a special space or an invisible character in a name, or at either end of a value.
+	strayBlank            = regexp.MustCompile(`^[\w .-]*(?::[ \[]*)?(` + blankClass + `)|(` + blankClass + `)[ \]]*$|\[.*, *(` + blankClass + `)`)
+	curlyQuoted           = regexp.MustCompile(`(?:^|: |- |\[|, ) *[“”„‘’][^“”‘’]*[“”‘’] *(?:$|[:,\]])`)
+	missingSpaceAfterName = regexp.MustCompile(`^(?:export )?[\w-]+(?: *=|:\S|：)`)
 )
 
-const blanks = `[\x{a0}\x{ad}\x{2000}-\x{200f}\x{202a}-\x{202f}\x{2060}\x{3000}\x{feff}]`
+const blankClass = `[\x{a0}\x{ad}\x{2000}-\x{200f}\x{202a}-\x{202f}\x{2060}\x{3000}\x{feff}]`
 
-// encodingProblem returns "" for a line of text in UTF-8.
+// encodingProblem describes an invalid UTF-8 byte or a control character in line, or returns "".
 func encodingProblem(line string) string {
 	column := 0
 	for i, c := range line {
@@ -43,7 +43,7 @@ func isFence(line string) bool {
 	return strings.HasPrefix(line, "```") || strings.HasPrefix(line, "~~~")
 }
 
-// pasteProblem returns "" for a line without the traces of a word processor or a web page.
+// pasteProblem describes an artifact that a word processor or a web page left in line, or returns "".
 func pasteProblem(line string) string {
 	if isFence(line) {
 		return "this line is a Markdown code fence: delete it"
@@ -65,8 +65,8 @@ func pasteProblem(line string) string {
 
 var yamlLine = regexp.MustCompile(`line (\d+)`)
 
-// brokenLine is the line after the longest beginning of the file that is valid. The parser's own number is often
-// that of a neighbour, or missing; it serves for files too large to parse again and again.
+// brokenLine returns the number of the first line after the file's longest valid prefix. The parser's own line number
+// is often off by one or missing, so it is used only for files that are too large to parse repeatedly.
 func brokenLine(lines []string, err error) int {
 	if at := yamlLine.FindStringSubmatch(err.Error()); len(lines) > 500 {
 		n := 1
@@ -90,7 +90,7 @@ func syntaxAdvice(line string, err error) string {
 		return "a comment begins with #, not //"
 	case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
 		return "indent with spaces, not tabs"
-	case noSpace.MatchString(line):
+	case missingSpaceAfterName.MatchString(line):
 		return "write `name: value`, with a colon and a space"
 	case strings.Contains(err.Error(), "escape") || strings.Contains(err.Error(), "hexdecimal"):
 		return "put a value with backslashes in single quotes"

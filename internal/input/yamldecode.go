@@ -12,14 +12,15 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// DecodeYAML reads a file whose values are all of the type T: a struct with yaml tags. Unknown fields are errors.
-// Fields take the forms of [Duration] and [Time], and a [json.RawMessage] takes any value. All errors are reported together.
+// DecodeYAML reads a file that maps names to values of type T, a struct with yaml tags. Unknown fields are errors.
+// Fields accept the formats of [Duration] and [Time], and a [json.RawMessage] accepts any value. All errors are
+// reported together.
 func DecodeYAML[T any](path string, content Content) (map[string]T, error) {
 	f, err := ReadYAML(path, content)
 	values, errs := map[string]T{}, []error{err}
 	for _, e := range f.Entries {
 		var value T
-		errs = append(errs, f.decode(shown(e.Key), e.Value, reflect.ValueOf(&value).Elem()))
+		errs = append(errs, f.decode(displayName(e.Key), e.Value, reflect.ValueOf(&value).Elem()))
 		values[e.Key.Value] = value
 	}
 	return values, errors.Join(errs...)
@@ -52,8 +53,8 @@ func (f YAML) decode(name string, n *yaml.Node, to reflect.Value) (err error) {
 				err = errors.Join(err, f.decode("an item of "+name, Resolve(item), to.Index(i)))
 			}
 			return err
-		case n.Decode(field) != nil: // its error quotes the value
-			err = errors.New("must be " + describe(to.Type()))
+		case n.Decode(field) != nil: // replace the decoder's error, which quotes the value
+			err = errors.New("must be " + describeType(to.Type()))
 		}
 	}
 	if err != nil {
@@ -79,10 +80,10 @@ func (f YAML) decodeFields(name string, n *yaml.Node, to reflect.Value) error {
 	return errors.Join(errs...)
 }
 
-func describe(t reflect.Type) string {
+func describeType(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Pointer:
-		return describe(t.Elem())
+		return describeType(t.Elem())
 	case reflect.Bool:
 		return "true or false"
 	case reflect.Int:
@@ -97,10 +98,12 @@ func describe(t reflect.Type) string {
 	return "indented lines of the form `name: value`, each name once"
 }
 
-// decimal matches what reads as a quantity. YAML also takes 01234, +4930123, 0x1F and 12_34 for numbers, but those are codes.
+// decimal matches plain decimal numbers. YAML also reads 01234, +4930123, 0x1F and 12_34 as numbers, but users mean
+// them as codes.
 var decimal = regexp.MustCompile(`^(-?)(0|[1-9]\d*|[1-9]\d{0,2}(?:_\d{3})+)?(?:\.(\d*))?([eE][-+]?\d+)?$`)
 
-// jsonValue converts a value without changing how it is written: numbers keep their digits, and dates and codes are text.
+// jsonValue converts a node to a JSON value as it was written: numbers keep their digits, and dates and codes become
+// strings.
 func (f YAML) jsonValue(n *yaml.Node) (any, error) {
 	switch n = Resolve(n); n.Kind {
 	case yaml.MappingNode:

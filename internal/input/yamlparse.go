@@ -13,7 +13,8 @@ import (
 
 var looksLikeJSON = regexp.MustCompile(`^\s*\{\s*"`)
 
-// parse returns the top node of each document. Its errors name the line, and the remedy for the damage that editors and copying do.
+// parse returns the top node of each document. Its errors name the line, and suggest a fix for typical editing and
+// pasting mistakes.
 func (f YAML) parse(text string, content Content) ([]*yaml.Node, error) {
 	notJSON := CheckJSON([]byte(text))
 	if notJSON == nil { // the YAML parser refuses some valid JSON, such as escaped emoji
@@ -51,7 +52,8 @@ func (f YAML) parse(text string, content Content) ([]*yaml.Node, error) {
 	return nil, fmt.Errorf("%s:%d: is not valid YAML: %s", f.Path, n, syntaxAdvice(lines[n-1], err))
 }
 
-// YAML 1.2 has the escape \/, but the parser lacks it. While a text is parsed, this private-use character stands for the backslash.
+// slashMark is a private-use character that replaces the backslash of the escape \/ during parsing. YAML 1.2 has that
+// escape, but the parser does not support it.
 const slashMark = "\U0010FFFD"
 
 var markSlashes = strings.NewReplacer(`\\`, `\\`, `\/`, slashMark+"/")
@@ -80,7 +82,7 @@ func unmarkSlashes(n *yaml.Node) {
 	}
 }
 
-// A jsonParser turns valid JSON into nodes.
+// A jsonParser converts valid JSON to YAML nodes.
 type jsonParser struct {
 	*json.Decoder
 	text         string

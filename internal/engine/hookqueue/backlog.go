@@ -13,22 +13,23 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// Late is how long an event may wait in a queue before operators are told.
+// Late is how long an event may wait in a queue before operators are warned.
 const Late = 5 * time.Minute
 
-// A Backlog is what waits for one endpoint.
+// A Backlog describes the events that wait for one endpoint.
 type Backlog struct {
 	Queue  string
 	Queued int       // events in the queue
-	Beyond int       // events that found it full and wait in an outbox; an estimate
-	Gaps   []Gap     // that hold those
-	Oldest time.Time // since when the oldest event waits, by the server's clock; zero if it was not looked up
+	Beyond int       // estimated events that found the queue full and wait in an outbox
+	Gaps   []Gap     // the gaps that cover the Beyond events
+	Oldest time.Time // when the oldest event began to wait, by the server's clock; zero if not looked up
 }
 
-// Events counts all that wait.
+// Events returns the total number of waiting events.
 func (b Backlog) Events() int { return b.Queued + b.Beyond }
 
-// Waiting counts the events that wait in a queue and beyond it, for the queue of that name or for all if it is "*".
+// Waiting returns the number of waiting events by queue, including events that found the queue full. name is a queue's
+// name, or "*" for all queues.
 func (s Store) Waiting(ctx context.Context, name string) (map[string]int, error) {
 	backlogs, err := s.count(ctx, name)
 	waiting := make(map[string]int, len(backlogs))
@@ -66,11 +67,12 @@ func (s Store) count(ctx context.Context, name string) (map[string]Backlog, erro
 	return backlogs, err
 }
 
-// maxDated bounds the queues whose oldest event is looked up: each takes a request that returns a payload.
-const maxDated = 200
+// maxAgeLookups bounds the queues whose oldest event is looked up, because each lookup is a request that returns a
+// payload.
+const maxAgeLookups = 200
 
-// Backlogs lists the queues for which events wait, the largest first. Oldest is known for the 200 largest, for the one with the
-// oldest event of all, and for those with gaps. The stream must exist.
+// Backlogs lists the queues that have waiting events, largest first. Oldest is set for the 200 largest queues, for the
+// queue with the oldest event overall, and for queues with gaps. The stream must exist.
 func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 	backlogs, err := s.count(ctx, "*")
 	if err != nil || len(backlogs) == 0 {
@@ -82,7 +84,7 @@ func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 		return nil, err
 	}
 	var oldest *jetstream.RawStreamMsg
-	if len(list) > maxDated {
+	if len(list) > maxAgeLookups {
 		if oldest, err = streamread.First(ctx, stream, s.names.QueueSubject("*"), 1); err != nil {
 			return nil, err
 		}
@@ -90,7 +92,7 @@ func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 	reading, ctx := errgroup.WithContext(ctx)
 	reading.SetLimit(16)
 	for i := range list {
-		if b := &list[i]; i < maxDated || oldest != nil && s.queueOf(oldest.Subject) == b.Queue {
+		if b := &list[i]; i < maxAgeLookups || oldest != nil && s.queueOf(oldest.Subject) == b.Queue {
 			reading.Go(func() error {
 				msg, err := streamread.First(ctx, stream, s.names.QueueSubject(b.Queue), 1)
 				if msg != nil {
@@ -103,7 +105,7 @@ func (s Store) Backlogs(ctx context.Context) ([]Backlog, error) {
 	return list, reading.Wait()
 }
 
-// earlier ignores a zero a.
+// earlier returns the earlier of two times, or b if a is zero.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || b.Before(a) {
 		return b

@@ -19,8 +19,8 @@ var (
 		"How long the oldest of those events has waited, in seconds.", []string{"subscription"}, nil)
 )
 
-// A scrape asks NATS at most every collectEvery, and for at most collectTimeout.
-const collectEvery, collectTimeout = 15 * time.Second, 3 * time.Second
+// Scrapes query NATS at most once per collectInterval, and wait at most collectTimeout.
+const collectInterval, collectTimeout = 15 * time.Second, 3 * time.Second
 
 // A Collector exports the backlogs of all queues. It reads them from NATS, so it also reports a queue that no process delivers.
 type Collector struct {
@@ -46,14 +46,14 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 		}
 	}
 	backlogs := c.read()
-	for _, b := range backlogs[:min(len(backlogs), maxDated)] {
+	for _, b := range backlogs[:min(len(backlogs), maxAgeLookups)] {
 		export(b)
 	}
-	if len(backlogs) <= maxDated {
+	if len(backlogs) <= maxAgeLookups {
 		return
 	}
 	other := Backlog{Queue: "(other)"}
-	for _, b := range backlogs[maxDated:] {
+	for _, b := range backlogs[maxAgeLookups:] {
 		if other.Queued += b.Events(); !b.Oldest.IsZero() {
 			other.Oldest = earlier(other.Oldest, b.Oldest)
 		}
@@ -67,7 +67,7 @@ func (c *Collector) read() []Backlog {
 	if !c.Mesh.Conn().IsConnected() {
 		return nil
 	}
-	if time.Since(c.readAt) < collectEvery {
+	if time.Since(c.readAt) < collectInterval {
 		return c.backlogs
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), collectTimeout)

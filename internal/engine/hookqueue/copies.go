@@ -11,18 +11,18 @@ import (
 	"jetmesh/mesh"
 )
 
-// An eventCopy is a message of a queue, as the stream's leader showed it.
+// An eventCopy is a queue's copy of an event, as read from the stream's leader.
 type eventCopy struct {
 	msg        *jetstream.RawStreamMsg
 	event      mesh.Event
 	malformed  error
-	unrecorded bool // the event was found to have no failure record
+	unrecorded bool // a lookup found no failure record for the event
 	readAt     time.Time
-	reconnects uint64 // of the connection, at readAt
+	reconnects uint64 // the connection's reconnect count at readAt
 }
 
-// first asks the leader for a queue's first message from a sequence on; nil if it shows none.
-func (r *Runner) first(ctx context.Context, name string, from uint64) (*eventCopy, error) {
+// readFirst reads a queue's first message at or after sequence from. It returns nil if the leader has none.
+func (r *Runner) readFirst(ctx context.Context, name string, from uint64) (*eventCopy, error) {
 	c := &eventCopy{readAt: time.Now(), reconnects: r.m.Conn().Stats().Reconnects}
 	err := r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
 		c.msg, err = streamread.First(ctx, s, r.store.names.QueueSubject(name), from)
@@ -35,13 +35,14 @@ func (r *Runner) first(ctx context.Context, name string, from uint64) (*eventCop
 	return c, nil
 }
 
-// readEarly is first with a look at the failure record. It ignores faults, which the delivery meets again.
-func (r *Runner) readEarly(ctx context.Context, name string, from uint64) *eventCopy {
-	if r.aheadRequests.Acquire(ctx, 1) != nil {
+// prefetch is like readFirst, and also checks for a failure record. It ignores errors: the delivery repeats any read
+// that failed here.
+func (r *Runner) prefetch(ctx context.Context, name string, from uint64) *eventCopy {
+	if r.prefetchRequests.Acquire(ctx, 1) != nil {
 		return nil
 	}
-	defer r.aheadRequests.Release(1)
-	c, _ := r.first(ctx, name, from)
+	defer r.prefetchRequests.Release(1)
+	c, _ := r.readFirst(ctx, name, from)
 	if c != nil && c.malformed == nil {
 		rec, revision, err := r.m.Record(ctx, name, c.event.ID)
 		c.unrecorded = err == nil && rec == nil && revision == 0
@@ -51,58 +52,61 @@ func (r *Runner) readEarly(ctx context.Context, name string, from uint64) *event
 
 var errLeaderBehind = errors.New("the leader of the stream does not show the message yet")
 
-// firstUpTo is first for a caller that knows of a sequence in the stream. It returns nil only if the leader has come that far:
-// a replica can announce a message before the leader shows it.
-func (r *Runner) firstUpTo(ctx context.Context, name string, from, known uint64) (*eventCopy, error) {
-	if c, err := r.first(ctx, name, from); c != nil || err != nil {
+// readFirstConfirmed is like readFirst, for a caller that knows that the stream has reached sequence known. It returns
+// nil only if the leader has reached that sequence too, because a replica can announce a message before the leader
+// serves it.
+func (r *Runner) readFirstConfirmed(ctx context.Context, name string, from, known uint64) (*eventCopy, error) {
+	if c, err := r.readFirst(ctx, name, from); c != nil || err != nil {
 		return c, err
 	}
 	if err := r.checkLeader(ctx, known); err != nil {
 		return nil, err
 	}
-	return r.first(ctx, name, from)
+	return r.readFirst(ctx, name, from)
 }
 
-// checkLeader returns errLeaderBehind unless the leader has reached a sequence. One answer serves all workers for a second.
+// checkLeader returns errLeaderBehind unless the leader has reached seq. All workers share the leader's response for
+// one second.
 func (r *Runner) checkLeader(ctx context.Context, seq uint64) error {
 	select {
-	case r.leader.turn <- struct{}{}:
-		defer func() { <-r.leader.turn }()
+	case r.leader.lock <- struct{}{}:
+		defer func() { <-r.leader.lock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if r.leader.last < seq || time.Since(r.leader.askedAt) > time.Second {
+	if r.leader.lastSeq < seq || time.Since(r.leader.askedAt) > time.Second {
 		s, err := r.store.js.Stream(ctx, r.store.names.Queues())
 		if err != nil {
 			return err
 		}
-		r.leader.last, r.leader.askedAt = s.CachedInfo().State.LastSeq, time.Now()
+		r.leader.lastSeq, r.leader.askedAt = s.CachedInfo().State.LastSeq, time.Now()
 	}
-	if r.leader.last < seq {
+	if r.leader.lastSeq < seq {
 		return errLeaderBehind
 	}
 	return nil
 }
 
-// A leaderState is what the stream's leader said last. Whoever has the turn may use it.
+// A leaderState caches the last sequence that the stream's leader reported. lock is a mutex that a context can
+// interrupt.
 type leaderState struct {
-	turn    chan struct{}
-	last    uint64
+	lock    chan struct{}
+	lastSeq uint64
 	askedAt time.Time
 }
 
-// justRead reports whether a copy can be deleted without another look at it.
-func (r *Runner) justRead(c *eventCopy) bool {
-	return time.Since(c.readAt) < freshFor && c.reconnects == r.m.Conn().Stats().Reconnects
+// isFresh reports whether a copy was read so recently that it can be deleted without rereading it.
+func (r *Runner) isFresh(c *eventCopy) bool {
+	return time.Since(c.readAt) < maxCopyAge && c.reconnects == r.m.Conn().Stats().Reconnects
 }
 
-// remove deletes a copy. Unless it was read a moment ago, it is read again first: in a stream that was lost and recreated, the
-// sequence belongs to another event. That read also shows whether a request that timed out took effect.
+// remove deletes a copy from the stream. Unless the copy is fresh, it is reread first: if the stream was lost and
+// recreated, its sequence belongs to another event. Rereading also shows whether a deletion that timed out took effect.
 func (r *Runner) remove(ctx context.Context, name string, c *eventCopy) {
-	sure := r.justRead(c)
+	sure := r.isFresh(c)
 	r.persist(ctx, func() error {
 		if !sure {
-			now, err := r.first(ctx, name, c.msg.Sequence)
+			now, err := r.readFirst(ctx, name, c.msg.Sequence)
 			if now == nil || now.msg.Sequence != c.msg.Sequence || !now.msg.Time.Equal(c.msg.Time) {
 				return err
 			}

@@ -9,15 +9,15 @@ import (
 	"jetmesh/internal/jsx/kv"
 )
 
-// A Gap is a span of time in which a queue was full. Its events are still in their outbox.
+// A Gap is a period in which a queue was full. The events of that period are still in their outbox.
 type Gap struct {
 	Consumer string    `json:"consumer"`
-	Source   string    `json:"source"` // the outbox
+	Source   string    `json:"source"` // source id of the outbox
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
-	After    int64     `json:"after,omitempty"`    // rows up to this number were refilled
-	Refusals int       `json:"refusals,omitempty"` // of refills, by a full queue
-	Events   int       `json:"events,omitempty"`   // that wait in it; an estimate, and too low if another release has written the gap
+	After    int64     `json:"after,omitempty"`    // rows up to this seq are already refilled
+	Refusals int       `json:"refusals,omitempty"` // refills rejected because the queue was full
+	Events   int       `json:"events,omitempty"`   // estimated waiting events; too low if another release wrote the gap
 }
 
 func (g Gap) sameOrigin(o Gap) bool {
@@ -30,29 +30,31 @@ func (g Gap) covers(o Gap) bool {
 
 func gapsKey(name string) string { return "queue-gaps." + name }
 
-// Gaps lists the open gaps of all queues that have some, the oldest first.
+// Gaps returns the open gaps by queue, oldest first. Queues without gaps are omitted.
 func (s Store) Gaps(ctx context.Context) (map[string][]Gap, error) {
 	gaps, err := kv.Under[[]Gap](ctx, s.floors, gapsKey(""))
 	maps.DeleteFunc(gaps, func(_ string, list []Gap) bool { return len(list) == 0 })
 	return gaps, err
 }
 
-// AddGap stores a gap unless it is known.
+// AddGap stores a gap, merging it with an overlapping earlier gap where possible.
 func (s Store) AddGap(ctx context.Context, name string, g Gap) error {
 	return s.addGap(ctx, name, g, false)
 }
 
-// keptGaps is the number of gaps from which a new one is joined to the latest. The events between the two are then sent twice.
-const keptGaps = 50
+// maxGaps bounds a queue's gaps. At this limit a new gap is merged into the latest one, and the events between the two
+// are sent twice.
+const maxGaps = 50
 
-// addGap extends the latest gap if the queue was full ever since, and no refill of that gap has begun.
+// addGap appends g, or extends the latest gap of the same origin if no refill of that gap has begun and either they
+// overlap or the queue stayed full in between (fullSince).
 func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) error {
 	_, err := kv.Change(ctx, s.floors, gapsKey(name), func(gaps *[]Gap, _ bool) bool {
 		for i, old := range slices.Backward(*gaps) {
 			if !old.sameOrigin(g) {
 				continue
 			}
-			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= keptGaps {
+			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxGaps {
 				if old.After = 0; g.Since.Before(old.Since) {
 					old.Since = g.Since
 				}
@@ -70,7 +72,7 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 	return err
 }
 
-// countInGap adds events to the latest gap of their origin, unless it has been refilled.
+// countInGap adds to the event count of the origin's latest gap, if it still has an open gap.
 func (s Store) countInGap(ctx context.Context, o origin, events int) error {
 	_, err := kv.Change(ctx, s.floors, gapsKey(o.queue), func(gaps *[]Gap, _ bool) bool {
 		for i, g := range slices.Backward(*gaps) {
@@ -84,8 +86,8 @@ func (s Store) countInGap(ctx context.Context, o origin, events int) error {
 	return err
 }
 
-// AdvanceGap notes that a gap was refilled with some events, up to the row g.After or wholly. Events added to the gap meanwhile
-// remain to be refilled.
+// AdvanceGap records the progress of a refill: up to row g.After, or the whole gap if done. Events that were added to
+// the gap in the meantime remain to be refilled.
 func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int, done bool) error {
 	_, err := kv.Change(ctx, s.floors, gapsKey(name), func(gaps *[]Gap, _ bool) bool {
 		i := slices.IndexFunc(*gaps, func(old Gap) bool { return old.covers(g) && old.Since.Equal(g.Since) })

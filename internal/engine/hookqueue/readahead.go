@@ -8,43 +8,44 @@ import (
 
 // A readAhead reads the next events of a queue in parallel, so that a delivery does not wait for a round trip to NATS.
 //
-// Each entry is the leader's answer to the question that the worker would ask anyway: which is the queue's first message from this
-// sequence on? So a wrong guess costs time, and never changes the order. Only the worker's goroutine calls its methods.
+// Each entry holds the result of a read that the worker would make anyway: the queue's first message at or after a
+// sequence. A wrong guess therefore costs time, but never changes the order. Only the worker's goroutine calls the
+// methods.
 type readAhead struct {
 	r         *Runner
 	queue     string
-	entries   map[uint64]*reading // by the sequence that was asked for
+	entries   map[uint64]*prefetchEntry // by requested sequence
 	bytes     int64
 	expiredAt time.Time
 
-	recent  float64 // events taken lately: each fades with its age
+	recent  float64 // count of events taken, decaying exponentially since takenAt
 	takenAt time.Time
-	taken   int // since the last plan
+	taken   int // events taken since the last call of plan
 }
 
 const (
-	freshFor = 2 * time.Second // an older copy is read again: the event may have been erased or replayed since
-	maxAhead = 256             // events in each of a worker's two lists, see [worker.upcoming]
+	maxCopyAge = 2 * time.Second // an older copy is reread: the event may have been erased or replayed
+	maxAhead   = 256             // bounds each of the two lists in [worker.upcoming]
 
-	// The limits of a process. One queue may use queueShare of the memory.
-	aheadMemory, aheadRequests = 32 << 20, 512
-	entryOverhead              = 2 << 10
+	// These limits apply to the whole process. One queue may use maxQueueBytes of the memory.
+	maxPrefetchMemory, maxPrefetchRequests = 32 << 20, 512
+	entryOverhead                          = 2 << 10
 )
 
-// A position is where an event is expected in the stream.
+// A position is the expected stream sequence and size of an event.
 type position struct {
 	seq  uint64
-	size int // of the payload
+	size int // payload bytes
 }
 
-type reading struct {
+type prefetchEntry struct {
 	memory int64
 	done   chan struct{} // closed when the fields below are set
-	copy   *eventCopy    // nil after a fault, or if there was no message
-	ended  time.Time
+	copy   *eventCopy    // nil after an error, or if there was no message
+	readAt time.Time
 }
 
-func (e *reading) pending() bool {
+func (e *prefetchEntry) pending() bool {
 	select {
 	case <-e.done:
 		return false
@@ -53,18 +54,18 @@ func (e *reading) pending() bool {
 	}
 }
 
-func (e *reading) stale() bool { return !e.pending() && time.Since(e.ended) > freshFor }
+func (e *prefetchEntry) stale() bool { return !e.pending() && time.Since(e.readAt) > maxCopyAge }
 
 // depth is the number of events that the worker is likely to take within a second.
-func (a *readAhead) depth() int { return min(1+int(2*a.pace()), maxAhead) }
+func (a *readAhead) depth() int { return min(1+int(2*a.rate()), maxAhead) }
 
-func (a *readAhead) pace() float64 { return a.recent * math.Exp(-2*time.Since(a.takenAt).Seconds()) }
+func (a *readAhead) rate() float64 { return a.recent * math.Exp(-2*time.Since(a.takenAt).Seconds()) }
 
-// expect raises the pace as if some events had just been taken, so that a backlog starts at speed.
-func (a *readAhead) expect(events int) { a.recent, a.takenAt = a.pace()+float64(events), time.Now() }
+// expect raises the rate as if that many events had just been taken, so that a backlog starts with a deep read-ahead.
+func (a *readAhead) expect(events int) { a.recent, a.takenAt = a.rate()+float64(events), time.Now() }
 
-// prepare makes sure that a sequence is being read, with those that upcoming expects after it. It returns a channel to wait for,
-// or nil if [readAhead.take] can be called.
+// prepare starts the reads for sequence from and for the positions that upcoming predicts. It returns a channel to wait
+// on, or nil if [readAhead.take] can be called now.
 func (a *readAhead) prepare(ctx context.Context, from uint64, upcoming func(depth int) []position) <-chan struct{} {
 	if e, depth := a.entries[from], a.depth(); e == nil || e.stale() || 4*a.taken >= depth {
 		a.plan(ctx, upcoming(depth))
@@ -75,7 +76,8 @@ func (a *readAhead) prepare(ctx context.Context, from uint64, upcoming func(dept
 	return nil
 }
 
-// plan starts the missing reads of a list, as far as there is memory. Entries that are not on the list make room.
+// plan starts a read for each position that has none, as far as memory allows. When memory runs out, it evicts the
+// entries that are not in list.
 func (a *readAhead) plan(ctx context.Context, list []position) {
 	a.taken = 0
 	a.expire()
@@ -93,29 +95,30 @@ func (a *readAhead) plan(ctx context.Context, list []position) {
 		if e == nil {
 			return
 		}
-		go func() { // close waits for it
+		go func() { // readAhead.close waits for this goroutine
 			defer close(e.done)
-			e.copy, e.ended = a.r.readEarly(ctx, a.queue, p.seq), time.Now()
+			e.copy, e.readAt = a.r.prefetch(ctx, a.queue, p.seq), time.Now()
 		}()
 	}
 }
 
-// add returns nil if there is no memory for the entry.
-func (a *readAhead) add(p position) *reading {
+// add reserves memory for a position and creates its entry. It returns nil if there is not enough memory.
+func (a *readAhead) add(p position) *prefetchEntry {
 	memory := int64(p.size + entryOverhead)
-	if a.bytes+memory > queueShare || !a.r.aheadMemory.TryAcquire(memory) {
+	if a.bytes+memory > maxQueueBytes || !a.r.prefetchMemory.TryAcquire(memory) {
 		return nil
 	}
 	if a.entries == nil {
-		a.entries = map[uint64]*reading{}
+		a.entries = map[uint64]*prefetchEntry{}
 	}
-	e := &reading{memory: memory, done: make(chan struct{})}
+	e := &prefetchEntry{memory: memory, done: make(chan struct{})}
 	a.entries[p.seq] = e
 	a.bytes += memory
 	return e
 }
 
-// take returns nil if the worker has to read the event itself.
+// take removes and returns the prefetched event for a sequence. It returns nil if the worker must read the event
+// itself.
 func (a *readAhead) take(from uint64) *eventCopy {
 	a.expect(1)
 	a.taken++
@@ -129,13 +132,13 @@ func (a *readAhead) take(from uint64) *eventCopy {
 	return e.copy
 }
 
-// keep holds an event that has to wait for its aggregate, if there is room.
+// keep caches an event that must wait behind an earlier event of its aggregate, if there is room.
 func (a *readAhead) keep(c *eventCopy) {
-	if a.entries[c.msg.Sequence] != nil || 2*a.bytes > queueShare { // the other half is for planned reads
+	if a.entries[c.msg.Sequence] != nil || 2*a.bytes > maxQueueBytes { // the other half is for planned reads
 		return
 	}
 	if e := a.add(position{c.msg.Sequence, len(c.msg.Data)}); e != nil {
-		e.copy, e.ended = c, c.readAt
+		e.copy, e.readAt = c, c.readAt
 		close(e.done)
 	}
 }
@@ -144,7 +147,7 @@ func (a *readAhead) drop(seq uint64) {
 	memory := a.entries[seq].memory
 	delete(a.entries, seq)
 	a.bytes -= memory
-	a.r.aheadMemory.Release(memory)
+	a.r.prefetchMemory.Release(memory)
 }
 
 func (a *readAhead) keepOnly(list []position) {

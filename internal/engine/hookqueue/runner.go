@@ -22,51 +22,53 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Runner delivers the queues of the shards that this process holds. An empty queue costs it nothing.
+// A Runner delivers the queues in the shards that this process has leased. An empty queue uses no resources.
 type Runner struct {
-	store   Store
-	m       *mesh.Mesh
-	drain   time.Duration
-	handler func(name string) *Handler
-	stream  streamread.Handle
-	memory  *semaphore.Weighted // bytes of deliveries under way
-	log     zerolog.Logger      // sampled: thousands of queues may meet the same fault
-	wg      sync.WaitGroup
-	leader  leaderState
+	store        Store
+	m            *mesh.Mesh
+	drainTimeout time.Duration
+	handler      func(name string) *Handler
+	stream       streamread.Handle
+	memory       *semaphore.Weighted // bytes held by running deliveries
+	log          zerolog.Logger      // sampled, because thousands of queues may hit the same error
+	wg           sync.WaitGroup
+	leader       leaderState
 
-	aheadMemory, aheadRequests, skimming *semaphore.Weighted
+	prefetchMemory, prefetchRequests, skimSlots *semaphore.Weighted
 
-	mu       sync.Mutex
-	handlers context.Context   // ends when deliveries are cut off
-	last     map[string]uint64 // the latest sequence of each queue that may hold events
-	workers  map[string]*worker
-	paused   map[string]time.Time
-	share    shardSet
-	leaseEnd expiry.Deadline
+	mu         sync.Mutex
+	handlerCtx context.Context   // the handlers' context; canceled when the drain timeout expires
+	lastSeq    map[string]uint64 // the latest sequence of each queue that may hold events
+	workers    map[string]*worker
+	paused     map[string]time.Time
+	shards     shardSet
+	leaseEnd   expiry.Deadline
 }
 
-// The deliveries under way may take queueMemory, each counted as its payload and its part of a request. That is 2,048 small requests.
-const queueMemory, requestMemory = 128 << 20, 64 << 10
+// Running deliveries may use maxDeliveryMemory in total. Each counts as its payload plus its share of requestMemory,
+// which allows 2,048 small requests.
+const maxDeliveryMemory, requestMemory = 128 << 20, 64 << 10
 
-// NewRunner starts nothing. handler is asked before each delivery; if it returns nil, the queue rests until [Runner.Wake].
-// drain is the DrainTimeout of the mesh's settings.
+// NewRunner returns a Runner that has not started. handler is called before each delivery; if it returns nil, the queue
+// stays idle until [Runner.Wake]. drain is the mesh's DrainTimeout.
 func NewRunner(m *mesh.Mesh, drain time.Duration, handler func(name string) *Handler) *Runner {
 	return &Runner{
-		store: Of(m), m: m, drain: cmp.Or(drain, 30*time.Second),
+		store: Of(m), m: m, drainTimeout: cmp.Or(drain, 30*time.Second),
 		handler: handler, stream: streamread.Handle{JS: m.JetStream(), Stream: hookstream.Of(m.Names).Queues()},
-		memory: semaphore.NewWeighted(queueMemory), log: m.Logger().Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
-		aheadMemory: semaphore.NewWeighted(aheadMemory), aheadRequests: semaphore.NewWeighted(aheadRequests), skimming: semaphore.NewWeighted(skimmers),
-		leader: leaderState{turn: make(chan struct{}, 1)},
-		last:   map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
+		memory: semaphore.NewWeighted(maxDeliveryMemory), log: m.Logger().Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Minute}),
+		prefetchMemory: semaphore.NewWeighted(maxPrefetchMemory), prefetchRequests: semaphore.NewWeighted(maxPrefetchRequests), skimSlots: semaphore.NewWeighted(maxSkims),
+		leader:  leaderState{lock: make(chan struct{}, 1)},
+		lastSeq: map[string]uint64{}, workers: map[string]*worker{}, paused: map[string]time.Time{},
 	}
 }
 
-// Run delivers until ctx ends, lets deliveries finish for up to DrainTimeout, and hands its shards on. It waits out faults of NATS.
+// Run delivers events until ctx ends. It then waits up to DrainTimeout for running deliveries and releases its shards.
+// It retries after NATS errors.
 func (r *Runner) Run(ctx context.Context) {
 	handlers, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	r.mu.Lock()
-	r.handlers = handlers
+	r.handlerCtx = handlers
 	r.mu.Unlock()
 	var following sync.WaitGroup
 	defer following.Wait()
@@ -81,34 +83,34 @@ func (r *Runner) Run(ctx context.Context) {
 
 	lease := shardLease{Store: r.store, id: uuid.NewString()}
 	for ctx.Err() == nil {
-		share, ends, err := lease.renew(ctx, r.busy(), false)
+		share, ends, err := lease.renew(ctx, r.busyShards(), false)
 		switch {
 		case err == nil:
-			r.hold(share, ends)
-			retry.Sleep(ctx, lease.rest())
+			r.applyLease(share, ends)
+			retry.Sleep(ctx, lease.renewDelay())
 		case ctx.Err() == nil:
-			r.failed(err)
-			retry.Sleep(ctx, shardRenew/4)
+			r.logError(err)
+			retry.Sleep(ctx, shardRenewInterval/4)
 		}
 	}
 
-	r.hold(0, expiry.Deadline{})
-	defer time.AfterFunc(r.drain, cutOff).Stop()
+	r.applyLease(0, expiry.Deadline{})
+	defer time.AfterFunc(r.drainTimeout, cutOff).Stop()
 	drained := make(chan struct{})
 	following.Go(func() { r.wg.Wait(); close(drained) })
 	for done := false; !done; {
 		select {
 		case <-drained:
 			done = true
-		case <-time.After(lease.rest()):
+		case <-time.After(lease.renewDelay()):
 		}
 		if r.m.Conn().IsConnected() {
-			_, _, _ = lease.renew(context.WithoutCancel(ctx), r.busy(), true) // else the leases run out
+			_, _, _ = lease.renew(context.WithoutCancel(ctx), r.busyShards(), true) // on error the leases simply expire
 		}
 	}
 }
 
-func (r *Runner) failed(err error) {
+func (r *Runner) logError(err error) {
 	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
 		r.log.Error().Err(err).Str("subject", denied.Subject).Msg("webhook queues cannot be read or written, trying again")
 	} else if r.m.Conn().IsConnected() { // a lost connection is logged once, elsewhere
@@ -116,24 +118,25 @@ func (r *Runner) failed(err error) {
 	}
 }
 
-// followEvents learns which queues get events. Workers read the events themselves, from the stream's leader.
+// followEvents watches the stream's headers to learn which queues have new events. Workers read the events themselves,
+// from the stream's leader.
 func (r *Runner) followEvents(ctx context.Context) {
 	n := hookstream.Of(r.m.Names)
 	streamread.Source{JS: r.store.js, Stream: n.Queues(), Subject: n.QueueSubject("*"), HeadersOnly: true}.Follow(ctx, streamread.Follower{
-		Failed: r.failed,
-		Begin: func() { // in a new stream the sequences that workers hold mean nothing
+		Failed: r.logError,
+		Begin: func() { // the stream may be new, which invalidates the workers' sequences
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			clear(r.last)
+			clear(r.lastSeq)
 			for _, w := range r.workers {
 				w.stop()
 			}
 		},
 		Take: func(msg *streamread.Message) { r.announce(r.store.queueOf(msg.Subject), position{msg.Seq, msg.Size()}) },
-		Current: func(streamread.Moment) { // the follower's replica may have lacked a message
-			depths, _ := r.store.Depths(ctx, "*") // after a fault, at the next look
+		Current: func(streamread.Moment) { // the follower's replica may have missed a message
+			depths, _ := r.store.Depths(ctx, "*") // on error, the next poll tries again
 			for name := range depths.Waiting {
-				r.stored(name, depths.last)
+				r.noteSequence(name, depths.lastSeq)
 			}
 		},
 	})
@@ -142,9 +145,9 @@ func (r *Runner) followEvents(ctx context.Context) {
 func (r *Runner) followPauses(ctx context.Context, current func()) {
 	prefix := r.store.floors.Subject(kv.QueueKey(""))
 	r.store.floors.Source(kv.QueueKey("*")).Follow(ctx, streamread.Follower{
-		Failed: r.failed,
+		Failed: r.logError,
 		Current: func(streamread.Moment) {
-			// Pauses and retries go by the server's clock, which opening a stream sets.
+			// Pauses and retries use the server's clock. Opening a stream synchronizes the mesh with that clock.
 			if r.persist(ctx, func() error { _, err := r.m.Open(ctx, r.store.floors.Stream); return err }) {
 				current()
 			}
@@ -156,28 +159,28 @@ func (r *Runner) followPauses(ctx context.Context, current func()) {
 			defer r.mu.Unlock()
 			delete(r.paused, name)
 			if msg.Deleted() {
-				delete(r.last, name)
+				delete(r.lastSeq, name)
 			} else if json.Unmarshal(msg.Data, &q) == nil && !q.PausedUntil.IsZero() {
 				r.paused[name] = q.PausedUntil
 			}
-			r.workLocked(name)
+			r.wakeLocked(name)
 		},
 	})
 }
 
-func (r *Runner) stored(name string, seq uint64) {
+func (r *Runner) noteSequence(name string, seq uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last[name] = max(r.last[name], seq)
-	r.workLocked(name)
+	r.lastSeq[name] = max(r.lastSeq[name], seq)
+	r.wakeLocked(name)
 }
 
-// announce is stored for an event whose position is known.
+// announce is like noteSequence for a new event, and also passes the event's position to the worker as a hint.
 func (r *Runner) announce(name string, p position) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last[name] = max(r.last[name], p.seq)
-	r.workLocked(name)
+	r.lastSeq[name] = max(r.lastSeq[name], p.seq)
+	r.wakeLocked(name)
 	if w := r.workers[name]; w != nil && len(w.announced) < maxHints {
 		w.announced = append(w.announced, p)
 	}
@@ -191,18 +194,19 @@ func (r *Runner) takeAnnounced(w *worker) []position {
 	return announced
 }
 
-// Wake says that a queue's handler has changed. A queue that was postponed is tried at once.
+// Wake tells the runner that a queue's handler has changed. A postponed queue is retried at once.
 func (r *Runner) Wake(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if w := r.workers[name]; w != nil {
-		w.changed.Store(true)
+		w.handlerChanged.Store(true)
 	}
-	r.workLocked(name)
+	r.wakeLocked(name)
 }
 
-// workLocked wakes a queue's worker, or starts one if the queue is this process's and may hold events.
-func (r *Runner) workLocked(name string) {
+// wakeLocked wakes a queue's worker. If there is none, it starts one, provided that this process has leased the queue's
+// shard and the queue may hold events.
+func (r *Runner) wakeLocked(name string) {
 	if w := r.workers[name]; w != nil {
 		select {
 		case w.wake <- struct{}{}:
@@ -210,34 +214,34 @@ func (r *Runner) workLocked(name string) {
 		}
 		return
 	}
-	if r.last[name] == 0 || r.share&shardOf(name) == 0 {
+	if r.lastSeq[name] == 0 || r.shards&shardOf(name) == 0 {
 		return
 	}
-	handlers := r.handlers
-	taking, stop := context.WithCancel(handlers)
+	handlers := r.handlerCtx
+	accepting, stop := context.WithCancel(handlers)
 	w := newWorker(r, name, stop)
 	r.workers[name] = w
 	r.wg.Go(func() {
 		defer stop()
-		empty := w.run(taking, handlers)
+		empty := w.run(accepting, handlers)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		delete(r.workers, name)
-		if empty && taking.Err() == nil && !w.unread(r.last[name]) {
-			delete(r.last, name)
+		if empty && accepting.Err() == nil && !w.mayHaveUnread(r.lastSeq[name]) {
+			delete(r.lastSeq, name)
 		}
-		if empty || taking.Err() != nil || len(w.wake) > 0 {
-			r.workLocked(name)
+		if empty || accepting.Err() != nil || len(w.wake) > 0 {
+			r.wakeLocked(name)
 		}
 	})
 }
 
-// hold starts and stops workers as the lease says.
-func (r *Runner) hold(share shardSet, end expiry.Deadline) {
+// applyLease records the leased shards, and starts and stops workers to match.
+func (r *Runner) applyLease(share shardSet, end expiry.Deadline) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	same := share == r.share
-	if r.share, r.leaseEnd = share, end; same {
+	same := share == r.shards
+	if r.shards, r.leaseEnd = share, end; same {
 		return
 	}
 	for name, w := range r.workers {
@@ -245,33 +249,34 @@ func (r *Runner) hold(share shardSet, end expiry.Deadline) {
 			w.stop()
 		}
 	}
-	for name := range r.last {
-		r.workLocked(name)
+	for name := range r.lastSeq {
+		r.wakeLocked(name)
 	}
 }
 
-// busy are the shards in which deliveries run or may start.
-func (r *Runner) busy() shardSet {
+// busyShards returns the shards in which deliveries are running or may start.
+func (r *Runner) busyShards() shardSet {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	busy := r.share
+	busy := r.shards
 	for name := range r.workers {
 		busy |= shardOf(name)
 	}
 	return busy
 }
 
-// standing returns a queue's latest sequence, and how long it must wait for the end of a pause or for the lease.
-func (r *Runner) standing(name string) (last uint64, wait time.Duration) {
+// queueState returns a queue's latest sequence, and how long the queue must wait for a pause to end or for the lease to
+// be renewed.
+func (r *Runner) queueState(name string) (last uint64, wait time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if until, paused := r.paused[name]; paused {
 		wait = until.Sub(r.m.Now())
 	}
 	if r.leaseEnd.Passed() {
-		wait = max(wait, shardRenew)
+		wait = max(wait, shardRenewInterval)
 	}
-	return r.last[name], wait
+	return r.lastSeq[name], wait
 }
 
 func (r *Runner) isPaused(name string) bool {

@@ -13,22 +13,23 @@ import (
 	"jetmesh/internal/jsx/kv"
 )
 
-// Queues are split into shards by their names, and each shard is leased to one process. All leases are in one document, which every process
-// rewrites by compare-and-set, see [shardLease.rest]. A holder starts deliveries for shardTTL after it began a write that succeeded; the others
-// drop an entry that has not changed for a second longer. No two clocks are compared.
+// Queues are hashed into shards by name, and each shard is leased to one process. One document holds all leases, and
+// every process rewrites it by compare-and-set; see [shardLease.renewDelay]. A holder may start deliveries until
+// shardTTL after the start of its last successful write. Other processes drop an entry that has not changed for
+// shardTTL plus one second. Clocks of different machines are never compared.
 const (
-	shardsKey  = "queues.shards"
-	shardCount = 32 // stored: the bits of a shardSet
-	shardRenew = time.Second
-	shardTTL   = 7 * time.Second
-	maxRest    = 3 * time.Second
+	shardsKey          = "queues.shards"
+	shardCount         = 32 // part of the stored format: the number of bits in a shardSet
+	shardRenewInterval = time.Second
+	shardTTL           = 7 * time.Second
+	maxRenewDelay      = 3 * time.Second
 )
 
 type shardSet uint32
 
 func shardOf(queue string) shardSet { return 1 << (crc32.ChecksumIEEE([]byte(queue)) % shardCount) }
 
-// lowest is the set's first n shards.
+// lowest returns the n lowest-numbered shards of the set.
 func (s shardSet) lowest(n int) shardSet {
 	for bits.OnesCount32(uint32(s)) > max(n, 0) {
 		s &^= 1 << (bits.Len32(uint32(s)) - 1)
@@ -36,7 +37,7 @@ func (s shardSet) lowest(n int) shardSet {
 	return s
 }
 
-// A shardHolder is the entry of one process.
+// A shardHolder is one process's entry in the lease document.
 type shardHolder struct {
 	Instance string    `json:"instance"`
 	Shards   shardSet  `json:"shards"`
@@ -44,9 +45,9 @@ type shardHolder struct {
 	At       time.Time `json:"at"` // by the server's clock, for operators
 }
 
-// Runners lists the instances that deliver queues now. ever reports whether any process has done so.
+// Runners lists the instances that currently deliver queues. ever reports whether any process has ever done so.
 func (s Store) Runners(ctx context.Context) (instances []string, ever bool, err error) {
-	if _, err := s.m.Events(ctx); err != nil { // sets the clock
+	if _, err := s.m.Events(ctx); err != nil { // synchronizes s.m.Now with the server's clock
 		return nil, false, err
 	}
 	var holders map[string]shardHolder
@@ -63,29 +64,30 @@ type shardLease struct {
 	Store
 	id   string
 	beat uint64
-	seen map[string]shardBeat // of the other holders
+	seen map[string]shardBeat // the last heartbeat seen of each holder
 
-	readAt time.Time     // when the document was last read
-	failed bool          // NATS has failed since
-	trip   time.Duration // of the last write
+	readAt       time.Time     // when the document was last read
+	failed       bool          // a NATS request has failed since readAt
+	writeLatency time.Duration // duration of the last write
 }
 
 type shardBeat struct {
 	beat uint64
-	at   time.Time // when this process first saw it
+	at   time.Time // when this process first saw this beat
 }
 
-// rest is the pause after a renewal. Two processes conflict when one writes between the other's read and write, so on a slow NATS
-// a process that has had its turn leaves time for all others to have theirs.
-func (l *shardLease) rest() time.Duration {
-	return min(max(2*time.Duration(len(l.seen))*l.trip, shardRenew), maxRest)
+// renewDelay returns the pause after a renewal. Two processes conflict if one writes between the other's read and
+// write, so when NATS is slow, each process pauses long enough for all the others to renew.
+func (l *shardLease) renewDelay() time.Duration {
+	return min(max(2*time.Duration(len(l.seen))*l.writeLatency, shardRenewInterval), maxRenewDelay)
 }
 
-// renew returns this process's fair share of the shards, as far as they are free, and when the lease ends. Shards that are busy stay
-// leased beyond that share, until their deliveries have ended. A process that is leaving has no share.
+// renew claims this process's fair share of the shards, as far as they are free, and returns them with the lease's
+// deadline. Busy shards beyond that share stay leased until their deliveries end. A process that is leaving gets no
+// share.
 func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
 	for began := time.Now(); ; {
-		share, ends, err = l.try(ctx, busy, leaving)
+		share, ends, err = l.tryRenew(ctx, busy, leaving)
 		if !errors.Is(err, kv.ErrConflict) {
 			l.failed = err != nil
 			return share, ends, err
@@ -96,7 +98,7 @@ func (l *shardLease) renew(ctx context.Context, busy shardSet, leaving bool) (sh
 	}
 }
 
-func (l *shardLease) try(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
+func (l *shardLease) tryRenew(ctx context.Context, busy shardSet, leaving bool) (share shardSet, ends expiry.Deadline, err error) {
 	ctx, cancel := context.WithTimeout(ctx, shardTTL/2)
 	defer cancel()
 	var doc map[string]shardHolder
@@ -104,7 +106,7 @@ func (l *shardLease) try(ctx context.Context, busy shardSet, leaving bool) (shar
 	if err != nil {
 		return 0, ends, err
 	}
-	held, holders := doc[l.id].Shards, l.living(doc)
+	held, holders := doc[l.id].Shards, l.liveHolders(doc)
 	free := ^held
 	for _, h := range holders {
 		free &^= h.Shards
@@ -125,13 +127,13 @@ func (l *shardLease) try(ctx context.Context, busy shardSet, leaving bool) (shar
 	}
 	asked := time.Now()
 	err = l.floors.Save(ctx, shardsKey, holders, revision)
-	l.trip = time.Since(asked)
+	l.writeLatency = time.Since(asked)
 	return share, expiry.After(asked, shardTTL), err
 }
 
-// living are the other holders whose leases have not run out. The time of an outage does not count: the others could not renew
-// either, and their requests to endpoints may still be running.
-func (l *shardLease) living(doc map[string]shardHolder) map[string]shardHolder {
+// liveHolders returns the other holders whose leases have not expired. Time spent in a NATS outage does not count: the
+// others could not renew either, and their webhook requests may still be running.
+func (l *shardLease) liveHolders(doc map[string]shardHolder) map[string]shardHolder {
 	if l.failed {
 		for id, b := range l.seen {
 			l.seen[id] = shardBeat{b.beat, b.at.Add(time.Since(l.readAt))}

@@ -9,11 +9,11 @@ import (
 
 func TestNoDeliveryStartsAfterTheMachineWasSuspended(t *testing.T) {
 	r := &Runner{leaseEnd: expiry.After(time.Now(), time.Hour)}
-	if _, wait := r.standing("hook_a"); wait > 0 {
+	if _, wait := r.queueState("hook_a"); wait > 0 {
 		t.Fatal("a fresh lease is over")
 	}
 	r.leaseEnd.Wall = time.Now().Add(-time.Hour) // only the wall clock went on
-	if _, wait := r.standing("hook_a"); wait <= 0 {
+	if _, wait := r.queueState("hook_a"); wait <= 0 {
 		t.Error("the runner trusts its lease")
 	}
 }
@@ -22,7 +22,7 @@ func TestOutageOfNATSCostsNoProcessItsShards(t *testing.T) {
 	doc, before := map[string]shardHolder{"other": {Beat: 1}}, time.Now().Add(-time.Hour)
 	for failed, want := range map[bool]int{true: 1, false: 0} {
 		l := shardLease{id: "own", seen: map[string]shardBeat{"other": {1, before}}, readAt: before, failed: failed}
-		if got := len(l.living(doc)); got != want {
+		if got := len(l.liveHolders(doc)); got != want {
 			t.Errorf("after an outage: %v, %d other holders", failed, got)
 		}
 	}
@@ -30,9 +30,9 @@ func TestOutageOfNATSCostsNoProcessItsShards(t *testing.T) {
 
 func TestProcessesOnASlowNATSLeaveEachOtherTimeToRenew(t *testing.T) {
 	l := shardLease{seen: map[string]shardBeat{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}, "f": {}}}
-	for trip, want := range map[time.Duration]time.Duration{time.Millisecond: shardRenew, 200 * time.Millisecond: 2400 * time.Millisecond, time.Second: maxRest} {
-		if l.trip = trip; l.rest() != want {
-			t.Errorf("rest of %s at a round trip of %s", l.rest(), trip)
+	for trip, want := range map[time.Duration]time.Duration{time.Millisecond: shardRenewInterval, 200 * time.Millisecond: 2400 * time.Millisecond, time.Second: maxRenewDelay} {
+		if l.writeLatency = trip; l.renewDelay() != want {
+			t.Errorf("rest of %s at a round trip of %s", l.renewDelay(), trip)
 		}
 	}
 }

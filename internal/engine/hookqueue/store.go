@@ -29,7 +29,7 @@ func (s Store) queueOf(subject string) string {
 	return hookstream.QueuePrefix + strings.TrimPrefix(subject, s.names.QueueSubject(""))
 }
 
-// Place makes a queue known to operators' replays. An existing queue is left unchanged.
+// Place registers a queue, so that operators can replay events to it. An existing queue is left unchanged.
 func (s Store) Place(ctx context.Context, name string, consumers []string) error {
 	_, err := kv.Change(ctx, s.floors, kv.QueueKey(name), func(q *mesh.Queue, found bool) bool {
 		q.Consumers = consumers
@@ -38,7 +38,7 @@ func (s Store) Place(ctx context.Context, name string, consumers []string) error
 	return err
 }
 
-// List lists all queues by name.
+// List returns all queues by name.
 func (s Store) List(ctx context.Context) (map[string]mesh.Queue, error) {
 	return kv.Under[mesh.Queue](ctx, s.floors, kv.QueueKey(""))
 }
@@ -51,12 +51,12 @@ func (s Store) Remove(ctx context.Context, name string) error {
 	return s.floors.Delete(ctx, gapsKey(name), kv.QueueKey(name))
 }
 
-// ErrFull says that a queue, or the stream of all queues, has no room for an event.
+// ErrFull means that a queue, or the stream of all queues, has no room for an event.
 var ErrFull = errors.New("mesh: the queue of the webhook endpoint is full")
 
 // Enqueue stores a copy of an event in a queue, or returns [ErrFull]. The message id is <event>#<name><suffix>.
 func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix string) error {
-	e.Generation, e.Failures, e.LastAttempt = 0, 0, 0 // those count at another subscription
+	e.Generation, e.Failures, e.LastAttempt = 0, 0, 0 // these counters belong to the subscription that routed the event
 	err := s.js.Store(ctx, e.Message(s.names.QueueSubject(name), e.ID+"#"+name+suffix))
 	if natsconn.StreamFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
@@ -64,35 +64,37 @@ func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix st
 	return err
 }
 
-// Depths says how full the queues were at one moment.
+// Depths is a snapshot of how full the queues are.
 type Depths struct {
-	Waiting map[string]int // events, by the name of each queue that has some
-	Limit   int            // events that one queue may hold now
+	Waiting map[string]int // events by queue name; empty queues are omitted
+	Limit   int            // the current maximum of events per queue
 
-	last uint64 // the stream's last sequence
+	lastSeq uint64 // the stream's last sequence
 }
 
-// Room is how many replays and refills a queue takes. Its last tenth is for new events.
+// Room returns how many replayed or refilled events a queue can take. The last tenth of the queue is reserved for new
+// events.
 func (d Depths) Room(name string) int { return max(d.Limit-d.Limit/10-d.Waiting[name], 0) }
 
-// unlimitedDepth is the limit of a queue in a stream whose own limit was removed by hand.
-const unlimitedDepth = 10_000
+// defaultDepthLimit is the limit per queue if an operator has removed the stream's per-subject limit.
+const defaultDepthLimit = 10_000
 
-// crowdedDepth is the limit of a queue while the stream is more than half full: the rest is for the queues that keep up.
-const crowdedDepth = 100
+// crowdedDepthLimit is the limit per queue while the stream is more than half full. It saves the remaining space for
+// the queues that keep up.
+const crowdedDepthLimit = 100
 
-// Depths counts the waiting events of the queue of that name, or of all for "*". The stream must exist.
+// Depths counts the events in the named queue, or in all queues if name is "*". The stream must exist.
 func (s Store) Depths(ctx context.Context, name string) (Depths, error) {
 	info, err := s.js.CountSubjects(ctx, s.names.Queues(), s.names.QueueSubject(name))
 	if err != nil {
 		return Depths{}, err
 	}
-	d := Depths{Waiting: make(map[string]int, len(info.State.Subjects)), Limit: unlimitedDepth, last: info.State.LastSeq}
-	if most := info.Config.MaxMsgsPerSubject; most > 0 {
-		d.Limit = int(most)
+	d := Depths{Waiting: make(map[string]int, len(info.State.Subjects)), Limit: defaultDepthLimit, lastSeq: info.State.LastSeq}
+	if limit := info.Config.MaxMsgsPerSubject; limit > 0 {
+		d.Limit = int(limit)
 	}
-	if most := info.Config.MaxBytes; most > 0 && info.State.Bytes > uint64(most)/2 {
-		d.Limit = min(d.Limit, crowdedDepth)
+	if limit := info.Config.MaxBytes; limit > 0 && info.State.Bytes > uint64(limit)/2 {
+		d.Limit = min(d.Limit, crowdedDepthLimit)
 	}
 	for subject, n := range info.State.Subjects {
 		d.Waiting[s.queueOf(subject)] = int(n)

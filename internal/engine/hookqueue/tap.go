@@ -9,7 +9,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Drained reports whether a tap has answered all of its replays, and all events that were published before a time that has passed.
+// Drained reports whether a tap has acked all of its replays and all events published before until. It returns false
+// while until is in the future.
 func (s Store) Drained(ctx context.Context, tap *mesh.Durable, until time.Time) (bool, error) {
 	stream, err := s.m.Events(ctx)
 	if err != nil || s.m.Now().Before(until) {
@@ -21,7 +22,7 @@ func (s Store) Drained(ctx context.Context, tap *mesh.Durable, until time.Time) 
 			return false, err
 		}
 		if msg != nil && (msg.Time.Before(until) || filter == s.m.Names.ReplayFilter(tap.Subscription)) {
-			now, found, err := s.m.Durable(ctx, tap.Name) // the floor of a tap that never got a message may lie before its start
+			now, found, err := s.m.Durable(ctx, tap.Name) // the ack floor of a tap that never got a message may lie before its start
 			return found && now.Lag() == 0, err
 		}
 	}

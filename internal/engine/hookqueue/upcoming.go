@@ -8,21 +8,23 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// The sequences of a queue are scattered over the stream, so a worker needs hints to read several events at once. The runner's
-// follower supplies those of new events. For an older backlog the worker skims the stream.
+// A queue's messages are scattered over the stream, so a worker needs hints (their sequences and sizes) to read several
+// at once. The runner's follower supplies hints for new events. For an older backlog, the worker skims the stream's
+// headers.
 const (
-	maxHints   = 10_000
-	skimAfter  = 3    // events that were found without a hint
-	skimRetry  = 1000 // further such events after a skim has failed
-	skimmers   = 8    // at once in a process: each has a consumer on the server
-	skimWindow = 32   // sequences that must be left for a skim to pay
+	maxHints       = 10_000
+	skimAfter      = 3    // skim after this many events were found without a hint
+	skimRetryAfter = 1000 // after a failed skim, wait for this many more such events
+	maxSkims       = 8    // concurrent skims per process; each needs a consumer on the server
+	skimWindow     = 32   // a skim pays off only if this many sequences are left to read
 )
 
-// upcoming lists what the worker will probably ask for next: up to depth known events, and up to depth new ones.
+// upcoming predicts the worker's next reads: up to depth events that are already scheduled or blocked, and up to depth
+// new events.
 func (w *worker) upcoming(depth int) (list []position) {
 	var lines [][]position
 	addLine := func(aggregate uint64) {
-		if line := w.followers[aggregate]; len(line) > 0 {
+		if line := w.blocked[aggregate]; len(line) > 0 {
 			lines = append(lines, line)
 		}
 	}
@@ -37,7 +39,7 @@ func (w *worker) upcoming(depth int) (list []position) {
 		list = append(list, e.position)
 		addLine(e.aggregate)
 	}
-	for i := 0; len(lines) > 0 && len(list) < depth; i++ { // aggregates take turns
+	for i := 0; len(lines) > 0 && len(list) < depth; i++ { // round-robin over the aggregates
 		for _, line := range lines[:min(len(lines), depth-len(list))] {
 			list = append(list, line[i])
 		}
@@ -51,7 +53,7 @@ func (w *worker) upcoming(depth int) (list []position) {
 	return list
 }
 
-// addHints appends the hints that lie beyond the known ones.
+// addHints appends the hints that come after the worker's existing hints.
 func (w *worker) addHints(hints []position) {
 	for _, hint := range hints {
 		if n := len(w.hints); hint.seq >= w.next && n < 2*maxHints && (n == 0 || hint.seq > w.hints[n-1].seq) {
@@ -60,7 +62,7 @@ func (w *worker) addHints(hints []position) {
 	}
 }
 
-// advance notes that the queue's next new event has this sequence.
+// advance moves the read cursor past seq, the sequence of the queue's next new event, and drops the hints up to seq.
 func (w *worker) advance(seq uint64) {
 	w.next = seq + 1
 	w.unhinted++
@@ -72,12 +74,12 @@ func (w *worker) advance(seq uint64) {
 	}
 }
 
-// skim fetches the hints of a backlog, if the worker has lacked them for a while.
+// skim fetches hints for a backlog, if the worker has read several events without a hint.
 func (w *worker) skim(ctx context.Context, last uint64) {
-	if w.unhinted < skimAfter || last < w.next+skimWindow || !w.r.skimming.TryAcquire(1) {
+	if w.unhinted < skimAfter || last < w.next+skimWindow || !w.r.skimSlots.TryAcquire(1) {
 		return
 	}
-	defer w.r.skimming.Release(1)
+	defer w.r.skimSlots.Release(1)
 	var found []position
 	source := streamread.Source{JS: w.r.store.js, Stream: w.r.store.names.Queues(), Subject: w.r.store.names.QueueSubject(w.name), HeadersOnly: true}
 	err := source.Skim(ctx, w.next, func(msg *streamread.Message) bool {
@@ -85,7 +87,7 @@ func (w *worker) skim(ctx context.Context, last uint64) {
 		return len(found) < maxHints
 	})
 	if w.unhinted = 0; err != nil || len(found) == 0 {
-		w.unhinted = -skimRetry
+		w.unhinted = -skimRetryAfter
 	}
 	later := w.hints
 	w.hints = found

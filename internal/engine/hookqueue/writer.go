@@ -12,41 +12,42 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Writer stores events in queues. An event for which a queue has no room becomes part of a
-// [Gap], so that an unreachable endpoint holds up no other. It is safe for concurrent use.
+// A Writer stores events in queues. If a queue is full, the Writer records a [Gap] instead, so that an unreachable
+// endpoint does not delay the others. It is safe for concurrent use.
 type Writer struct {
-	store  Store
-	noting sync.Mutex // one gap is stored at a time, which then covers the events that waited
+	store Store
+	gapMu sync.Mutex // serializes gap writes, so that one write covers the events that waited for the lock
 
-	mu        sync.Mutex
-	full      map[string][]Gap // queues that take nothing until they are half empty, with the gaps stored last
-	measured  time.Time
-	uncounted map[origin]int // events that gaps cover and do not count yet
+	mu          sync.Mutex
+	full        map[string][]Gap // full queues and their latest gaps; a queue stays here until it is half empty
+	refreshedAt time.Time
+	uncounted   map[origin]int // events not yet added to their gap's count
 }
 
-// An origin is the events of one consumer and outbox in one queue.
+// An origin identifies the events of one consumer and one outbox in one queue.
 type origin struct{ queue, consumer, source string }
 
-// NewWriter needs a connection of the webhook role.
+// NewWriter returns a Writer. The mesh's NATS user needs the webhook role.
 func NewWriter(m *mesh.Mesh) *Writer {
 	return &Writer{store: Of(m), full: map[string][]Gap{}, uncounted: map[origin]int{}}
 }
 
 const (
-	measureEvery = 2 * time.Second
-	gapAhead     = 2 * time.Second // a gap reaches this far beyond its event, so that not every event has to store it
+	refreshInterval = 2 * time.Second
+	gapLookahead    = 2 * time.Second // a gap extends this far past its event, so that later events need no write
 )
 
-// Write stores a copy of an event, or the gap that it leaves. The event was first published between since and until.
+// Write stores a copy of an event in the named queue, or records a gap if the queue is full. The event was first
+// published between since and until.
 func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, until time.Time) error {
-	w.measure(ctx)
+	w.refreshFull(ctx)
 	g := Gap{Consumer: e.Consumer, Source: e.Source, Since: since, Until: until}
 	if _, full := w.gapsOf(name); !full {
 		if err := w.store.Enqueue(ctx, name, e, ""); !errors.Is(err, ErrFull) {
 			return err
 		}
 	}
-	if err := w.cover(ctx, name, g); err != nil {
+	if err := w.ensureGap(ctx, name, g); err != nil {
 		return err
 	}
 	w.mu.Lock()
@@ -55,30 +56,30 @@ func (w *Writer) Write(ctx context.Context, name string, e mesh.Event, since, un
 	return nil
 }
 
-// Run adds the events that found a queue full to the counts of their gaps, until ctx ends.
+// Run periodically updates the event counts of the gaps, until ctx ends.
 func (w *Writer) Run(ctx context.Context) {
-	for range retry.Every(ctx, measureEvery) {
+	for range retry.Every(ctx, refreshInterval) {
 		w.mu.Lock()
 		uncounted := w.uncounted
 		w.uncounted = map[origin]int{}
 		w.mu.Unlock()
 		for o, events := range uncounted {
-			if err := w.store.countInGap(ctx, o, events); err != nil { // not repeated, since it may have taken effect
+			if err := w.store.countInGap(ctx, o, events); err != nil { // no retry: the update may have taken effect
 				w.store.m.Logger().Debug().Err(err).Str("subscription", o.queue).Msg("cannot count the events beyond a full webhook queue")
 			}
 		}
 	}
 }
 
-// cover stores a gap, unless one that was stored lately covers it.
-func (w *Writer) cover(ctx context.Context, name string, g Gap) error {
-	w.noting.Lock()
-	defer w.noting.Unlock()
+// ensureGap stores g, unless a recently stored gap covers it.
+func (w *Writer) ensureGap(ctx context.Context, name string, g Gap) error {
+	w.gapMu.Lock()
+	defer w.gapMu.Unlock()
 	stored, _ := w.gapsOf(name)
 	if slices.ContainsFunc(stored, func(old Gap) bool { return old.covers(g) }) {
 		return nil
 	}
-	g.Since, g.Until = g.Since.Add(-gapAhead/10), g.Until.Add(gapAhead) // events are routed side by side, so a slightly older one may follow
+	g.Since, g.Until = g.Since.Add(-gapLookahead/10), g.Until.Add(gapLookahead) // events are routed concurrently, so a slightly older one may follow
 	if err := w.store.addGap(ctx, name, g, slices.ContainsFunc(stored, g.sameOrigin)); err != nil {
 		return err
 	}
@@ -98,18 +99,18 @@ func (w *Writer) gapsOf(name string) (stored []Gap, full bool) {
 	return stored, full
 }
 
-// measure finds out, now and then, which queues are full.
-func (w *Writer) measure(ctx context.Context) {
+// refreshFull updates the set of full queues, at most once per refreshInterval.
+func (w *Writer) refreshFull(ctx context.Context) {
 	w.mu.Lock()
-	due := time.Since(w.measured) >= measureEvery
+	due := time.Since(w.refreshedAt) >= refreshInterval
 	if due {
-		w.measured = time.Now()
+		w.refreshedAt = time.Now()
 	}
 	w.mu.Unlock()
 	if !due {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, measureEvery) // an event waits for it
+	ctx, cancel := context.WithTimeout(ctx, refreshInterval) // the event being written waits for this request
 	defer cancel()
 	depths, err := w.store.Depths(ctx, "*")
 	if err != nil {

@@ -1,4 +1,3 @@
-// Package overdue finds the scheduled events that are due but not in the outbox, for doctor and the overview.
 package overdue
 
 import (
@@ -11,31 +10,32 @@ import (
 	"jetmesh/outbox"
 )
 
-// Reasons why a due event waits. They are the errorCode of a cause in the overview.
+// The reasons why a due event is still waiting. The overview reports them as the errorCode of a cause.
 const (
-	KeyTaken = "scheduled_key_taken" // an event for another consumer or of another type has its key or id
-	KeyHeld  = "scheduled_key_held"  // an open transaction has written its key or id
-	NotMoved = "scheduled_not_moved" // no relay has got to it
+	KeyTaken = "scheduled_key_taken" // an event with another consumer or type has the same key or id
+	KeyHeld  = "scheduled_key_held"  // an open transaction has written the same key or id
+	NotMoved = "scheduled_not_moved" // no relay has moved the event yet
 )
 
-// A Group is the overdue events with one reason.
+// A Group summarizes the events that are overdue for the same reason.
 type Group struct {
 	Reason string
 	Count  int
-	More   bool // counting stopped early
+	More   bool // counting stopped at the limit, so Count is a lower bound
 
 	// The earliest of the counted events:
 	ID, Consumer, Type string
 	Due                time.Time
-	Late               time.Duration // by the database's clock
-	// For KeyTaken, the event that has its key:
+	Late               time.Duration // time since Due, by the database's clock
+	// For KeyTaken, the event that holds the key:
 	HolderID, HolderConsumer, HolderType string
 }
 
 const maxCounted = 1000
 
-// find reads at most $1 events of each kind. A taken key stays taken for days, so it counts at once, the others after a minute.
-const find = `
+// findSQL reads at most $1 events of each kind. A taken key stays taken for days, so that reason is reported at once;
+// the other reasons are reported after a minute.
+const findSQL = `
 with due as (
 	select b.*, count(*) over (partition by blocked_by) as counted from unnest(array['key', 'transaction']) reason, lateral (
 		select id, idempotency_key, consumer, event_type, not_before, write_order, blocked_by from {{schema}}.scheduled
@@ -62,14 +62,14 @@ from explained where reason is not null window same as (partition by reason) ord
 
 // Find returns one group for each reason that applies. The transaction should have enable_seqscan and enable_bitmapscan off.
 func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error) {
-	rows, _ := tx.Query(ctx, schema.SQL(find), maxCounted) // CollectRows returns the error
+	rows, _ := tx.Query(ctx, schema.SQL(findSQL), maxCounted) // CollectRows returns the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
 		err = row.Scan(&g.Reason, &g.Count, &g.More, &g.ID, &g.Consumer, &g.Type, &g.Due, (*int64)(&g.Late), &g.HolderID, &g.HolderConsumer, &g.HolderType)
 		return g, err
 	})
 }
 
-// Subject names the group's earliest event.
+// Subject describes the group's earliest event, for use as the subject of a sentence.
 func (g Group) Subject() string {
 	return fmt.Sprintf("scheduled event %s (%s for %s)", g.ID, g.Type, g.Consumer)
 }

@@ -1,7 +1,3 @@
-// Package taptypes stores which event types a tap has ever handled, and which it has passed over.
-//
-// Both are in one document for each tap, so compare-and-set orders them: an event is passed over only within a recorded span, and no
-// span grows once its type has a handler. The span is then due, and stays until a refill covers it.
 package taptypes
 
 import (
@@ -14,53 +10,55 @@ import (
 )
 
 const (
-	keyPrefix = "types." // and the tap's name, in the KV bucket mesh-floors
+	keyPrefix = "types." // followed by the tap's name; a key in the KV bucket mesh-floors
 
-	// Any is every type of a consumer, as mesh.AnyType.
+	// Any stands for all event types of a consumer, like mesh.AnyType.
 	Any = "*"
 
-	// maxSpans bounds the spans of single types. Further types share one span for each consumer and outbox.
+	// maxSpans bounds the spans that name a single type. Further types share one span per consumer and outbox.
 	maxSpans = 100
-	// ahead is how far a span reaches into the future, so that a type costs one write in this time.
-	ahead = time.Minute
-	// keep is how long a span outlives its last event; far longer than an outbox keeps rows by default.
-	keep = 90 * 24 * time.Hour
+	// spanLookahead is how far a span extends into the future, so that a type needs only one write in that time.
+	spanLookahead = time.Minute
+	// spanRetention is how long a span is kept after its last event. It is far longer than an outbox's default
+	// retention.
+	spanRetention = 90 * 24 * time.Hour
 )
 
-// Key is the key of a tap's [Types].
+// Key returns the KV key of a tap's [Types].
 func Key(tap string) string { return keyPrefix + tap }
 
-// Routes are event types by consumer.
+// Routes maps each consumer to its event types.
 type Routes map[string][]string
 
-// Types is the document of one tap. It has its own key, because older programs drop the fields of a checkpoint that they do not know.
+// Types is the stored document of one tap. It is separate from the checkpoint, because older programs drop unknown
+// fields when they rewrite a checkpoint.
 type Types struct {
-	Handled Routes `json:"handled"` // by any process, at any time
+	Handled Routes `json:"handled"` // types that any process has ever had a handler for
 	Passed  []Span `json:"passed,omitempty"`
-	// Round rises when a span becomes due. Refills name their messages by it, or the stream would drop them as duplicates of a
-	// refill that was passed over.
+	// Round increases when a span becomes due. Refills put it in their message ids; otherwise the stream would drop the
+	// messages as duplicates of an earlier refill that the tap passed over.
 	Round int `json:"round,omitempty"`
 }
 
-// A Span says when the events of a type that were passed over were published, by the clock of NATS.
+// A Span is the period in which the passed-over events of one type were published, by the NATS server's clock.
 type Span struct {
 	Consumer string    `json:"consumer"`
-	Type     string    `json:"type"`   // or Any
-	Source   string    `json:"source"` // their outbox; "" stands for any
+	Type     string    `json:"type"`   // an event type, or Any
+	Source   string    `json:"source"` // source id of the events' outbox; "" means any outbox
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
 }
 
-// Beginning is the Since of events whose first publication is unknown.
+// Beginning is the value of Span.Since when the events' first publication time is unknown.
 var Beginning = time.Unix(0, 0).UTC()
 
-// Same reports whether both spans are about the same events, whatever their times.
+// Same reports whether both spans have the same consumer, type and source. It ignores their times.
 func (s Span) Same(o Span) bool {
 	return s.Consumer == o.Consumer && s.Type == o.Type && s.Source == o.Source
 }
 
 // Expired reports whether the span is too old to be refilled.
-func (s Span) Expired(now time.Time) bool { return now.Sub(s.Until) > keep }
+func (s Span) Expired(now time.Time) bool { return now.Sub(s.Until) > spanRetention }
 
 // Handles reports whether the tap has, or had, a handler for a type.
 func (t *Types) Handles(consumer, eventType string) bool {
@@ -72,7 +70,8 @@ func (t *Types) Due() []Span {
 	return slices.DeleteFunc(slices.Clone(t.Passed), func(s Span) bool { return !t.Handles(s.Consumer, s.Type) })
 }
 
-// Learn adds handlers. The spans that become due end at the given time, unless it is zero.
+// Learn records that the tap handles the given routes. If end is not zero, the spans that become due are cut off at
+// end.
 func (t *Types) Learn(routes Routes, end time.Time) (changed bool) {
 	for consumer, types := range routes {
 		for _, eventType := range types {
@@ -87,7 +86,7 @@ func (t *Types) Learn(routes Routes, end time.Time) (changed bool) {
 
 func (t *Types) learn(consumer, eventType string, end time.Time) {
 	for _, s := range t.Passed {
-		if s.Consumer == consumer && s.Type == Any && eventType != Any { // the type may be among them
+		if s.Consumer == consumer && s.Type == Any && eventType != Any { // the shared span may include events of this type
 			s.Type = eventType
 			t.merge(s)
 		}
@@ -108,7 +107,8 @@ func (t *Types) learn(consumer, eventType string, end time.Time) {
 	t.Handled[consumer] = append(t.Handled[consumer], eventType)
 }
 
-// LearnFrom adds the handlers of running processes: those of older releases announce them nowhere else.
+// LearnFrom records the routes in the running processes' roster entries. Older releases publish their routes nowhere
+// else.
 func (t *Types) LearnFrom(processes []roster.Process, tap string) (changed bool) {
 	for _, p := range processes {
 		if s := p.Subscription(tap); s != nil {
@@ -126,13 +126,13 @@ func (t *Types) Covers(e Span) bool {
 	})
 }
 
-// Pass records a span of a type that has no handler, and reports whether it is a new one.
+// Pass records that the tap passed over events of a type without a handler. It reports whether this created a new span.
 func (t *Types) Pass(e Span, now time.Time) (first bool) {
 	t.Passed = slices.DeleteFunc(t.Passed, func(s Span) bool { return s.Expired(now) })
 	if now.After(e.Until) {
 		e.Until = now
 	}
-	e.Since, e.Until = e.Since.UTC(), e.Until.Add(ahead).UTC()
+	e.Since, e.Until = e.Since.UTC(), e.Until.Add(spanLookahead).UTC()
 	if len(t.Passed) >= maxSpans && !slices.ContainsFunc(t.Passed, e.Same) {
 		e.Type = Any
 	}
@@ -163,7 +163,7 @@ func All(ctx context.Context, floors *kv.Bucket) (map[string]Types, error) {
 	return kv.Under[Types](ctx, floors, keyPrefix)
 }
 
-// Current reads a tap's document, after it has added the handlers of the running processes.
+// Current adds the running processes' routes to a tap's document, and returns the document.
 func Current(ctx context.Context, floors *kv.Bucket, tap string, now time.Time) (t Types, err error) {
 	if _, _, err := floors.Load(ctx, Key(tap), &t); err != nil || len(t.Passed) == 0 {
 		return t, err
@@ -175,7 +175,7 @@ func Current(ctx context.Context, floors *kv.Bucket, tap string, now time.Time) 
 	return kv.Change(ctx, floors, Key(tap), func(t *Types, found bool) bool { return found && t.LearnFrom(processes, tap) })
 }
 
-// Close removes spans that were due.
+// Close removes due spans from a tap's document, once they are refilled or dismissed.
 func Close(ctx context.Context, floors *kv.Bucket, tap string, spans []Span) error {
 	if len(spans) == 0 {
 		return nil
@@ -187,7 +187,7 @@ func Close(ctx context.Context, floors *kv.Bucket, tap string, spans []Span) err
 	return err
 }
 
-// Rename moves a tap's document to another name. It may be repeated.
+// Rename moves a tap's document to another name. It is idempotent.
 func Rename(ctx context.Context, floors *kv.Bucket, from, to string) error {
 	var t Types
 	if _, found, err := floors.Load(ctx, Key(from), &t); err != nil || !found {

@@ -42,7 +42,7 @@ func TestSpanEndsWhenItsHandlerAppears(t *testing.T) {
 		t.Errorf("due: %v", due)
 	}
 	types.Learn(Routes{"orders": {Any}}, now.Add(time.Hour))
-	if due := types.Due(); len(due) != 2 || !due[1].Until.Equal(now.Add(ahead)) {
+	if due := types.Due(); len(due) != 2 || !due[1].Until.Equal(now.Add(spanLookahead)) {
 		t.Errorf("due: %v", due)
 	}
 }
@@ -50,7 +50,7 @@ func TestSpanEndsWhenItsHandlerAppears(t *testing.T) {
 func TestOldSpansAreDropped(t *testing.T) {
 	var types Types
 	types.Pass(span("paid", "a"), now)
-	if types.Pass(span("sent", "a"), now.Add(2*keep)); len(types.Passed) != 1 {
+	if types.Pass(span("sent", "a"), now.Add(2*spanRetention)); len(types.Passed) != 1 {
 		t.Errorf("spans: %v", types.Passed)
 	}
 }

@@ -18,11 +18,11 @@ import (
 	"jetmesh/mesh"
 )
 
-// CopyOptions are those of [CopyStreams].
+// CopyOptions configures [CopyStreams].
 type CopyOptions struct {
-	Replicas        int                         // of the copies; 0 keeps their number
+	Replicas        int                         // replicas of each copy; 0 keeps the original's number
 	AllowRedelivery bool                        // copy even if durables will deliver acked messages again
-	Copied          func(*jetstream.StreamInfo) // called with each stream that has arrived
+	Copied          func(*jetstream.StreamInfo) // called after each stream is copied
 }
 
 // A streamState is a stream with its durables.
@@ -31,9 +31,9 @@ type streamState struct {
 	durables []*jetstream.ConsumerInfo
 }
 
-// CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS, by the server's snapshots. After
-// an error or an interruption, a second call keeps the complete copies and replaces the others. Both users need the admin role and the
-// rights that a [mesh.PermissionError] names.
+// CopyStreams copies all streams and buckets of a stopped mesh, with their durables, to another NATS system, using
+// server snapshots. After an error or an interruption, a second call keeps the complete copies and replaces the others.
+// Both NATS users need the admin role, plus any permissions that a [mesh.PermissionError] names.
 func CopyStreams(ctx context.Context, m, to *mesh.Mesh, opts CopyOptions) error {
 	if r := opts.Replicas; r != 0 && r != 1 && r != 3 {
 		return fieldErrorf("replicas", "must be 1 or 3, not %d", r)
@@ -64,33 +64,33 @@ func CopyStreams(ctx context.Context, m, to *mesh.Mesh, opts CopyOptions) error 
 	return verifyCopy(ctx, m, to, streams)
 }
 
-// stoppedStreams lists the mesh's streams, and refuses while a process reads one.
+// stoppedStreams lists the mesh's streams. It fails if a process is still pulling from any of them.
 func stoppedStreams(ctx context.Context, m *mesh.Mesh) (streams []streamState, err error) {
 	infos, err := m.Streams(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(infos) == 0 {
-		return nil, refuseChange("there is no stream to copy: check the URL and the prefix")
+		return nil, changeErrorf("there is no stream to copy: check the URL and the prefix")
 	}
 	for _, info := range infos {
 		durables, err := durablesOf(ctx, m, info.Config.Name)
 		if err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(durables, isRead); i >= 0 {
-			return nil, refuseChange("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", durables[i].Name, info.Config.Name)
+		if i := slices.IndexFunc(durables, hasWaitingPulls); i >= 0 {
+			return nil, changeErrorf("a process still reads durable %s of stream %s: stop all handlers, executors and `jetmesh serve` first", durables[i].Name, info.Config.Name)
 		}
 		streams = append(streams, streamState{info, durables})
 	}
 	return streams, nil
 }
 
-func isRead(d *jetstream.ConsumerInfo) bool { return d.NumWaiting > 0 }
+func hasWaitingPulls(d *jetstream.ConsumerInfo) bool { return d.NumWaiting > 0 }
 
 func durablesOf(ctx context.Context, m *mesh.Mesh, stream string) ([]*jetstream.ConsumerInfo, error) {
 	if stream == m.Names.AuditStream() {
-		return nil, nil // it has no durables, and nobody may list them
+		return nil, nil // the audit stream has no durables, and no role may list them
 	}
 	all, unanswered, err := natsconn.Of(m.JetStream()).Durables(ctx, stream)
 	if len(unanswered) > 0 {
@@ -99,7 +99,7 @@ func durablesOf(ctx context.Context, m *mesh.Mesh, stream string) ([]*jetstream.
 	return slices.DeleteFunc(all, func(d *jetstream.ConsumerInfo) bool { return d.Config.Durable == "" }), err
 }
 
-// checkRedelivery refuses a copy after which handlers would get messages that they have acked.
+// checkRedelivery returns an error if the copy would make handlers receive messages that they have already acked.
 func checkRedelivery(ctx context.Context, m *mesh.Mesh, streams []streamState) error {
 	var total uint64
 	var each []string
@@ -118,11 +118,11 @@ func checkRedelivery(ctx context.Context, m *mesh.Mesh, streams []streamState) e
 	if total == 0 {
 		return nil
 	}
-	return refuseChange("%d acked messages would be delivered again, because a cluster's snapshot sets each durable back to its oldest unacked message (%s). "+
+	return changeErrorf("%d acked messages would be delivered again, because a cluster's snapshot sets each durable back to its oldest unacked message (%s). "+
 		"Run the handlers until nothing is unacked, or add --allow-redelivery if they are idempotent", total, strings.Join(each, "; "))
 }
 
-// verifyCopy checks that the originals have not changed, and that the new NATS has them all.
+// verifyCopy checks that the original streams have not changed, and that the target has all of them.
 func verifyCopy(ctx context.Context, m, to *mesh.Mesh, copied []streamState) error {
 	now, err := m.Streams(ctx)
 	if err != nil {
@@ -130,32 +130,34 @@ func verifyCopy(ctx context.Context, m, to *mesh.Mesh, copied []streamState) err
 	}
 	for _, s := range now {
 		if !slices.ContainsFunc(copied, func(o streamState) bool { return o.Config.Name == s.Config.Name && o.State.LastSeq == s.State.LastSeq }) {
-			return refuseChange("stream %s was written to during the copy: stop every process that connects to NATS, empty the new store and copy again", s.Config.Name)
+			return changeErrorf("stream %s was written to during the copy: stop every process that connects to NATS, empty the new store and copy again", s.Config.Name)
 		}
 	}
 	for _, s := range copied { // a cluster places the durables after it has confirmed the restore
-		if _, err := awaitStream(ctx, to, s.Config.Name, func(there streamState) bool { return there.holds(s) }); err != nil {
+		if _, err := awaitStream(ctx, to, s.Config.Name, func(there streamState) bool { return there.matches(s) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// snapshotTimeout bounds one step of a copy. The last one lasts until the server has opened the stream.
+// snapshotTimeout bounds one request of a copy. The last request of a restore lasts until the server has opened the
+// stream.
 const snapshotTimeout = 10 * time.Minute
 
-// A snapshotAnswer is the server's answer to any step of a snapshot or a restore.
-type snapshotAnswer struct {
+// A snapshotResponse is the server's response to any step of a snapshot or a restore.
+type snapshotResponse struct {
 	Error   *jetstream.APIError        `json:"error"`
 	Config  map[string]json.RawMessage `json:"config"`
 	State   json.RawMessage            `json:"state"`
 	Subject string                     `json:"deliver_subject"`
 }
 
-func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte) (a snapshotAnswer, err error) {
+func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte) (a snapshotResponse, err error) {
 	msg, err := natsconn.Of(m.JetStream()).RequestWithin(ctx, snapshotTimeout, subject, data)
-	// In a cluster, the subject of a restore may be announced before every server knows it. Nobody has got such a request.
-	for b, began := retry.Start(10*time.Millisecond, 200*time.Millisecond), time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < restoreStall; {
+	// A cluster may announce a restore's subject before every server knows it. No server received the request then, so
+	// a retry is safe.
+	for b, began := retry.Start(10*time.Millisecond, 200*time.Millisecond), time.Now(); errors.Is(err, nats.ErrNoResponders) && time.Since(began) < restoreStallTimeout; {
 		b.Wait(ctx)
 		msg, err = natsconn.Of(m.JetStream()).RequestWithin(ctx, snapshotTimeout, subject, data)
 	}
@@ -171,7 +173,8 @@ func snapshotStep(ctx context.Context, m *mesh.Mesh, subject string, data []byte
 	return a, nil
 }
 
-// copyStream passes the chunks of a snapshot on to a restore. The server sends at most a window of 8 MiB ahead.
+// copyStream forwards the chunks of a snapshot to a restore on the target. The source server sends at most 8 MiB ahead
+// of the acks.
 func copyStream(ctx context.Context, m, to *mesh.Mesh, s streamState, replicas int) error {
 	name := s.Config.Name
 	ctx, stop := natsconn.Of(m.JetStream()).UntilDenied(ctx, "$JS.SNAPSHOT.ACK.>")
@@ -222,10 +225,10 @@ func restoreChunk(ctx context.Context, m *mesh.Mesh, chunks *nats.Subscription, 
 	if _, err = snapshotStep(ctx, m, subject, chunk.Data); err == nil && chunk.Reply != "" {
 		err = chunk.Respond(nil)
 	}
-	return len(chunk.Data) > 0, err // an empty chunk ends both
+	return len(chunk.Data) > 0, err // an empty chunk ends both the snapshot and the restore
 }
 
-func refuseChange(format string, args ...any) error {
+func changeErrorf(format string, args ...any) error {
 	return &mesh.ChangeError{Reason: fmt.Sprintf(format, args...)}
 }
 

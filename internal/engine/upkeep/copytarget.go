@@ -14,36 +14,36 @@ import (
 	"jetmesh/mesh"
 )
 
-// A copyState says what the new NATS has under a stream's name.
+// A copyState is the state of a stream's copy on the target.
 type copyState int
 
 const (
 	copyAbsent     copyState = iota
-	copyUnfinished           // an earlier run left it, and nobody has written to it since
+	copyUnfinished           // left by an earlier run, and not written to since
 	copyComplete
 )
 
 const (
-	restoreStall = 6 * time.Second // a server gives up a restore after 5 s without a chunk
-	targetWithin = time.Minute     // for a cluster to elect leaders and to place restored durables
+	restoreStallTimeout = 6 * time.Second // a server abandons a restore after 5 s without a chunk
+	targetReadyTimeout  = time.Minute     // time for a cluster to elect leaders and place restored durables
 
 	codeNameInUse = 10130 // "stream name already in use, cannot restore"
 )
 
-// ensureCopy copies a stream unless the new NATS has all of it.
+// ensureCopy copies a stream unless the target already has a complete copy.
 func ensureCopy(ctx context.Context, m, to *mesh.Mesh, s streamState, replicas int) error {
 	state, err := inspectCopy(ctx, to, s)
 	if err != nil || state == copyComplete {
 		return err
 	}
 	if state == copyAbsent {
-		// A cluster keeps the name of a failed restore reserved, even if no stream came of it.
+		// A cluster keeps the name of a failed restore reserved, even if no stream was created.
 		err := copyStream(ctx, m, to, s, replicas)
 		if api, ok := errors.AsType[*jetstream.APIError](err); !ok || api.ErrorCode != codeNameInUse {
 			return err
 		}
 	}
-	if err := retry.Sleep(ctx, restoreStall); err != nil { // the earlier restore may still be open
+	if err := retry.Sleep(ctx, restoreStallTimeout); err != nil { // the earlier restore may still be open
 		return err
 	}
 	if state, err = inspectCopy(ctx, to, s); err != nil || state == copyComplete {
@@ -56,7 +56,8 @@ func ensureCopy(ctx context.Context, m, to *mesh.Mesh, s streamState, replicas i
 	return copyStream(ctx, m, to, s, replicas)
 }
 
-// inspectCopy compares the new NATS with a stream. It refuses a stream there that is no copy, or that has been used.
+// inspectCopy compares a stream with the target's stream of the same name. It fails if that stream is not a copy, or
+// has been used.
 func inspectCopy(ctx context.Context, to *mesh.Mesh, s streamState) (copyState, error) {
 	there, err := awaitStream(ctx, to, s.Config.Name, func(streamState) bool { return true })
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
@@ -68,18 +69,18 @@ func inspectCopy(ctx context.Context, to *mesh.Mesh, s streamState) (copyState, 
 	ackedSince := func(d *jetstream.ConsumerInfo) bool {
 		return there.durable(d.Name).AckFloor.Consumer < d.AckFloor.Consumer
 	}
-	if there.holds(s) && !slices.ContainsFunc(s.durables, ackedSince) {
+	if there.matches(s) && !slices.ContainsFunc(s.durables, ackedSince) {
 		return copyComplete, nil
 	}
 	// Restored messages keep their times, so they are older than the copy.
 	written := there.State.LastSeq > s.State.LastSeq || there.State.Msgs > 0 && there.State.LastTime.After(there.Created)
-	if written || slices.ContainsFunc(there.durables, isRead) || !natsconn.Continues(there.StreamInfo, s.Created) {
-		return 0, refuseChange("the new NATS has a stream %s that is not a copy of the current one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
+	if written || slices.ContainsFunc(there.durables, hasWaitingPulls) || !natsconn.Continues(there.StreamInfo, s.Created) {
+		return 0, changeErrorf("the new NATS has a stream %s that is not a copy of the current one: begin with an empty store, without `jetmesh topology apply`", s.Config.Name)
 	}
 	return copyUnfinished, nil
 }
 
-// awaitStream looks a stream up until it has a leader and is ready.
+// awaitStream polls a stream until it has a leader and ready returns true.
 func awaitStream(ctx context.Context, m *mesh.Mesh, name string, ready func(streamState) bool) (streamState, error) {
 	for b, began := retry.Start(20*time.Millisecond, time.Second), time.Now(); ; b.Wait(ctx) {
 		var s streamState
@@ -88,7 +89,7 @@ func awaitStream(ctx context.Context, m *mesh.Mesh, name string, ready func(stre
 			s.StreamInfo = stream.CachedInfo()
 			s.durables, err = durablesOf(ctx, m, name)
 		}
-		late := ctx.Err() != nil || time.Since(began) > targetWithin
+		late := ctx.Err() != nil || time.Since(began) > targetReadyTimeout
 		switch {
 		case err == nil && ready(s):
 			return s, nil
@@ -100,8 +101,8 @@ func awaitStream(ctx context.Context, m *mesh.Mesh, name string, ready func(stre
 	}
 }
 
-// holds reports whether a copy ends where its original does, and has all its durables.
-func (s streamState) holds(original streamState) bool {
+// matches reports whether the copy s has the original's last sequence and all of its durables.
+func (s streamState) matches(original streamState) bool {
 	return s.State.LastSeq == original.State.LastSeq && !slices.ContainsFunc(original.durables, func(d *jetstream.ConsumerInfo) bool { return s.durable(d.Name) == nil })
 }
 

@@ -14,17 +14,17 @@ import (
 	"jetmesh/mesh"
 )
 
-// settledPerSweep bounds the memory of one sweep; the next one continues.
-const settledPerSweep = 100_000
+// maxSettledPerSweep bounds the memory of one sweep. The next sweep continues where this one stopped.
+const maxSettledPerSweep = 100_000
 
-// A DeadSweeper removes the dead letters of events that were settled since: replayed with success, marked dispatched, or
-// skipped. A relay runs one. It is not safe for concurrent use.
+// A DeadSweeper removes the dead letters of events that were later settled: replayed successfully, marked dispatched,
+// or skipped. Each relay runs one. It is not safe for concurrent use.
 type DeadSweeper struct {
 	Mesh *mesh.Mesh
-	Owns func(source string) bool // selects events by their outbox
+	Owns func(source string) bool // reports whether to sweep the events of this outbox
 
-	bucket time.Time // when the bucket of failure records was created: a new one numbers from 1
-	read   uint64    // the last revision that was looked at
+	bucketCreated time.Time // a recreated failures bucket restarts its revisions at 1
+	lastRevision  uint64    // the last revision that was examined
 }
 
 // A settlement is a closed failure record.
@@ -33,11 +33,11 @@ type settlement struct {
 	generation   int
 }
 
-// settlements are those of one consumer and type, by event id.
+// settlements maps event ids to their settlements, for one consumer and event type.
 type settlements map[string][]settlement
 
-// Sweep reads the failure records that changed since the last sweep, and reads dead letters only if one of those is settled.
-// At rest it takes two small requests, however many dead letters there are.
+// Sweep reads the failure records that changed since the last sweep, and reads dead letters only if one of those
+// records is settled. When nothing has changed it makes two small requests, however many dead letters there are.
 func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	dead, err := s.Mesh.JetStream().Stream(ctx, s.Mesh.Names.DeadStream())
 	if err != nil {
@@ -46,7 +46,7 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 	if dead.CachedInfo().State.Msgs == 0 {
 		return nil
 	}
-	settled, last, err := s.settled(ctx)
+	settled, last, err := s.newlySettled(ctx)
 	if err != nil {
 		return fmt.Errorf("mesh: list failure records: %w", err)
 	}
@@ -57,7 +57,7 @@ func (s *DeadSweeper) Sweep(ctx context.Context) error {
 			return err
 		}
 	}
-	s.read = last
+	s.lastRevision = last
 	return nil
 }
 
@@ -67,13 +67,13 @@ func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []set
 		if d.Generation > by.generation || !s.Owns(d.Source) { // a later generation is a new failure
 			continue
 		}
-		switch applies, err := names.continues(ctx, by.subscription, d.Subscription); {
+		switch applies, err := names.tookOver(ctx, by.subscription, d.Subscription); {
 		case err != nil:
 			return err
 		case !applies:
 			continue
 		}
-		// The record under the letter's own name has the last word: a former name may be in use again.
+		// The record under the dead letter's own subscription name decides, because a former name may be in use again.
 		rec, _, err := s.Mesh.Record(ctx, d.Subscription, d.ID)
 		if err != nil || rec != nil && !rec.Closed() {
 			return err
@@ -86,7 +86,8 @@ func (s *DeadSweeper) remove(ctx context.Context, d *mesh.DeadLetter, list []set
 	return nil
 }
 
-// lineages tell which subscription took over another's events: records move with the events, dead letters keep the old name.
+// lineages finds out which subscription took over another's events. Failure records move with the events, but dead
+// letters keep the old subscription name.
 type lineages struct {
 	floors *kv.Bucket
 	names  mesh.Names
@@ -94,31 +95,32 @@ type lineages struct {
 }
 
 func newLineages(m *mesh.Mesh) lineages {
-	return lineages{floors(m), m.Names, map[string]lineage{}}
+	return lineages{floorsBucket(m), m.Names, map[string]lineage{}}
 }
 
-// subscriptionName keeps a damaged header of a dead letter out of subjects.
+// subscriptionName validates a name from a dead letter's header, which may be damaged, before the name is used in a
+// subject.
 var subscriptionName = regexp.MustCompile(`^[\w-]{1,64}$`)
 
 type lineage struct {
-	owner  bool
-	former []string
+	isOwner     bool
+	formerNames []string
 }
 
-// continues reports whether an event that failed at the subscription before is now the business of the one named now.
-func (l lineages) continues(ctx context.Context, now, before string) (bool, error) {
+// tookOver reports whether the subscription named now is responsible for events that failed at the one named before.
+func (l lineages) tookOver(ctx context.Context, now, before string) (bool, error) {
 	if now == before {
 		return true, nil
 	}
-	heir, err := l.of(ctx, now)
-	if renamed := slices.Contains(heir.former, before); err != nil || renamed || !heir.owner {
+	heir, err := l.lookup(ctx, now)
+	if renamed := slices.Contains(heir.formerNames, before); err != nil || renamed || !heir.isOwner {
 		return renamed, err
 	}
-	other, err := l.of(ctx, before)
-	return other.owner, err // an event has one owner at a time, so its consumer was moved
+	other, err := l.lookup(ctx, before)
+	return other.isOwner, err // an event has one owner at a time, so its consumer must have moved
 }
 
-func (l lineages) of(ctx context.Context, subscription string) (lineage, error) {
+func (l lineages) lookup(ctx context.Context, subscription string) (lineage, error) {
 	found, ok := l.known[subscription]
 	if ok || !subscriptionName.MatchString(subscription) {
 		return found, nil
@@ -129,32 +131,32 @@ func (l lineages) of(ctx context.Context, subscription string) (lineage, error) 
 			return lineage{}, err
 		}
 		if f.Subscription != "" {
-			found.owner = durable == l.names.OwnerDurable(subscription)
+			found.isOwner = durable == l.names.OwnerDurable(subscription)
 		}
 		for _, r := range f.Renames {
-			found.former = append(found.former, r.From)
+			found.formerNames = append(found.formerNames, r.From)
 		}
 	}
 	l.known[subscription] = found
 	return found, nil
 }
 
-// settled returns the newly settled events, by consumer and type.
-func (s *DeadSweeper) settled(ctx context.Context) (settled map[mesh.DeadFilter]settlements, last uint64, err error) {
+// newlySettled returns the newly settled events, by consumer and type.
+func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFilter]settlements, last uint64, err error) {
 	records := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FailuresBucket()).Source("*.*")
 	if records.Opened, err = records.JS.Stream(ctx, records.Stream); err != nil {
 		return nil, 0, err
 	}
 	info := records.Opened.CachedInfo()
-	if !info.Created.Equal(s.bucket) || info.State.LastSeq < s.read {
-		s.bucket, s.read = info.Created, 0
+	if !info.Created.Equal(s.bucketCreated) || info.State.LastSeq < s.lastRevision {
+		s.bucketCreated, s.lastRevision = info.Created, 0
 	}
-	if s.read == info.State.LastSeq {
-		return nil, s.read, nil
+	if s.lastRevision == info.State.LastSeq {
+		return nil, s.lastRevision, nil
 	}
 	settled = map[mesh.DeadFilter]settlements{}
 	found := 0
-	err = records.Between(ctx, s.read+1, info.State.LastSeq+1, func(msg *streamread.Message) bool {
+	err = records.Between(ctx, s.lastRevision+1, info.State.LastSeq+1, func(msg *streamread.Message) bool {
 		last = msg.Seq
 		var rec mesh.Record
 		// Only an operator's decision settles a dead event, and it raises the generation. Ordinary retries end at 0.
@@ -166,9 +168,9 @@ func (s *DeadSweeper) settled(ctx context.Context) (settled map[mesh.DeadFilter]
 			settled[kind][rec.EventID] = append(settled[kind][rec.EventID], settlement{rec.Subscription, rec.Generation})
 			found++
 		}
-		return found < settledPerSweep
+		return found < maxSettledPerSweep
 	})
-	if found < settledPerSweep {
+	if found < maxSettledPerSweep {
 		last = info.State.LastSeq
 	}
 	return settled, last, err

@@ -8,9 +8,10 @@ import (
 	"jetmesh/mesh"
 )
 
-// SubtractDiscarded lowers the Total of taps' groups by the events whose dead letters an operator has discarded: their records
-// stay failed, but nothing is left to replay. Dead letters are counted by subscription, consumer and type; among the groups
-// that share these, the oldest are taken to be the discarded ones.
+// SubtractDiscarded lowers the Total of each tap's failure groups by the number of dead letters that an operator has
+// discarded. The records of those events stay failed, but nothing is left to replay. Dead letters can only be counted
+// by subscription, consumer and type, so among groups that share all three, the oldest groups are assumed to be the
+// discarded ones.
 func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*mesh.FailureGroup) error {
 	kinds := map[mesh.DeadFilter][]*mesh.FailureGroup{}
 	for _, g := range groups {
@@ -27,7 +28,7 @@ func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups [
 		return err
 	}
 	if limit := info.Config.MaxBytes; info.State.LastSeq == 0 || limit > 0 && int64(info.State.Bytes)+m.Conn().MaxPayload() > limit {
-		return nil // a missing letter may never have been stored
+		return nil // the stream is new or full, so a missing dead letter may never have been stored
 	}
 	names := newLineages(m)
 	for kind, list := range kinds {
@@ -38,11 +39,11 @@ func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups [
 		if missing <= 0 {
 			continue
 		}
-		past, err := names.of(ctx, kind.Subscription)
+		past, err := names.lookup(ctx, kind.Subscription)
 		if err != nil {
 			return err
 		}
-		for _, name := range past.former {
+		for _, name := range past.formerNames {
 			missing -= int(info.State.Subjects[m.Names.DeadSubject(name, kind.Consumer, kind.Type)])
 		}
 		slices.SortFunc(list, func(a, b *mesh.FailureGroup) int { return a.LastSeenAt.Compare(b.LastSeenAt) })

@@ -17,25 +17,26 @@ const (
 	JobList       = "outbox-jobs"
 )
 
-// JobsAtOnce is how many jobs of an outbox run at a time.
+// JobsAtOnce is the maximum number of running jobs per outbox.
 const JobsAtOnce = 2
 
-// JobStalledAfter is three leases: a takeover is over by then. Doctor then names a job, and a cancel no longer waits for its holder.
+// JobStalledAfter is how long a job may make no progress: three leases, which is enough for a takeover. After that,
+// doctor reports the job, and a cancel no longer waits for the job's holder.
 const JobStalledAfter = 30 * time.Second
 
-// JobLists are all lists, in the order in which their jobs run.
+// JobLists returns the keys of all job lists, in the order in which their jobs run.
 func JobLists() []string { return []string{FirstJobList, SecondJobList, JobList} }
 
-// JobKey is the key of a job's document.
+// JobKey returns the key of a job's document.
 func JobKey(id string) string { return "job." + id }
 
 // A StalledJob is an unfinished job that makes no progress, though it is not paused and not waiting for its turn.
 type StalledJob struct {
 	ID, Kind   string
-	Outbox     string // its id; "" if the job names none
+	Outbox     string // source id; "" if the job names no outbox
 	OutboxName string
 	For        time.Duration
-	Held       bool // an admin server has the job, and its steps fail
+	Held       bool // an admin server holds the job, but its steps keep failing
 }
 
 // jobState is the part of a job's document that shows progress. Package admin writes it.
@@ -45,10 +46,10 @@ type jobState struct {
 	UpdatedAt, FinishedAt, FailingSince  time.Time
 }
 
-// StalledJobs lists the jobs that have stood still for longer than after. It needs the admin role.
+// StalledJobs lists the jobs that have made no progress for longer than after. It needs the admin role.
 func StalledJobs(ctx context.Context, m *mesh.Mesh, after time.Duration) (stalled []StalledJob, err error) {
 	bucket := kv.Open(m.JetStream(), m.Names.AdminBucket())
-	if _, err := m.Open(ctx, bucket.Stream); err != nil { // sets the clock
+	if _, err := m.Open(ctx, bucket.Stream); err != nil { // synchronizes m.Now with the server's clock
 		return nil, err
 	}
 	jobs, err := unfinishedJobs(ctx, bucket)

@@ -14,13 +14,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// Errors of [ForgetOutbox].
+// Errors that [ForgetOutbox] returns.
 var (
 	ErrNoOutbox    = errors.New("mesh: no outbox of this source id has a durable or outcomes here")
 	ErrOutboxInUse = errors.New("mesh: a relay reads the outcomes of this outbox: stop that relay permanently, then try again in 5 s")
 )
 
-// UnreadOutcomes counts the messages of the outcomes stream by source id, also those of an outbox whose durable was deleted.
+// UnreadOutcomes counts the messages in the outcomes stream by source id, including outboxes whose durable was deleted.
 func UnreadOutcomes(ctx context.Context, m *mesh.Mesh) (map[string]uint64, error) {
 	info, err := natsconn.Of(m.JetStream()).CountSubjects(ctx, m.Names.OutcomesStream(), m.Names.OutcomeSubject("*"))
 	if err != nil {
@@ -33,10 +33,11 @@ func UnreadOutcomes(ctx context.Context, m *mesh.Mesh) (map[string]uint64, error
 	return unread, nil
 }
 
-// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable; deleting the durable alone frees
-// nothing. confirm, unless nil, gets the number of messages first and can refuse with an error. It needs the admin role.
+// ForgetOutbox purges the outcomes of an outbox that is gone permanently, and deletes its durable. Deleting only the
+// durable would free no space. If confirm is not nil, it is first called with the number of messages, and can abort by
+// returning an error. ForgetOutbox needs the admin role.
 func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func(messages uint64) error) (purged uint64, err error) {
-	if id, err := uuid.Parse(source); err != nil || id.String() != source { // a wildcard would purge the outcomes of others
+	if id, err := uuid.Parse(source); err != nil || id.String() != source { // a wildcard would purge other outboxes' outcomes
 		return 0, fieldErrorf("source", "must be a UUID as `jetmesh doctor` prints it, not %.60q", source)
 	}
 	stream, err := m.JetStream().Stream(ctx, m.Names.OutcomesStream())
@@ -59,7 +60,7 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 		if err := confirm(unread[source]); err != nil {
 			return 0, err
 		}
-		return ForgetOutbox(ctx, m, source, nil) // a relay may have started meanwhile
+		return ForgetOutbox(ctx, m, source, nil) // check again: a relay may have started in the meantime
 	}
 	if err := stream.Purge(ctx, jetstream.WithPurgeSubject(m.Names.OutcomeSubject(source))); err != nil {
 		return 0, fmt.Errorf("mesh: purge the outcomes of %s: %w", source, err)

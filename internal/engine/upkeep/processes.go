@@ -8,14 +8,14 @@ import (
 	"jetmesh/mesh"
 )
 
-func floors(m *mesh.Mesh) *kv.Bucket { return kv.Open(m.JetStream(), m.Names.FloorsBucket()) }
+func floorsBucket(m *mesh.Mesh) *kv.Bucket { return kv.Open(m.JetStream(), m.Names.FloorsBucket()) }
 
 // Processes is [roster.List] for a mesh.
 func Processes(ctx context.Context, m *mesh.Mesh) ([]roster.Process, error) {
-	return roster.List(ctx, floors(m), m.Now())
+	return roster.List(ctx, floorsBucket(m), m.Now())
 }
 
 // ForgetProcesses is [roster.Forget] for a mesh.
 func ForgetProcesses(ctx context.Context, m *mesh.Mesh) error {
-	return roster.Forget(ctx, floors(m), m.Now())
+	return roster.Forget(ctx, floorsBucket(m), m.Now())
 }

@@ -1,0 +1,2 @@
+// Package consoleurl builds the URLs of the web console's pages, so that other output can link to them.
+package consoleurl
