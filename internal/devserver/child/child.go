@@ -1,4 +1,3 @@
-// Package child starts processes that, on Linux, do not outlive the one that started them.
 package child
 
 import (
@@ -6,9 +5,10 @@ import (
 	"runtime"
 )
 
-// Start starts cmd, whose [Attributes] may ask for a death signal, and returns the error of that. If there is none it
-// calls wait, which is to wait for cmd's end, on a thread that lives as long: the kernel sends the signal when the
-// parent's thread ends, and Go ends threads as it likes.
+// Start starts cmd and, if that succeeds, calls wait in a new goroutine. wait must block until cmd exits.
+//
+// The goroutine keeps its OS thread until wait returns. The kernel sends the death signal of [Attributes] when the
+// thread that started the child ends, and Go may otherwise end that thread at any time.
 func Start(cmd *exec.Cmd, wait func()) error {
 	started := make(chan error, 1)
 	go func() {

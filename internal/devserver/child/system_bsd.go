@@ -4,5 +4,6 @@ package child
 
 import "syscall"
 
-// Attributes are a process group of its own, out of reach of the terminal's Ctrl-C. There is no death signal here.
+// Attributes puts the child in its own process group, so that the terminal's Ctrl-C does not reach it. This system has
+// no parent-death signal.
 func Attributes(syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -2,8 +2,8 @@ package child
 
 import "syscall"
 
-// Attributes are a process group of its own, out of reach of the terminal's Ctrl-C, and the signal that the child gets
-// when this process dies, which only SIGKILL makes sure of: a stopped child misses the others.
+// Attributes puts the child in its own process group, so that the terminal's Ctrl-C does not reach it, and sends it the
+// signal death when this process dies. Only SIGKILL is reliable: a stopped child does not handle other signals.
 func Attributes(death syscall.Signal) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: death}
 }

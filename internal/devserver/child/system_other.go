@@ -4,5 +4,5 @@ package child
 
 import "syscall"
 
-// Attributes are none here.
+// Attributes returns nil: this system has neither process groups nor a parent-death signal.
 func Attributes(syscall.Signal) *syscall.SysProcAttr { return nil }

@@ -1,4 +1,3 @@
-// Package freeport finds ports for servers that are stopped and started again.
 package freeport
 
 import (
@@ -8,20 +7,21 @@ import (
 	"sync"
 )
 
-// They lie below the ranges from which systems choose ports for outgoing connections.
-const from, to = 20000, 32000
+// This range lies below the ephemeral ports that systems assign to outgoing connections.
+const minPort, maxPort = 20000, 32000
 
-// reserved are UDP sockets that lock this process's ports against other callers of Take until it exits.
+// reserved holds a UDP socket for each port that Take returned. The socket keeps other callers of Take off the port
+// until this process exits.
 var (
 	mu       sync.Mutex
 	reserved []net.PacketConn
 )
 
-// Take returns a TCP port of 127.0.0.1 that is free, and that no other call returns, in any process, until this one has ended: a
-// server that is away for a moment finds its port again.
+// Take returns a free TCP port on 127.0.0.1. No other call of Take, in any process, returns the same port until this
+// process exits, so a server can restart on its port.
 func Take() int {
 	for {
-		port := from + rand.IntN(to-from)
+		port := minPort + rand.IntN(maxPort-minPort)
 		if reserve(port) {
 			return port
 		}
@@ -42,6 +42,6 @@ func reserve(port int) bool {
 	l.Close()
 	mu.Lock()
 	defer mu.Unlock()
-	reserved = append(reserved, mark) // or the garbage collector would close it
+	reserved = append(reserved, mark) // otherwise the garbage collector would close the socket
 	return true
 }

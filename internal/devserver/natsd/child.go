@@ -15,29 +15,28 @@ import (
 	"jetmesh/internal/devserver/child"
 )
 
-// Child is a NATS server in a process of its own, for faults that a server in this
-// process cannot have. Its methods may be called concurrently.
+// A Child is a NATS server in a separate process, so that it can be killed or paused. Its methods may be called
+// concurrently.
 type Child struct {
 	exe       string
 	args, env []string
-	life      sync.Mutex // one of start, Stop, Kill, Pause, Resume, Restart at a time
+	mu        sync.Mutex // serializes start, Stop, Kill, Pause, Resume and Restart
 	proc      atomic.Pointer[childProcess]
 }
 
 type childProcess struct {
 	cmd    *exec.Cmd
-	done   chan struct{} // closed when it has ended
-	err    error         // how; valid after done
+	done   chan struct{} // closed when the process has exited
+	err    error         // the result of cmd.Wait; valid once done is closed
 	out    readyLine
-	stderr lastBytes
+	stderr tailBuffer
 }
 
-const stopWithin = 30 * time.Second
+const stopTimeout = 30 * time.Second
 
-// StartChild starts exe with the arguments and with env added to this process's
-// environment, and waits until it prints the line of RunChild. On Linux the child is
-// killed when this process dies. Canceling ctx gives up the start; it has no effect
-// afterwards. For a URL that stays the same over Restart, the arguments name a port.
+// StartChild starts exe with args, adding env to this process's environment, and waits for the ready line that RunChild
+// prints. On Linux the child is killed when this process dies. Canceling ctx aborts the start, but has no effect
+// afterwards. To keep the URL stable across Restart, pass a port in args.
 func StartChild(ctx context.Context, exe string, args, env []string) (*Child, error) {
 	c := &Child{exe: exe, args: args, env: env}
 	if err := c.start(ctx); err != nil {
@@ -46,7 +45,8 @@ func StartChild(ctx context.Context, exe string, args, env []string) (*Child, er
 	return c, nil
 }
 
-// StartSelf is StartChild of this very program, which must begin with MaybeChildMain: a test binary in its TestMain.
+// StartSelf calls StartChild with the running executable, which must call MaybeChildMain first. A test binary does that
+// in TestMain.
 func StartSelf(ctx context.Context, args ...string) (*Child, error) {
 	if os.Getenv(ChildVariable) != "" {
 		return nil, errors.New("natsd: start child: this process is already a child: does TestMain begin with natsd.MaybeChildMain()?")
@@ -89,32 +89,29 @@ func (c *Child) URL() string { return c.proc.Load().out.url }
 // Pid returns the child's process id.
 func (c *Child) Pid() int { return c.proc.Load().cmd.Process.Pid }
 
-// Done is closed when the child has ended, by itself or by Stop or Kill. Restart
-// begins a new life with a new channel.
+// Done returns a channel that is closed when the child exits for any reason. After Restart, Done returns a new channel.
 func (c *Child) Done() <-chan struct{} { return c.proc.Load().done }
 
-// Kill ends the child with SIGKILL and waits until it is gone. Killing again does
-// nothing.
+// Kill sends SIGKILL and waits for the child to exit. It does nothing if the child has already exited.
 func (c *Child) Kill() {
-	c.life.Lock()
-	defer c.life.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.proc.Load().kill()
 }
 
-// Stop ends the child with SIGTERM, also a paused one, and waits until it is gone. The
-// error says that it failed on the way, or was killed because it took more than 30
-// seconds. Stopping a child that has ended does nothing.
+// Stop sends SIGTERM, resumes the child if it is paused, and waits for it to exit. It returns an error if the child
+// failed while stopping, or was killed after 30 seconds. It does nothing if the child has already exited.
 func (c *Child) Stop() error {
-	c.life.Lock()
-	defer c.life.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return c.proc.Load().stop()
 }
 
-// Restart stops the child if it runs, and starts it again with the same arguments and
-// environment. After an error it is not running.
+// Restart stops the child if it is running, and starts it again with the same arguments and environment. After an error
+// the child is not running.
 func (c *Child) Restart(ctx context.Context) error {
-	c.life.Lock()
-	defer c.life.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	err := c.proc.Load().stop()
 	if err == nil {
 		err = c.start(ctx)
@@ -135,7 +132,7 @@ func (p *childProcess) ended() bool {
 }
 
 func (p *childProcess) kill() {
-	_ = p.cmd.Process.Kill() // fails only if it has ended
+	_ = p.cmd.Process.Kill() // fails only if the process has already exited
 	<-p.done
 }
 
@@ -144,35 +141,35 @@ func (p *childProcess) stop() error {
 		return nil
 	}
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
-	_ = wake(p.cmd.Process)
+	_ = resume(p.cmd.Process)
 	select {
 	case <-p.done:
 		if p.err != nil {
 			return fmt.Errorf("natsd: stop child: %w: %s", p.err, p.stderr.text())
 		}
 		return nil
-	case <-time.After(stopWithin):
+	case <-time.After(stopTimeout):
 		p.kill()
-		return errors.New("natsd: stop child: killed, because it did not end within " + stopWithin.String())
+		return errors.New("natsd: stop child: killed, because it did not end within " + stopTimeout.String())
 	}
 }
 
-// readyLine finds the ready line in the child's output and drops the rest.
+// readyLine is a writer that finds the ready line in the child's output and discards the rest.
 type readyLine struct {
-	url   string
-	ready chan string // gets one
-	begin string      // of a line
-	found bool
+	url     string
+	ready   chan string // receives the URL once
+	partial string      // the unfinished last line
+	found   bool
 }
 
 func (r *readyLine) Write(b []byte) (int, error) {
-	r.begin += string(b)
+	r.partial += string(b)
 	for {
-		line, rest, whole := strings.Cut(r.begin, "\n")
+		line, rest, whole := strings.Cut(r.partial, "\n")
 		if !whole {
 			return len(b), nil
 		}
-		r.begin = rest
+		r.partial = rest
 		if url, ok := strings.CutPrefix(line, readyPrefix); ok && !r.found {
 			r.found = true
 			r.ready <- url
@@ -180,22 +177,22 @@ func (r *readyLine) Write(b []byte) (int, error) {
 	}
 }
 
-// lastBytes keeps the end of the child's stderr.
-type lastBytes struct {
+// tailBuffer keeps the last 4 KiB of the child's stderr.
+type tailBuffer struct {
 	mu  sync.Mutex
 	buf []byte
 }
 
-func (l *lastBytes) Write(b []byte) (int, error) {
-	const most = 4096
+func (l *tailBuffer) Write(b []byte) (int, error) {
+	const maxBytes = 4096
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.buf = append(l.buf, b...)
-	l.buf = l.buf[max(0, len(l.buf)-most):]
+	l.buf = l.buf[max(0, len(l.buf)-maxBytes):]
 	return len(b), nil
 }
 
-func (l *lastBytes) text() string {
+func (l *tailBuffer) text() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.TrimSpace(string(l.buf))

@@ -14,22 +14,22 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// ChildVariable makes a program that calls MaybeChildMain a server.
+// ChildVariable is the environment variable that makes MaybeChildMain run a server.
 const ChildVariable = "JETMESH_NATSD_CHILD"
 
-// readyPrefix begins the line by which a parent knows that its child is ready.
+// readyPrefix starts the line that tells the parent that the child is ready.
 const readyPrefix = "nats ready url="
 
 // RunChild runs a server until ctx is canceled. It prints "nats ready url=<url>" to
 // out once clients can connect. The arguments:
 //
 //	-store DIR     JetStream's folder; required
-//	-port N        default 0: as the configuration says, else 4222; -1: a free one
+//	-port N        default 0: from the configuration, else 4222; -1: a free one
 //	-config FILE   a NATS configuration file; default: no users, the server's limits
-//	-open          drop the configuration's users: everybody may do everything
+//	-open          drop the configuration's users: any client may do anything
 //	-name NAME     the server's name; required in a cluster
 //	-cluster NAME -cluster-port N -routes URL,URL
-//	               the cluster that it is a member of; default: none
+//	               the cluster to join; default: none
 //	-sync-always   flush every message to disk before it is acknowledged
 func RunChild(ctx context.Context, args []string, out io.Writer, log zerolog.Logger) error {
 	cfg := Config{Logger: log}
@@ -65,9 +65,8 @@ func RunChild(ctx context.Context, args []string, out io.Writer, log zerolog.Log
 	return s.Stop()
 }
 
-// ChildMain is RunChild as a program: with the arguments from the first flag on (a
-// command's name may come before), until SIGINT or SIGTERM, with warnings on stderr.
-// On an error it says so on stderr and exits with code 1.
+// ChildMain runs RunChild as a program until SIGINT or SIGTERM, and logs warnings to stderr. It ignores arguments
+// before the first flag, such as a subcommand's name. On error it prints the error and exits with code 1.
 func ChildMain() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -82,8 +81,8 @@ func ChildMain() {
 	}
 }
 
-// MaybeChildMain runs ChildMain and exits if ChildVariable is set, else it does
-// nothing. A TestMain calls it first, so that its test binary can be a server too.
+// MaybeChildMain runs ChildMain and exits if ChildVariable is set, and otherwise does nothing. Call it first in
+// TestMain, so that the test binary can also act as a server.
 func MaybeChildMain() {
 	if os.Getenv(ChildVariable) != "" {
 		ChildMain()

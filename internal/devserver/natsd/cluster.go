@@ -11,8 +11,8 @@ import (
 // Cluster configures a server's cluster membership. JetStream needs three servers for streams of three replicas.
 type Cluster struct {
 	Name   string   // the same for every member
-	Port   int      // on which the server listens for the others, on the host of its clients
-	Routes []string // the members, this one may be among them: nats://host:port
+	Port   int      // port for routes from other members, on the same host as the client port
+	Routes []string // the members as nats://host:port; may include this server
 }
 
 func (c Cluster) apply(opts *server.Options) error {

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Conn connects without the network. It needs the credentials that the configuration
-// asks for, but no TLS. The connection ends with the server, and never finds another.
+// Conn opens an in-process connection, which bypasses the network. It needs the configured credentials, but no TLS. The
+// connection ends with the server, and cannot reconnect to another.
 func (s *Server) Conn(opts ...nats.Option) (*nats.Conn, error) {
 	all := append([]nats.Option{nats.InProcessServer(inProcess{s.srv})}, opts...)
 	nc, err := nats.Connect("nats://in-process", all...)
@@ -30,31 +30,30 @@ func (p inProcess) InProcessConn() (net.Conn, error) {
 	return &pipe{Conn: conn}, nil
 }
 
-// pipe is the client's end of an unbuffered pipe. The client writes CONNECT, then
-// PING, then reads. The server reads CONNECT, and writes its refusal before it reads
-// on: both would write and nobody read, until the server's write deadline 10 seconds
-// later, and the refusal would be lost. So that PING is written beside.
+// pipe is the client's end of an unbuffered pipe. It writes the first PING asynchronously, to avoid a deadlock: the
+// client writes CONNECT and PING before it reads, while a server that rejects CONNECT writes its error before it reads
+// on. Both would block until the server's 10 s write deadline, and the error would be lost.
 type pipe struct {
 	net.Conn
-	once sync.Once // the first PING
+	once sync.Once // selects the first PING
 	ping sync.WaitGroup
 }
 
 func (p *pipe) Write(b []byte) (n int, err error) {
-	beside := false
+	async := false
 	if string(b) == "PING\r\n" {
-		p.once.Do(func() { beside = true })
+		p.once.Do(func() { async = true })
 	}
-	if !beside {
+	if !async {
 		return p.Conn.Write(b)
 	}
-	ping := []byte(string(b)) // the caller's is only lent
+	ping := []byte(string(b)) // copy b: Write must not retain it
 	p.ping.Go(func() { _, _ = p.Conn.Write(ping) })
 	return len(b), nil
 }
 
 func (p *pipe) Close() error {
 	err := p.Conn.Close()
-	p.ping.Wait() // the pipe is closed: not for long
+	p.ping.Wait() // returns quickly, since the pipe is closed
 	return err
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// logger forwards the server's log. Each line becomes the message, because it has no structured fields.
+// logger forwards the server's log to zerolog. The server logs no structured fields, so each line becomes a message.
 type logger struct {
 	to zerolog.Logger
 
 	mu      sync.Mutex
-	fatal   error // the first one while starting
+	fatal   error // the first fatal error during startup
 	started bool
 }
 
@@ -22,7 +22,7 @@ func (l *logger) Errorf(format string, v ...any)  { l.to.Error().Msgf(format, v.
 func (l *logger) Debugf(format string, v ...any)  { l.to.Trace().Msgf(format, v...) }
 func (l *logger) Tracef(format string, v ...any)  { l.to.Trace().Msgf(format, v...) }
 
-// Fatalf does not end the process, as the server's own logger does.
+// Fatalf records or logs the error. Unlike the server's own logger, it does not exit the process.
 func (l *logger) Fatalf(format string, v ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -40,8 +40,8 @@ func (l *logger) failure() error {
 	return l.fatal
 }
 
-// ready ends the time in which Start can still return a fatal error.
-func (l *logger) ready() error {
+// finishStartup returns the fatal error of the startup, if any. Later fatal errors are only logged.
+func (l *logger) finishStartup() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.started = true

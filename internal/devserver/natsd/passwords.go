@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Define gives variables of a configuration values that precede the environment's.
+// Define prepends variable definitions to a NATS configuration. They take precedence over environment variables.
 func Define(config []byte, variables map[string]string) []byte {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
@@ -19,7 +19,7 @@ func Define(config []byte, variables map[string]string) []byte {
 	return append([]byte(b.String()), config...)
 }
 
-// checkPasswords refuses empty passwords, which the server would accept from an empty variable.
+// checkPasswords rejects empty passwords. The server would accept one that comes from an empty variable.
 func checkPasswords(opts *server.Options) error {
 	var errs []error
 	for _, u := range opts.Users {

@@ -16,38 +16,34 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Config says what server to run. Only StoreDir is required. The server always has
-// JetStream.
+// Config configures a server. Only StoreDir is required. JetStream is always enabled.
 type Config struct {
-	// ConfigText is the contents of a NATS configuration file; $NAMES in it are read
-	// from the environment. Its store folder, log, signal and monitoring settings do not count.
-	// Default: no users, the server's own limits.
+	// ConfigText is the content of a NATS configuration file; $NAMES in it are read from the environment. Its store
+	// folder, log, signal and monitoring settings are ignored. Default: no users, and the server's own limits.
 	ConfigText []byte
 	// ConfigFile is read in place of ConfigText; includes are relative to it.
 	ConfigFile string
-	// Open drops the users of the configuration: everybody may do everything. For measurements and tests.
+	// Open removes the configured users, so that any client may do anything. It is for benchmarks and tests.
 	Open bool
 	// StoreDir is JetStream's folder. It is created if it is missing.
 	StoreDir string
-	// Host to listen on. Default: as ConfigText says, else 127.0.0.1.
+	// Host is the address to listen on. Default: from ConfigText, else 127.0.0.1.
 	Host string
-	// Port to listen on; -1 is a free one. Default: as ConfigText says, else 4222.
+	// Port is the port to listen on; -1 picks a free port. Default: from ConfigText, else 4222.
 	Port int
-	// DontListen leaves Conn as the only way in.
+	// DontListen disables the network listener, so that clients can connect only through Conn.
 	DontListen bool
-	// ServerName is unique in a cluster and stays the same over restarts. Default: as
-	// ConfigText says, else a random one.
+	// ServerName must be unique in a cluster and stable across restarts. Default: from ConfigText, else random.
 	ServerName string
-	// Cluster to be a member of. Default: as ConfigText says, else none.
+	// Cluster is the cluster to join. Default: from ConfigText, else none.
 	Cluster Cluster
-	// SyncAlways flushes every message to disk before it is acknowledged. Default: as
-	// ConfigText says, else every two minutes.
+	// SyncAlways flushes every message to disk before it is acked. Default: from ConfigText, else a flush every two
+	// minutes.
 	SyncAlways bool
-	// MaxStore bounds JetStream's files, in bytes. Default: as ConfigText says, else
-	// a share of the free disk.
+	// MaxStore bounds JetStream's files, in bytes. Default: from ConfigText, else a share of the free disk space.
 	MaxStore int64
-	// Logger gets a line when the server is ready and when it has stopped, its
-	// warnings and errors, and at debug level what else it says. Default: none.
+	// Logger receives a line when the server is ready and when it has stopped, the server's warnings and errors, and
+	// its other messages at debug level. Default: no logging.
 	Logger zerolog.Logger
 }
 
@@ -57,14 +53,13 @@ type Server struct {
 	lock *flock.Flock
 	log  zerolog.Logger
 	stop sync.Once
-	err  error // of stop
+	err  error // the result of the first Stop
 }
 
-// Start runs a server and returns when it is ready: at once for an empty store, about
-// a second per million stored messages. The caller must call Stop.
+// Start runs a server and returns when it is ready: at once for an empty store, and after about a second per million
+// stored messages otherwise. The caller must call Stop.
 //
-// Errors name a store folder that another process uses, a port that is taken, and
-// what is wrong in the configuration.
+// Start fails if another process uses the store folder, the port is taken, or the configuration is invalid.
 func Start(cfg Config) (*Server, error) {
 	s, err := start(cfg)
 	if err != nil {
@@ -78,7 +73,8 @@ func start(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The folders above may lead other users to their own, as to a private Postgres's.
+	// Keep the parent folders traversable: other users, such as that of a private Postgres, may have folders below
+	// them.
 	err = os.MkdirAll(filepath.Dir(opts.StoreDir), 0o711)
 	if err == nil {
 		err = os.MkdirAll(opts.StoreDir, 0o700)
@@ -112,7 +108,7 @@ func options(cfg Config) (*server.Options, error) {
 		read = func() error { return opts.ProcessConfigString(text) }
 	}
 	if err := read(); err != nil {
-		parts, ok := err.(interface{ Errors() []error }) // mere warnings have none
+		parts, ok := err.(interface{ Errors() []error }) // Errors is empty if there are only warnings
 		if !ok || len(parts.Errors()) > 0 {
 			return nil, fmt.Errorf("configuration: %s", strings.TrimSpace(err.Error()))
 		}
@@ -132,13 +128,13 @@ func options(cfg Config) (*server.Options, error) {
 	}
 	opts.JetStream = true
 	opts.NoSigs, opts.NoLog = true, true
-	opts.HTTPPort = 0 // several servers of one configuration run on a machine
+	opts.HTTPPort = 0 // no monitoring port: several servers may share one configuration and machine
 	opts.DontListen = cfg.DontListen
 	if cfg.Host != "" {
 		opts.Host = cfg.Host
 	}
 	if opts.Host == "" {
-		opts.Host = "127.0.0.1" // the server's own default is every address
+		opts.Host = "127.0.0.1" // the server's own default is all interfaces
 	}
 	if cfg.Port != 0 {
 		opts.Port = cfg.Port
@@ -161,14 +157,14 @@ func options(cfg Config) (*server.Options, error) {
 	return opts, nil
 }
 
-// readyWithin is generous: a store is read before, so only listeners are missing.
-const readyWithin = 30 * time.Second
+// readyTimeout bounds the wait for the listeners. It is generous, since the store is already loaded by then.
+const readyTimeout = 30 * time.Second
 
 func run(opts *server.Options, log *logger) (*server.Server, error) {
-	if !opts.DontListen && opts.Port > 0 { // the server's own words for it are unclear
+	if !opts.DontListen && opts.Port > 0 { // test the port first: the server's own error is unclear
 		address := net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port))
 		l, err := net.Listen("tcp", address)
-		// A child that is being started holds a copy of a stopped server's listener until its exec.
+		// Retry briefly: between fork and exec, a new child process holds a copy of a stopped server's listener.
 		for tries := 0; err != nil && tries < 20; tries++ {
 			time.Sleep(50 * time.Millisecond)
 			l, err = net.Listen("tcp", address)
@@ -184,18 +180,18 @@ func run(opts *server.Options, log *logger) (*server.Server, error) {
 	}
 	srv.SetLoggerV2(log, opts.Debug, opts.Trace, opts.TraceVerbose)
 	srv.Start()
-	for deadline := time.Now().Add(readyWithin); ; {
+	for deadline := time.Now().Add(readyTimeout); ; {
 		if err = log.failure(); err != nil {
 			break
 		}
 		if srv.ReadyForConnections(50 * time.Millisecond) {
-			if err = log.ready(); err == nil {
+			if err = log.finishStartup(); err == nil {
 				return srv, nil
 			}
 			break
 		}
 		if time.Now().After(deadline) {
-			err = fmt.Errorf("not ready within %s", readyWithin)
+			err = fmt.Errorf("not ready within %s", readyTimeout)
 			break
 		}
 	}
@@ -204,8 +200,7 @@ func run(opts *server.Options, log *logger) (*server.Server, error) {
 	return nil, err
 }
 
-// URL returns the address for clients on this machine, without credentials; empty with
-// DontListen.
+// URL returns the address for clients on this machine, without credentials. It returns "" if DontListen is set.
 func (s *Server) URL() string {
 	addr, ok := s.srv.Addr().(*net.TCPAddr)
 	if !ok {
@@ -219,8 +214,8 @@ func (s *Server) URL() string {
 	return scheme + "://" + net.JoinHostPort(host, strconv.Itoa(addr.Port))
 }
 
-// Stop shuts the server down and waits until it is gone. Close clients first: they
-// take it for an outage. Stopping again does nothing.
+// Stop shuts the server down and waits for it. Close clients first, or they will report an outage. Further calls do
+// nothing.
 func (s *Server) Stop() error {
 	s.stop.Do(func() {
 		s.srv.Shutdown()

@@ -2,4 +2,4 @@
 
 package natsd
 
-func frozen(int) bool { return true }
+func isStopped(int) bool { return true }

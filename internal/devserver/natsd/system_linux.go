@@ -6,13 +6,13 @@ import (
 	"os"
 )
 
-// frozen reports that the process is stopped: the signal takes a moment.
-func frozen(pid int) bool {
+// isStopped reports whether the process is in the stopped state. SIGSTOP takes a moment to take effect.
+func isStopped(pid int) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return false
 	}
-	// "pid (name) state ...", and the name may hold anything.
+	// The format is "pid (name) state ...", where name may contain any character.
 	_, after, _ := bytes.Cut(text[max(0, bytes.LastIndexByte(text, ')')):], []byte(" "))
 	return bytes.HasPrefix(after, []byte("T"))
 }

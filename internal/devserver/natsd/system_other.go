@@ -13,4 +13,4 @@ func (c *Child) Pause() error { return errors.ErrUnsupported }
 // Resume is not possible on this system.
 func (c *Child) Resume() error { return errors.ErrUnsupported }
 
-func wake(*os.Process) error { return nil }
+func resume(*os.Process) error { return nil }

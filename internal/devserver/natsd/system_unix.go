@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Pause freezes the child (SIGSTOP): it keeps its connections and answers nobody.
-// Kill, Stop and Restart work on a paused child.
+// Pause freezes the child with SIGSTOP: its connections stay open, but it does not respond. Kill, Stop and Restart work
+// on a paused child.
 func (c *Child) Pause() error {
-	c.life.Lock()
-	defer c.life.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	p := c.proc.Load()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("natsd: pause child: %w", err)
 	}
-	for !frozen(p.cmd.Process.Pid) {
+	for !isStopped(p.cmd.Process.Pid) {
 		select {
 		case <-p.done:
 			return errors.New("natsd: pause child: it ended")
@@ -29,14 +29,14 @@ func (c *Child) Pause() error {
 	return nil
 }
 
-// Resume ends Pause.
+// Resume continues a paused child.
 func (c *Child) Resume() error {
-	c.life.Lock()
-	defer c.life.Unlock()
-	if err := wake(c.proc.Load().cmd.Process); err != nil {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := resume(c.proc.Load().cmd.Process); err != nil {
 		return fmt.Errorf("natsd: resume child: %w", err)
 	}
 	return nil
 }
 
-func wake(p *os.Process) error { return p.Signal(syscall.SIGCONT) }
+func resume(p *os.Process) error { return p.Signal(syscall.SIGCONT) }

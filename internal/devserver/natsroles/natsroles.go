@@ -1,4 +1,3 @@
-// Package natsroles writes the users of a mesh, one for each role, as a NATS server's configuration has them.
 package natsroles
 
 import (
@@ -10,12 +9,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// PasswordVariable is the environment variable in which a NATS configuration of the mesh finds a role's password.
+// PasswordVariable returns the name of the environment variable from which the mesh's NATS configuration reads a role's
+// password.
 func PasswordVariable(names mesh.Names, role mesh.Role) string {
 	return "JETMESH_" + strings.ToUpper(strings.ReplaceAll(names.User(role), "-", "_")) + "_PASSWORD"
 }
 
-// NewPasswords makes a random password for each role of a mesh, by its variable.
+// NewPasswords generates a random password for each role, keyed by [PasswordVariable].
 func NewPasswords(names mesh.Names) map[string]string {
 	all := map[string]string{}
 	for _, role := range mesh.Roles() {
@@ -24,8 +24,8 @@ func NewPasswords(names mesh.Names) map[string]string {
 	return all
 }
 
-// Authorization is the block of a configuration that has a user for each role, with its password from a variable.
-// In a configuration it takes the place of one before it.
+// Authorization returns a NATS authorization block with one user per role, whose password comes from a variable.
+// Appended to a configuration, it replaces any earlier authorization block.
 func Authorization(names mesh.Names) string { return Shared([]mesh.Names{names}, mesh.Roles()) }
 
 // Shared is [Authorization] for several meshes on one server, with a user for each of the given roles.
@@ -65,7 +65,7 @@ func authorization(meshes []mesh.Names, roles []mesh.Role, user func(mesh.Names,
 	return b.String()
 }
 
-// URL is a server's address with a role's user and its password out of those of NewPasswords.
+// URL adds a role's user name and password to a server's URL. passwords is a result of NewPasswords.
 func URL(server string, names mesh.Names, role mesh.Role, passwords map[string]string) (string, error) {
 	u, err := url.Parse(server)
 	if err != nil {

@@ -20,16 +20,17 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Secure server is reached by other machines: connections are encrypted, and each role logs in with an NKEY.
+// Secure describes a NATS server that other machines connect to: connections use TLS, and each role logs in with an
+// NKEY.
 type Secure struct {
 	Names mesh.Names
-	Hosts []string // names and addresses by which clients reach it
+	Hosts []string // host names and IP addresses that clients connect to
 	Port  int
-	Store string // folder of JetStream
+	Store string // JetStream's store folder
 }
 
-// certified is how long the certificates last.
-const certified = 10 * 365 * 24 * time.Hour
+// certValidity is how long the generated certificates are valid.
+const certValidity = 10 * 365 * 24 * time.Hour
 
 const secureConfig = `# A NATS server for a mesh, made by jetmesh topology server. Clients verify it by ca.pem, and prove who they are by an NKEY.
 server_name: jetmesh
@@ -57,13 +58,13 @@ jetstream {
 
 `
 
-// Write makes a new folder with the server's configuration, nats.conf, a certificate for it, and a key for each role.
+// Write creates the folder dir with the server's nats.conf, its TLS certificate, and a key for each role.
 func (s Secure) Write(dir string) error {
 	if len(s.Hosts) == 0 {
 		return errors.New("a host is needed: the name or address by which clients reach the server")
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err // an existing folder holds keys that are in use
+		return err // never reuse a folder: its keys may be in use
 	}
 	write := func(name string, data []byte) error { return os.WriteFile(filepath.Join(dir, name), data, 0o600) }
 	cert, key, ca, err := s.certificates()
@@ -86,11 +87,11 @@ func (s Secure) Write(dir string) error {
 	return errors.Join(append(errs, write("nats.conf", []byte(config)))...)
 }
 
-// certificates makes the server's, its key, and that of the authority, whose key is forgotten.
+// certificates generates the server's certificate and key, and the CA's certificate. The CA's key is discarded.
 func (s Secure) certificates() (cert, key, ca []byte, err error) {
 	now := time.Now()
 	template := func(serial int64, name string) *x509.Certificate {
-		return &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(certified)}
+		return &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(certValidity)}
 	}
 	authority, server := template(1, "jetmesh"), template(2, s.Hosts[0])
 	authority.IsCA, authority.BasicConstraintsValid, authority.KeyUsage = true, true, x509.KeyUsageCertSign

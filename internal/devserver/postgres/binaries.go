@@ -16,8 +16,8 @@ var ErrNoBinaries = errors.New("postgres: no PostgreSQL server is installed on t
 	"install the package postgresql (`apt-get install postgresql` or `brew install postgresql`), " +
 	"or set JETMESH_DATABASE_URL to a server you have")
 
-// places are where packages put the binaries without adding them to PATH.
-var places = []string{
+// installDirs are glob patterns of the folders where packages install the binaries without adding them to PATH.
+var installDirs = []string{
 	"/usr/lib/postgresql/*/bin",
 	"/usr/pgsql-*/bin",
 	"/opt/homebrew/opt/postgresql@*/bin",
@@ -25,11 +25,10 @@ var places = []string{
 	"/usr/local/pgsql/bin",
 }
 
-// FindBinaries returns the folder that holds initdb and postgres: the one PATH
-// leads to, else the newest version in the places where Debian, Red Hat, Homebrew
-// and the source build install. The error is ErrNoBinaries.
+// FindBinaries returns the folder that holds initdb and postgres. It tries PATH first, then the newest version in the
+// install folders of Debian, Red Hat, Homebrew and the source build. It returns ErrNoBinaries if there is none.
 func FindBinaries() (dir string, err error) {
-	found := installed(places)
+	found := installed(installDirs)
 	if len(found) == 0 {
 		return "", ErrNoBinaries
 	}
@@ -46,8 +45,8 @@ func installed(places []string) []string {
 	slices.SortStableFunc(dirs, func(a, b string) int {
 		return cmp.Compare(pathVersion(b), pathVersion(a))
 	})
-	// PATH often holds links into one of the folders above. The server finds its
-	// other files from where it really is.
+	// PATH often holds symlinks into one of the install folders. Resolve them, because the server finds its other files
+	// relative to its real location.
 	if path, err := exec.LookPath("postgres"); err == nil {
 		if path, err = filepath.EvalSymlinks(path); err == nil {
 			dirs = slices.Insert(dirs, 0, filepath.Dir(path))
@@ -69,7 +68,7 @@ func executable(dir, name string) bool {
 
 var digits = regexp.MustCompile(`\d+(\.\d+)?`)
 
-// pathVersion is the version in a path such as /usr/lib/postgresql/15/bin, else 0.
+// pathVersion returns the version in a path such as /usr/lib/postgresql/15/bin, or 0.
 func pathVersion(path string) float64 {
 	v, _ := strconv.ParseFloat(digits.FindString(path), 64)
 	return v
@@ -77,15 +76,15 @@ func pathVersion(path string) float64 {
 
 var versionLine = regexp.MustCompile(`PostgreSQL\) (\d+)`)
 
-// majorVersion asks the binary itself, as the user that is going to run it and
-// from the folder it is going to run in, so that missing permissions show here.
+// majorVersion runs `postgres --version` as the server's user and in the server's folder, so that permission problems
+// show up early.
 func (o *owner) majorVersion(dir, bin string) (string, error) {
 	cmd := exec.Command(filepath.Join(bin, "postgres"), "--version")
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, environment(), attributes(o, 0)
 	out, err := cmd.Output()
-	if o.drop && errors.Is(err, os.ErrPermission) {
+	if o.dropRoot && errors.Is(err, os.ErrPermission) {
 		for _, path := range []string{dir, bin} {
-			if err := o.mayEnter(path); err != nil {
+			if err := o.checkAccess(path); err != nil {
 				return "", err
 			}
 		}

@@ -17,15 +17,14 @@ import (
 	"jetmesh/internal/devserver/freeport"
 )
 
-// BouncerConfig sets a pgbouncer's location and upstream server. All but PoolSize is required.
+// BouncerConfig sets a pgbouncer's folder and upstream server. All fields except PoolSize are required.
 type BouncerConfig struct {
-	Dir      string // its folder; made if it is missing, and only its own
-	Server   string // the URL of any database on the server behind it, with user and password
+	Dir      string // a folder for pgbouncer alone; created if missing
+	Server   string // URL of any database on the upstream server, with user and password
 	PoolSize int    // connections to the server per database; default 4
 }
 
-// A Bouncer is a running pgbouncer that pools transactions: each may get another connection to the
-// server than the one before.
+// A Bouncer is a running pgbouncer in transaction pooling mode: each transaction may get a different server connection.
 type Bouncer struct {
 	cfg    BouncerConfig
 	server *pgx.ConnConfig
@@ -36,12 +35,12 @@ type Bouncer struct {
 // ErrNoBouncer means that pgbouncer is neither installed nor unpacked.
 var ErrNoBouncer = errors.New("postgres: pgbouncer is not on this machine: run `make setup`")
 
-// bouncerCache is where scripts/pgbouncer.sh unpacks it, below the module's folder.
+// bouncerCache is the folder, relative to the module root, into which scripts/pgbouncer.sh unpacks pgbouncer.
 const bouncerCache = ".cache/pgbouncer"
 
-// StartBouncer runs a pgbouncer on a free port of 127.0.0.1, and returns once a client gets through
-// to the server. The caller must call Stop. Like the server it runs as the system's user
-// "postgres" for root, and on Linux it ends when its owner dies.
+// StartBouncer runs a pgbouncer on a free port of 127.0.0.1, and returns once a client can reach the server through it.
+// The caller must call Stop. Like the server, pgbouncer runs as the system user "postgres" if this process is root, and
+// on Linux it exits when this process dies.
 func StartBouncer(ctx context.Context, cfg BouncerConfig) (*Bouncer, error) {
 	if cfg.PoolSize == 0 {
 		cfg.PoolSize = 4
@@ -74,12 +73,12 @@ func (b *Bouncer) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if libraries != "" { // unpacked, perhaps where the server's user may not go
-		if program, libraries, err = b.take(program, libraries); err != nil {
+	if libraries != "" { // unpacked, perhaps in a folder that the server's user cannot read
+		if program, libraries, err = b.copyProgram(program, libraries); err != nil {
 			return err
 		}
 	}
-	for range 5 { // another program may take the port between our look and pgbouncer's
+	for range 5 { // another program may take the port before pgbouncer binds it
 		b.port = freeport.Take()
 		err = b.run(ctx, own, program, libraries)
 		if err == nil || !strings.Contains(err.Error(), "ddress already in use") {
@@ -112,7 +111,7 @@ server_login_retry = 1
 		if err := os.WriteFile(b.path(name), []byte(text), 0o600); err != nil {
 			return err
 		}
-		if err := own.give(b.path(name)); err != nil {
+		if err := own.chown(b.path(name)); err != nil {
 			return err
 		}
 	}
@@ -130,13 +129,13 @@ server_login_retry = 1
 	if b.proc, err = spawn(cmd, log); err != nil {
 		return err
 	}
-	if err := b.ready(ctx); err != nil {
+	if err := b.waitReady(ctx); err != nil {
 		return errors.Join(err, b.Stop())
 	}
 	return nil
 }
 
-func (b *Bouncer) ready(ctx context.Context) error {
+func (b *Bouncer) waitReady(ctx context.Context) error {
 	cfg, err := pgx.ParseConfig(b.URL(b.server.Database))
 	if err != nil {
 		return err
@@ -157,14 +156,14 @@ func (b *Bouncer) ready(ctx context.Context) error {
 	}
 }
 
-// URL is the address of one of the server's databases through the bouncer, with the password.
+// URL returns the URL of a database through the bouncer, including the password.
 func (b *Bouncer) URL(database string) string {
 	u := url.URL{Scheme: "postgres", User: url.UserPassword(b.server.User, b.server.Password),
 		Host: address(b.port), Path: "/" + database, RawQuery: "sslmode=disable"}
 	return u.String()
 }
 
-// Stop ends it and cuts off its clients. Stopping again does nothing.
+// Stop shuts pgbouncer down and disconnects its clients. Further calls do nothing.
 func (b *Bouncer) Stop() error {
 	b.proc.signal(syscall.SIGTERM)
 	select {
@@ -181,8 +180,8 @@ func (b *Bouncer) Stop() error {
 
 func (b *Bouncer) path(name string) string { return filepath.Join(b.cfg.Dir, name) }
 
-// take copies the program and its libraries into the bouncer's folder.
-func (b *Bouncer) take(program, libraries string) (string, string, error) {
+// copyProgram copies the program and its libraries into the bouncer's folder, and returns their new locations.
+func (b *Bouncer) copyProgram(program, libraries string) (string, string, error) {
 	files, err := filepath.Glob(filepath.Join(libraries, "*.so.*"))
 	if err != nil {
 		return "", "", err
@@ -199,7 +198,8 @@ func (b *Bouncer) take(program, libraries string) (string, string, error) {
 	return b.path(filepath.Base(program)), b.cfg.Dir, nil
 }
 
-// findBouncer finds pgbouncer in PATH, where packages put it, or unpacked; then with its libraries.
+// findBouncer looks for pgbouncer in PATH, in the usual install folders, and in bouncerCache. For an unpacked pgbouncer
+// it also returns the folder of its libraries.
 func findBouncer() (program, libraries string, err error) {
 	for _, place := range []string{"pgbouncer", "/usr/sbin/pgbouncer", "/usr/local/sbin/pgbouncer", "/opt/homebrew/bin/pgbouncer"} {
 		if path, err := exec.LookPath(place); err == nil {
@@ -225,10 +225,10 @@ func findBouncer() (program, libraries string, err error) {
 	}
 	found, err := filepath.Glob(filepath.Join(root, "usr/lib/*-linux-*"))
 	if err != nil || len(found) != 1 {
-		return program, root, err // it needs none
+		return program, root, err // no bundled libraries
 	}
 	return program, found[0], nil
 }
 
-// quoteIni writes a name or password as pgbouncer's file of users wants it.
+// quoteIni quotes a name or password for pgbouncer's auth_file.
 func quoteIni(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`) + `"` }

@@ -17,7 +17,7 @@ import (
 
 const superuser = "postgres"
 
-// cluster is the part of a server that lies on disk.
+// cluster is a server's data folder, with the binaries and password that belong to it.
 type cluster struct {
 	dir      string
 	owner    *owner
@@ -28,7 +28,7 @@ type cluster struct {
 
 func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
 
-// open finds the binaries that fit and makes sure that there is a cluster.
+// open selects matching binaries, and creates the cluster if it does not exist.
 func (c *cluster) open(ctx context.Context, durable bool) error {
 	version, err := os.ReadFile(c.path("data/PG_VERSION"))
 	exists := err == nil
@@ -57,11 +57,10 @@ func (c *cluster) open(ctx context.Context, durable bool) error {
 	return nil
 }
 
-// chooseBinaries takes the preferred installation, or for a cluster that exists
-// the preferred one of its major version: a newer package beside the old one does
-// not end a cluster's life.
+// chooseBinaries selects the preferred installation. For an existing cluster it selects one of the cluster's major
+// version, so that the cluster keeps working when a newer package is installed beside the old one.
 func (c *cluster) chooseBinaries(version string) error {
-	found := installed(places)
+	found := installed(installDirs)
 	if len(found) == 0 {
 		return ErrNoBinaries
 	}
@@ -82,8 +81,8 @@ func (c *cluster) chooseBinaries(version string) error {
 		c.path("data"), version, strings.Join(have, ", "), version)
 }
 
-// create runs initdb beside the final place and renames: a crash in the middle
-// leaves only a folder that the next start removes.
+// create runs initdb in a temporary folder and then renames it. A crash in between leaves only a folder that the next
+// start removes.
 func (c *cluster) create(ctx context.Context, durable bool) error {
 	fresh := c.path("data.new")
 	if err := os.RemoveAll(fresh); err != nil {
@@ -92,7 +91,7 @@ func (c *cluster) create(ctx context.Context, durable bool) error {
 	if err := os.Mkdir(fresh, 0o700); err != nil {
 		return err
 	}
-	if err := c.owner.give(fresh); err != nil {
+	if err := c.owner.chown(fresh); err != nil {
 		return err
 	}
 	if err := c.newPassword(); err != nil {
@@ -109,13 +108,13 @@ func (c *cluster) create(ctx context.Context, durable bool) error {
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, "initdb"), args...)
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = c.dir, environment(), attributes(c.owner, syscall.SIGKILL)
-	cmd.WaitDelay = 10 * time.Second // its children may hold the output a little longer
-	running, err := c.lock(ctx)
+	cmd.WaitDelay = 10 * time.Second // initdb's children may keep its output open a little longer
+	running, err := c.lockWhenUnused(ctx)
 	if err != nil {
 		return err
 	}
 	cmd.ExtraFiles = []*os.File{running}
-	runtime.LockOSThread() // the death signal follows the thread
+	runtime.LockOSThread() // the death signal fires when the starting thread ends
 	out, err := cmd.CombinedOutput()
 	runtime.UnlockOSThread()
 	running.Close()
@@ -146,7 +145,7 @@ func (c *cluster) newPassword() error {
 		return err
 	}
 	_, err = f.WriteString(c.password + "\n")
-	return errors.Join(err, f.Sync(), f.Close(), c.owner.give(name))
+	return errors.Join(err, f.Sync(), f.Close(), c.owner.chown(name))
 }
 
 func syncDir(dir string) error {
@@ -157,18 +156,18 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// environment is all that the server sees of ours: PG* and locale variables of the
-// user would change how it starts and in which language it reports.
+// environment returns the server's minimal environment. The user's PG* and locale variables would change how the server
+// starts, and the language of its messages.
 func environment() []string {
 	return []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C", "TZ=UTC"}
 }
 
-// tail cuts a text to its last lines, for an error message.
+// tail returns the last lines of text, for an error message.
 func tail(text string) string {
-	const most = 2000
+	const maxBytes = 2000
 	text = strings.TrimSpace(text)
-	if len(text) > most {
-		text = text[len(text)-most:]
+	if len(text) > maxBytes {
+		text = text[len(text)-maxBytes:]
 		_, text, _ = strings.Cut(text, "\n")
 	}
 	return text

@@ -5,15 +5,15 @@
 //
 //	Dir/lock          held by the process that called Start
 //	Dir/running.lock  held by the server's processes themselves, so that a server
-//	                  which outlives its owner is noticed
+//	                  that outlives its owner is detected
 //	Dir/password      the superuser's random password, mode 0600
-//	Dir/postgres.log  what the server wrote, mode 0600
-//	Dir/data          the cluster; appears by rename, so it is whole or absent
+//	Dir/postgres.log  the server's log, mode 0600
+//	Dir/data          the cluster; created by rename, so it is complete or absent
 //
 // The server listens on 127.0.0.1 only, has no Unix socket, and asks every
-// client for the password. It gets no Ctrl-C from the terminal (its owner drains
-// first and then calls Stop), and on Linux it shuts down when its owner dies.
+// client for the password. The terminal's Ctrl-C does not reach it, so that its owner
+// can drain first and then call Stop. On Linux it shuts down when its owner dies.
 //
-// PostgreSQL refuses to run as root: for root, the server runs as the operating
-// system's user "postgres", and every folder above Dir must let that user through.
+// PostgreSQL refuses to run as root. If this process is root, the server runs as the
+// system user "postgres", who must be allowed to enter every folder above Dir.
 package postgres

@@ -30,12 +30,12 @@ func (s *Server) launch(ctx context.Context) error {
 	}
 	var err error
 	if port != 0 {
-		if err = free(port); err != nil {
+		if err = checkPortFree(port); err != nil {
 			return fmt.Errorf("port %d of 127.0.0.1 is taken: choose another or end the program that has it: %w", port, err)
 		}
 		err = s.run(ctx, port)
 	} else {
-		for range 5 { // another program may take the port between our look and the server's
+		for range 5 { // another program may take the port before the server binds it
 			if err = s.run(ctx, freeport.Take()); err == nil || !strings.Contains(err.Error(), "could not bind") {
 				break
 			}
@@ -55,7 +55,7 @@ func (s *Server) run(ctx context.Context, port int) error {
 		return err
 	}
 	defer out.Close()
-	running, err := s.cluster.lock(ctx)
+	running, err := s.cluster.lockWhenUnused(ctx)
 	if err != nil {
 		return err
 	}
@@ -64,13 +64,13 @@ func (s *Server) run(ctx context.Context, port int) error {
 	cmd.Dir, cmd.Env, cmd.SysProcAttr = s.cluster.dir, environment(), attributes(s.cluster.owner, syscall.SIGINT)
 	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = out, out, []*os.File{running}
 	p, err := spawn(cmd, log)
-	running.Close() // from now on only the server's processes hold it
+	running.Close() // from now on only the server's processes hold the lock
 	if err != nil {
 		return err
 	}
 	s.proc.Store(p)
 	before := s.port.Swap(int64(port))
-	if err := s.ready(ctx, p); err != nil {
+	if err := s.waitReady(ctx, p); err != nil {
 		s.port.Store(before)
 		return errors.Join(err, s.kill())
 	}
@@ -88,7 +88,7 @@ func (s *Server) arguments(port int) []string {
 	for _, name := range slices.Sorted(maps.Keys(s.cfg.Settings)) {
 		set(name, s.cfg.Settings[name])
 	}
-	// The last one counts: these are not the caller's to change.
+	// The last value of a setting wins, so the caller cannot override these.
 	set("listen_addresses", "127.0.0.1")
 	set("port", strconv.Itoa(port))
 	set("unix_socket_directories", "")
@@ -96,8 +96,8 @@ func (s *Server) arguments(port int) []string {
 	return args
 }
 
-// ready connects until the server lets us in or has ended.
-func (s *Server) ready(ctx context.Context, p *process) error {
+// waitReady polls until the server accepts a connection or exits.
+func (s *Server) waitReady(ctx context.Context, p *process) error {
 	cfg, err := pgx.ParseConfig(s.URL("postgres"))
 	if err != nil {
 		return err
@@ -122,9 +122,9 @@ func (s *Server) ready(ctx context.Context, p *process) error {
 	}
 }
 
-// lock waits until no process of an earlier server is left in the folder: one whose owner was killed may still be shutting
-// down. Between fork and exec, each child of this process holds the lock for a moment, too.
-func (c *cluster) lock(ctx context.Context) (*os.File, error) {
+// lockWhenUnused takes running.lock, waiting until no process of an earlier server holds it. A server whose owner was
+// killed may still be shutting down. Each child of this process also holds the lock briefly, between fork and exec.
+func (c *cluster) lockWhenUnused(ctx context.Context) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for {
@@ -141,14 +141,14 @@ func (c *cluster) lock(ctx context.Context) (*os.File, error) {
 }
 
 func (c *cluster) waitUnused(ctx context.Context) error {
-	f, err := c.lock(ctx)
+	f, err := c.lockWhenUnused(ctx)
 	if err != nil {
 		return err
 	}
 	return f.Close()
 }
 
-func free(port int) error {
+func checkPortFree(port int) error {
 	l, err := net.Listen("tcp", address(port))
 	if err != nil {
 		return err

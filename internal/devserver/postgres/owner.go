@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// owner is the operating system's user that runs the server.
+// owner is the system user that runs the server.
 type owner struct {
 	name     string
 	uid, gid int
-	drop     bool // this process is root and must become that user
+	dropRoot bool // this process is root, so the server must switch to this user
 }
 
 const serverUser = "postgres"
@@ -27,7 +27,7 @@ func findOwner() (*owner, error) {
 		return nil, fmt.Errorf("PostgreSQL does not run as root, and this system has no user %q to run it as: "+
 			"create it (`useradd --system %s`) or run as an ordinary user: %w", serverUser, serverUser, err)
 	}
-	o := &owner{name: u.Username, drop: true}
+	o := &owner{name: u.Username, dropRoot: true}
 	if o.uid, err = strconv.Atoi(u.Uid); err != nil {
 		return nil, fmt.Errorf("uid of user %s: %w", u.Username, err)
 	}
@@ -37,20 +37,20 @@ func findOwner() (*owner, error) {
 	return o, nil
 }
 
-// give hands a file or folder to the user of the server.
-func (o *owner) give(path string) error {
-	if !o.drop {
+// chown makes the server's user the owner of a file or folder, if this process is root.
+func (o *owner) chown(path string) error {
+	if !o.dropRoot {
 		return nil
 	}
 	return os.Chown(path, o.uid, o.gid)
 }
 
-// makeDir creates the cluster's folder. For root it stays root's, so that the
-// server's user cannot plant links among the files that root writes there.
+// makeDir creates the cluster's folder. If this process is root, root keeps owning the folder, so that the server's
+// user cannot plant symlinks among the files that root writes there.
 func (o *owner) makeDir(dir string) error {
 	mode := os.FileMode(0o700)
-	if o.drop {
-		mode = 0o711 // the server passes through, nobody lists
+	if o.dropRoot {
+		mode = 0o711 // the server's user may traverse the folder, but not list it
 	}
 	if err := os.MkdirAll(dir, mode); err != nil {
 		return err
@@ -59,14 +59,14 @@ func (o *owner) makeDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	if len(entries) == 0 { // an empty one that was made for us, as by os.MkdirTemp
+	if len(entries) == 0 { // the caller made an empty folder for us, as with os.MkdirTemp
 		return os.Chmod(dir, mode)
 	}
 	return nil
 }
 
-// mayEnter reports the first folder on the way to path that the user may not pass.
-func (o *owner) mayEnter(path string) error {
+// checkAccess returns an error that names the first folder on the way to path that the user may not enter.
+func (o *owner) checkAccess(path string) error {
 	path, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err

@@ -9,8 +9,9 @@ import (
 	"path/filepath"
 )
 
-// Prepare puts a new cluster into a folder, for tests that start a server there. It is a copy of one that all tests of this user
-// share, which costs a tenth of initdb. All copies have one system identifier: a test that moves data between servers must not use it.
+// Prepare puts a new cluster into dir, for tests that start a server there. It copies a cached cluster, which takes a
+// tenth of the time of initdb. All copies share one system identifier, so a test that moves data between servers must
+// not use Prepare.
 func Prepare(ctx context.Context, dir string) error {
 	if err := prepare(ctx, dir); err != nil {
 		return fmt.Errorf("postgres: prepare a cluster: %w", err)
@@ -36,7 +37,7 @@ func prepare(ctx context.Context, dir string) error {
 	if err := (&cluster{dir: dir, owner: owner}).open(ctx, false); err != nil {
 		return err
 	}
-	// It appears by rename, so it is whole.
+	// Fill the cache by rename, so that other processes never see a partial copy.
 	if err := os.MkdirAll(filepath.Dir(shared), 0o700); err != nil {
 		return err
 	}
@@ -54,7 +55,8 @@ func prepare(ctx context.Context, dir string) error {
 	return nil
 }
 
-// sharedCluster is a folder for the binaries that are installed now: other ones are other files.
+// sharedCluster returns the folder of the cached cluster. Its name includes the modification time of the postgres
+// binary, so that an upgrade gets a new cache.
 func sharedCluster() (string, error) {
 	bin, err := FindBinaries()
 	if err != nil {

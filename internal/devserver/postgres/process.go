@@ -10,13 +10,13 @@ import (
 	"jetmesh/internal/devserver/child"
 )
 
-// process is one life of the server.
+// process is one run of the server or of pgbouncer.
 type process struct {
-	cmd    *exec.Cmd
-	done   chan struct{} // closed when the postmaster has ended
-	err    error         // how it ended; valid after done
-	wanted atomic.Bool   // Stop, Kill or Restart was called
-	log    logFile
+	cmd           *exec.Cmd
+	done          chan struct{} // closed when the process has exited
+	err           error         // the result of cmd.Wait; valid once done is closed
+	stopRequested atomic.Bool   // Stop, Kill or Restart was called
+	log           logFile
 }
 
 func spawn(cmd *exec.Cmd, log logFile) (*process, error) {
@@ -33,7 +33,7 @@ func spawn(cmd *exec.Cmd, log logFile) (*process, error) {
 
 func (p *process) pid() int { return p.cmd.Process.Pid }
 
-func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) } // fails only once it is gone
+func (p *process) signal(sig syscall.Signal) { _ = p.cmd.Process.Signal(sig) } // fails only after exit
 
 // failure reports the postmaster's exit and last log lines.
 func (p *process) failure() error {
@@ -44,13 +44,13 @@ func (p *process) failure() error {
 	return fmt.Errorf("the server ended (%s); the end of %s:\n%s", how, p.log.path, p.log.tail())
 }
 
-// logFile is the server's log from one start on.
+// logFile is the part of the log file that one run has written.
 type logFile struct {
-	path string
-	from int64
+	path   string
+	offset int64
 }
 
-const maxLog = 16 << 20 // bytes; a longer log is set aside at the next start
+const maxLog = 16 << 20 // bytes; a larger log is rotated at the next start
 
 func openLog(path string) (*os.File, logFile, error) {
 	if info, err := os.Stat(path); err == nil && info.Size() > maxLog {
@@ -67,7 +67,7 @@ func openLog(path string) (*os.File, logFile, error) {
 		f.Close()
 		return nil, logFile{}, err
 	}
-	return f, logFile{path: path, from: info.Size()}, nil
+	return f, logFile{path: path, offset: info.Size()}, nil
 }
 
 // tail returns the last lines that the server wrote since this start.
@@ -76,5 +76,5 @@ func (l logFile) tail() string {
 	if err != nil {
 		return err.Error()
 	}
-	return tail(string(text[min(l.from, int64(len(text))):]))
+	return tail(string(text[min(l.offset, int64(len(text))):]))
 }

@@ -17,22 +17,19 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Config says where and how a server runs. Only Dir is required.
+// Config configures a server. Only Dir is required.
 type Config struct {
-	// Dir is the server's folder. It is created if it is missing; a cluster that is
-	// already there is used again.
+	// Dir is the server's folder. It is created if it is missing, and an existing cluster in it is reused.
 	Dir string
-	// Durable keeps PostgreSQL's own promises: fsync, synchronous_commit and
-	// full_page_writes as shipped. Default false: all three off, which is several
-	// times faster, but Kill loses the commits of the last half second, and a crash
-	// of the machine may lose the cluster.
+	// Durable leaves fsync, synchronous_commit and full_page_writes on. By default all three are off, which is several
+	// times faster, but Kill then loses the commits of the last half second, and a machine crash may lose the cluster.
 	Durable bool
-	// Port is the TCP port on 127.0.0.1. Default 0: a free one.
+	// Port is the TCP port on 127.0.0.1. The default, 0, picks a free port.
 	Port int
 	// Settings are further server parameters by name, as in postgresql.conf.
 	Settings map[string]string
-	// Logger gets one line when the server is ready and one when it has stopped.
-	// What the server itself says is in Dir/postgres.log. Default: none.
+	// Logger receives one line when the server is ready and one when it has stopped. The server's own log is
+	// Dir/postgres.log. Default: no logging.
 	Logger zerolog.Logger
 }
 
@@ -40,25 +37,23 @@ type Config struct {
 type Server struct {
 	cfg     Config
 	cluster cluster
-	life    sync.Mutex // one of Start, Stop, Kill, Restart at a time
+	mu      sync.Mutex // serializes Start, Stop, Kill and Restart
 	lock    *flock.Flock
 	port    atomic.Int64
 	proc    atomic.Pointer[process]
 
-	stopWithin time.Duration // from SIGINT to SIGQUIT
-	quitWithin time.Duration // from SIGQUIT to SIGKILL, and for children after it
+	stopTimeout time.Duration // wait after SIGINT before sending SIGQUIT
+	quitTimeout time.Duration // wait after SIGQUIT before SIGKILL; also the wait for children to exit
 }
 
-// Start runs a server and returns once it accepts connections. A new cluster takes
-// about a second, one that must recover as long as its log is. Canceling ctx gives up
-// the start; it has no effect afterwards. The caller must call Stop, also after the
-// server has ended by itself.
+// Start runs a server and returns once it accepts connections. A new cluster takes about a second; crash recovery takes
+// longer the more WAL there is. Canceling ctx aborts the start, but has no effect afterwards. The caller must call
+// Stop, even if the server has exited by itself.
 //
-// Errors say what to do: ErrNoBinaries, a folder in use by another process, a cluster
-// of another major version, a folder that the server's user may not enter, a port
-// that is taken.
+// Errors name the remedy for missing binaries (ErrNoBinaries), a folder in use by another process, a cluster of another
+// major version, a folder that the server's user may not enter, and a port that is taken.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
-	s := &Server{cfg: cfg, stopWithin: 30 * time.Second, quitWithin: 10 * time.Second}
+	s := &Server{cfg: cfg, stopTimeout: 30 * time.Second, quitTimeout: 10 * time.Second}
 	if err := s.start(ctx); err != nil {
 		if errors.Is(err, ErrNoBinaries) {
 			return nil, err
@@ -89,8 +84,8 @@ func (s *Server) start(ctx context.Context) error {
 	if err := s.cluster.owner.makeDir(dir); err != nil {
 		return err
 	}
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.lock = flock.New(s.cluster.path("lock"))
 	if err := s.takeLock(); err != nil {
 		return err
@@ -117,7 +112,7 @@ func (s *Server) takeLock() error {
 	return nil
 }
 
-// URL returns the address of a database, with the superuser's password: a secret.
+// URL returns the URL of a database. It contains the superuser's password, so treat it as a secret.
 func (s *Server) URL(database string) string {
 	u := url.URL{
 		Scheme:   "postgres",
@@ -129,23 +124,23 @@ func (s *Server) URL(database string) string {
 	return u.String()
 }
 
-// Port returns the TCP port; it stays the same over Restart.
+// Port returns the TCP port, which stays the same across Restart.
 func (s *Server) Port() int { return int(s.port.Load()) }
 
 // Pid returns the process id of the server's first process, the postmaster.
 func (s *Server) Pid() int { return s.proc.Load().pid() }
 
-// Done is closed when the server has ended, by itself or through Stop or Kill. Restart
-// begins a new life with a new channel.
+// Done returns a channel that is closed when the server exits for any reason. After Restart, Done returns a new
+// channel.
 func (s *Server) Done() <-chan struct{} { return s.proc.Load().done }
 
-// Err returns nil while the server runs and after Stop or Kill. After it ended by
-// itself, it says how, with the last lines of its log.
+// Err returns nil while the server is running, and after Stop or Kill. If the server exited by itself, the error has
+// its exit status and the last lines of its log.
 func (s *Server) Err() error {
 	p := s.proc.Load()
 	select {
 	case <-p.done:
-		if !p.wanted.Load() {
+		if !p.stopRequested.Load() {
 			return fmt.Errorf("postgres: %w", p.failure())
 		}
 	default:
@@ -153,12 +148,12 @@ func (s *Server) Err() error {
 	return nil
 }
 
-// Stop shuts the server down: clients are cut off, what is committed is kept. It
-// returns when all its processes are gone, after 40 seconds at most; the error says
-// that more than the usual shutdown was needed. Stopping again does nothing.
+// Stop shuts the server down: clients are disconnected, and committed data is kept. It returns when all of the server's
+// processes have exited, after 40 seconds at most. An error means that the shutdown had to be forced. Further calls do
+// nothing.
 func (s *Server) Stop() error {
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !s.lock.Locked() {
 		return nil
 	}
@@ -169,11 +164,11 @@ func (s *Server) Stop() error {
 	return nil
 }
 
-// Kill ends the server as a crash does: SIGKILL to all its processes. With Durable,
-// what was committed survives. Start and Restart work afterwards.
+// Kill simulates a crash by sending SIGKILL to all of the server's processes. With Durable, committed data survives.
+// Start and Restart work afterwards.
 func (s *Server) Kill() error {
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !s.lock.Locked() {
 		return nil
 	}
@@ -186,8 +181,8 @@ func (s *Server) Kill() error {
 // Restart stops the server if it runs, and starts it again on the same port, so that
 // URLs stay valid. After an error the server is stopped.
 func (s *Server) Restart(ctx context.Context) error {
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	err := s.stop()
 	if err == nil && !s.lock.Locked() {
 		err = s.takeLock()
@@ -201,44 +196,44 @@ func (s *Server) Restart(ctx context.Context) error {
 	return nil
 }
 
-// stop ends the current process, whichever way it takes.
+// stop ends the current process, escalating from SIGINT to SIGQUIT to SIGKILL.
 func (s *Server) stop() error {
 	p := s.proc.Load()
-	p.wanted.Store(true)
+	p.stopRequested.Store(true)
 	for _, step := range []struct {
 		signal syscall.Signal
 		within time.Duration
-	}{{syscall.SIGINT, s.stopWithin}, {syscall.SIGQUIT, s.quitWithin}} {
+	}{{syscall.SIGINT, s.stopTimeout}, {syscall.SIGQUIT, s.quitTimeout}} {
 		p.signal(step.signal)
 		select {
 		case <-p.done:
 			if step.signal == syscall.SIGQUIT {
-				return fmt.Errorf("no shutdown within %s: the server was made to quit and will recover at the next start", s.stopWithin)
+				return fmt.Errorf("no shutdown within %s: the server was made to quit and will recover at the next start", s.stopTimeout)
 			}
 			return s.waitGone()
 		case <-time.After(step.within):
 		}
 	}
 	return errors.Join(fmt.Errorf("no shutdown within %s: the server was killed and will recover at the next start",
-		s.stopWithin+s.quitWithin), s.kill())
+		s.stopTimeout+s.quitTimeout), s.kill())
 }
 
 func (s *Server) kill() error {
 	p := s.proc.Load()
-	p.wanted.Store(true)
+	p.stopRequested.Store(true)
 	select {
 	case <-p.done:
 	default:
-		killFamily(p.cmd.Process)
+		killWithChildren(p.cmd.Process)
 		<-p.done
 	}
 	return s.waitGone()
 }
 
-// waitGone waits until no process of the server is left. Children whose postmaster
-// died notice it and leave by themselves.
+// waitGone waits until no process of the server is left. Children exit by themselves when they notice that their
+// postmaster has died.
 func (s *Server) waitGone() error {
-	ctx, cancel := context.WithTimeout(context.Background(), s.quitWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), s.quitTimeout)
 	defer cancel()
 	return s.cluster.waitUnused(ctx)
 }

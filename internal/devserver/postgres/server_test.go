@@ -182,7 +182,7 @@ func TestServerThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{Durable: true})
 	query(t, s, "create table kept as select 7 as n")
-	s.stopWithin, s.quitWithin = 50*time.Millisecond, 50*time.Millisecond
+	s.stopTimeout, s.quitTimeout = 50*time.Millisecond, 50*time.Millisecond
 	if err := syscall.Kill(s.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}

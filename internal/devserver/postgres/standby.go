@@ -30,7 +30,7 @@ func (s *Server) copyTo(ctx context.Context, dir string) error {
 	if err := os.Mkdir(data, 0o700); err != nil {
 		return err
 	}
-	if err := owner.give(data); err != nil {
+	if err := owner.chown(data); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, "password"), []byte(s.cluster.password), 0o600); err != nil {
@@ -47,17 +47,17 @@ func (s *Server) copyTo(ctx context.Context, dir string) error {
 
 // Detach stops a standby's replication. The standby keeps the data it has received.
 func (s *Server) Detach(ctx context.Context) error {
-	return s.ask(ctx, "detach the standby", `select count(*) = 0 from pg_stat_wal_receiver`,
+	return s.execAndWait(ctx, "detach the standby", `select count(*) = 0 from pg_stat_wal_receiver`,
 		`alter system set primary_conninfo = ''`, `select pg_reload_conf()`)
 }
 
-// Promote makes a standby a server of its own, on a new timeline.
+// Promote turns a standby into a primary, on a new timeline.
 func (s *Server) Promote(ctx context.Context) error {
-	return s.ask(ctx, "promote the standby", `select not pg_is_in_recovery()`, `select pg_promote()`)
+	return s.execAndWait(ctx, "promote the standby", `select not pg_is_in_recovery()`, `select pg_promote()`)
 }
 
-// ask runs statements and waits until done, a query, is true.
-func (s *Server) ask(ctx context.Context, what, done string, statements ...string) error {
+// execAndWait runs statements, then polls the query done until it returns true.
+func (s *Server) execAndWait(ctx context.Context, what, done string, statements ...string) error {
 	conn, err := pgx.Connect(ctx, s.URL("postgres"))
 	if err != nil {
 		return fmt.Errorf("postgres: %s: %w", what, err)

@@ -192,8 +192,8 @@ func TestBinaries(t *testing.T) {
 	}
 
 	t.Setenv("PATH", t.TempDir())
-	defer func(before []string) { places = before }(places)
-	places = nil
+	defer func(before []string) { installDirs = before }(installDirs)
+	installDirs = nil
 	if _, err := FindBinaries(); !errors.Is(err, ErrNoBinaries) {
 		t.Errorf("FindBinaries() = %v", err)
 	}

@@ -2,7 +2,6 @@
 
 package postgres
 
-// Children are not looked for here: they leave when they notice that their
-// postmaster is gone. There is no death signal either: a server whose owner is
-// killed stays, and the next Start names it.
+// children returns nil on this system: child processes exit when they notice that their postmaster is gone. There is no
+// parent-death signal either, so a server outlives a killed owner, and the next Start reports it.
 func children(int) []int { return nil }

@@ -15,9 +15,9 @@ func children(pid int) []int {
 	for _, name := range stats {
 		text, err := os.ReadFile(name)
 		if err != nil {
-			continue // ended meanwhile
+			continue // the process has exited
 		}
-		// "pid (name) state parent ...", and the name may hold anything.
+		// The format is "pid (name) state parent ...", where name may contain any character.
 		var state string
 		var parent int
 		_, err = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &state, &parent)

@@ -17,7 +17,7 @@ func attributes(*owner, syscall.Signal) *syscall.SysProcAttr { return nil }
 
 func ownerOf(fs.FileInfo) (uid, gid int) { return 0, 0 }
 
-func killFamily(*os.Process) {}
+func killWithChildren(*os.Process) {}
 
 var errRunning = errors.ErrUnsupported
 

@@ -14,18 +14,18 @@ import (
 
 func supported() error { return nil }
 
-// attributes of a child: those of [child.Attributes], and the server's user.
+// attributes returns [child.Attributes], plus the credentials of the server's user if this process is root.
 func attributes(o *owner, death syscall.Signal) *syscall.SysProcAttr {
 	attr := child.Attributes(death)
-	if o.drop {
+	if o.dropRoot {
 		attr.Credential = &syscall.Credential{Uid: uint32(o.uid), Gid: uint32(o.gid)}
 	}
 	return attr
 }
 
-// killFamily ends the postmaster and its children at once.
-// Signals fail only for processes that are gone.
-func killFamily(postmaster *os.Process) {
+// killWithChildren kills the postmaster and its children at once. It ignores errors, since signals fail only for
+// processes that have exited.
+func killWithChildren(postmaster *os.Process) {
 	// A stopped postmaster reaps no children, so no PID in the list can be reused. A child that was just starting exits when it finds
 	// the postmaster gone.
 	_ = postmaster.Signal(syscall.SIGSTOP)
@@ -43,8 +43,8 @@ func ownerOf(info fs.FileInfo) (uid, gid int) {
 
 var errRunning = errors.New("processes of a server are still there")
 
-// lockRunning takes the lock that the server's processes inherit. flock belongs to
-// the open file, not to a process, so the lock lasts until the last of them is gone.
+// lockRunning takes the lock that the server's processes inherit. An flock belongs to the open file, not to a process,
+// so the lock lasts until the last of those processes exits.
 func lockRunning(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o600)
 	if err != nil {

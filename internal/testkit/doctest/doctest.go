@@ -1,4 +1,3 @@
-// Package doctest keeps the generated parts of the manual equal to the code.
 package doctest
 
 import (
@@ -9,7 +8,8 @@ import (
 
 const marker = "<!-- The rest of this page is generated from the code: make reference -->\n"
 
-// Generated fails unless the page ends with text, after its marker. With UPDATE_REFERENCE set, it writes text there.
+// Generated fails the test unless the part of page after the marker line equals text. If UPDATE_REFERENCE is set, it
+// rewrites that part instead.
 func Generated(tb testing.TB, page, text string) {
 	tb.Helper()
 	stored, err := os.ReadFile(page)

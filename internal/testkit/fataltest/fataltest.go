@@ -1,4 +1,3 @@
-// Package fataltest tests helpers that fail a test.
 package fataltest
 
 import (
@@ -7,7 +6,7 @@ import (
 	"testing"
 )
 
-// T passes everything on to a test, except a Fatalf inside [T.Fails].
+// T wraps a test and forwards all calls to it, except that it catches a Fatalf inside [T.Fails].
 type T struct {
 	testing.TB
 	catching bool
@@ -24,7 +23,7 @@ func (t *T) Fatalf(format string, args ...any) {
 	t.TB.Fatalf(format, args...)
 }
 
-// Fails requires that do calls Fatalf with want in its message.
+// Fails calls do, and fails the test unless do calls Fatalf with a message that contains want.
 func (t *T) Fails(want string, do func()) {
 	t.Helper()
 	t.catching = true

@@ -15,16 +15,18 @@ import (
 )
 
 const (
-	lookEvery = 10 * time.Second
-	// hangsAfter follows the first minute, which the runtime itself counts: a test that stands at one place for some 100 s hangs.
-	hangsAfter = 30 * time.Second
-	mostStacks = 60
+	pollInterval = 10 * time.Second
+	// hangTimeout starts once the runtime reports a goroutine as blocked for a minute. In total, a test counts as hung
+	// after about 100 s in one place.
+	hangTimeout = 30 * time.Second
+	maxStacks   = 60
 )
 
-// watch ends the process when a test hangs, and says which and where. It returns when ended is closed.
+// watch exits the process when a test hangs, after printing the test's name and the stacks. It returns when ended is
+// closed.
 func watch(ended <-chan struct{}) {
 	since := map[string]time.Time{}
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -32,10 +34,10 @@ func watch(ended <-chan struct{}) {
 			return
 		case <-tick.C:
 		}
-		runtime.GC() // only then does the runtime note since when a goroutine waits
+		runtime.GC() // the runtime records since when a goroutine waits only during a GC
 		waiting := map[string]time.Time{}
 		for _, g := range stacks(longWait) {
-			test := g.waitsInTest()
+			test := g.blockedTest()
 			if test == "" {
 				continue
 			}
@@ -43,7 +45,7 @@ func watch(ended <-chan struct{}) {
 			if !known {
 				began = time.Now()
 			}
-			if waiting[g.text] = began; time.Since(began) >= hangsAfter {
+			if waiting[g.text] = began; time.Since(began) >= hangTimeout {
 				fmt.Printf("--- FAIL: %s hangs\n", test)
 				WriteStacks(os.Stdout)
 				os.Exit(1)
@@ -67,7 +69,7 @@ var (
 	numbers = regexp.MustCompile(`\(0x[^)\n]*\)|\(\{0x.*\)| \+0x[0-9a-f]+|\?|in goroutine \d+`)
 )
 
-// stacks are those of the goroutines whose state matches.
+// stacks returns the stacks of the goroutines whose state matches.
 func stacks(state *regexp.Regexp) (list []stack) {
 	buf := make([]byte, 1<<20)
 	for {
@@ -86,21 +88,21 @@ func stacks(state *regexp.Regexp) (list []stack) {
 	return list
 }
 
-// waitsInTest returns the function of a test that has waited for a minute at one place, other than for its turn, its subtests, or the
-// end of a command: on a busy machine the compiler takes minutes.
-func (g stack) waitsInTest() (test string) {
+// blockedTest returns the name of the test that this goroutine runs, or "". It also returns "" if the test is waiting
+// for its turn, its subtests, or a command: on a busy machine the compiler takes minutes.
+func (g stack) blockedTest() (test string) {
 	if !strings.Contains(g.text, "\ntesting.tRunner") {
 		return ""
 	}
 	frames := strings.Split(g.text, "\n")
-	for i := 0; i < len(frames); i += 2 { // each has a second line with its place
+	for i := 0; i < len(frames); i += 2 { // each frame has a second line with its file and line number
 		name := frames[i]
 		if strings.HasPrefix(name, "os/exec.(*Cmd).Run") {
 			return ""
 		}
 		if strings.HasPrefix(name, "testing.") {
 			if test == "" {
-				return "" // its turn, or its subtests
+				return "" // waiting for its turn or its subtests
 			}
 			return test
 		}
@@ -113,8 +115,8 @@ func (g stack) waitsInTest() (test string) {
 	return test
 }
 
-// WriteStacks tells where this module's goroutines are, alike ones once. It leaves out tests that wait for their turn, and shows only
-// this module's frames.
+// WriteStacks prints the stacks of this module's goroutines, grouping identical ones. It omits tests that wait for
+// their turn, and shows only this module's frames.
 func WriteStacks(w io.Writer) {
 	count := map[string]int{}
 	var order []string
@@ -129,7 +131,7 @@ func WriteStacks(w io.Writer) {
 		}
 	}
 	for i, text := range order {
-		if i == mostStacks {
+		if i == maxStacks {
 			fmt.Fprintf(w, "… and %d more kinds\n", len(order)-i)
 			return
 		}
@@ -137,7 +139,8 @@ func WriteStacks(w io.Writer) {
 	}
 }
 
-// ownFrames has a line for each frame in this module, after the call that left it.
+// ownFrames formats the stack's frames that belong to this module, preceded by the outside function that the innermost
+// one called.
 func (g stack) ownFrames() string {
 	var b strings.Builder
 	lines, called := strings.Split(g.text, "\n"), ""

@@ -18,7 +18,7 @@ func TestTestThatHangsIsFoundWhereItStands(t *testing.T) {
 	receives := regexp.MustCompile(`^chan receive`)
 	for {
 		for _, g := range stacks(receives) {
-			if test := g.waitsInTest(); strings.Contains(test, ".TestTestThatHangsIsFoundWhereItStands") {
+			if test := g.blockedTest(); strings.Contains(test, ".TestTestThatHangsIsFoundWhereItStands") {
 				if strings.Contains(test, "0x") || strings.Contains(g.text, "goroutine ") {
 					t.Errorf("its stack is another each time: %s", g.text)
 				}
@@ -41,7 +41,7 @@ func TestTestThatWaitsForItsTurnDoesNotHang(t *testing.T) {
 		"sync.(*WaitGroup).Wait()\n\tx.go:1\nMODULE/mesh.(*Mesh).Run()\n\tx.go:1\ncreated by MODULE/mesh_test.TestA\n\tx": "",
 	} {
 		frames, want = strings.ReplaceAll(frames, "MODULE", version.Module), strings.ReplaceAll(want, "MODULE", version.Module)
-		if got := (stack{text: frames}).waitsInTest(); got != want {
+		if got := (stack{text: frames}).blockedTest(); got != want {
 			t.Errorf("%q: %q, want %q", frames, got, want)
 		}
 	}

@@ -1,4 +1,3 @@
-// Package leaktest finds tests that hang, and goroutines that tests left behind.
 package leaktest
 
 import (
@@ -9,12 +8,13 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is long because it only runs out where something was left: on a busy machine goroutines take their time to end.
-const patience = time.Minute
+// exitTimeout is how long goroutines may take to exit after the tests. It is generous for busy machines, and only a run
+// that leaks waits this long.
+const exitTimeout = time.Minute
 
-// kept are goroutines that libraries never end: fasthttp's once it was used, and those of a proxy that was broken in the
-// middle of a message.
-var kept = []goleak.Option{
+// ignored lists goroutines that libraries never stop: fasthttp's, once it has been used, and those of a toxiproxy link
+// that was cut in the middle of a message.
+var ignored = []goleak.Option{
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 	goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"),
 	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2.(*ToxicLink).read"),
@@ -22,7 +22,7 @@ var kept = []goleak.Option{
 	goleak.IgnoreAnyFunction("github.com/Shopify/toxiproxy/v2/toxics.(*ToxicStub).Run"),
 }
 
-// Run is [Watch], and fails the run if goroutines are left.
+// Run is like [Watch], and also fails the run if goroutines remain after the tests.
 func Run(tests func() int, options ...goleak.Option) int { return check(Watch(tests), options...) }
 
 // Watch runs tests. A hanging test ends the process within two minutes, with its name and a goroutine dump.
@@ -43,8 +43,8 @@ func check(code int, options ...goleak.Option) int {
 	if code != 0 {
 		return code
 	}
-	for deadline := time.Now().Add(patience); ; {
-		err := goleak.Find(append(options, kept...)...)
+	for deadline := time.Now().Add(exitTimeout); ; {
+		err := goleak.Find(append(options, ignored...)...)
 		if err == nil {
 			return 0
 		}

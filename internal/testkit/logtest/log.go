@@ -1,4 +1,3 @@
-// Package logtest captures logs in tests.
 package logtest
 
 import (
@@ -7,7 +6,7 @@ import (
 	"sync"
 )
 
-// A Log is a buffer that may be read during writes. The zero Log is empty.
+// A Log is a buffer that is safe to read while other goroutines write to it. The zero Log is empty.
 type Log struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -19,14 +18,14 @@ func (l *Log) Write(p []byte) (int, error) {
 	return l.text.Write(p)
 }
 
-// String is all that was written so far.
+// String returns everything written so far.
 func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
 }
 
-// Has reports whether one line holds all parts.
+// Has reports whether a single line contains all parts.
 func (l *Log) Has(parts ...string) bool {
 	for line := range strings.Lines(l.String()) {
 		if !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {

@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// tailLines is how much of a log a failed test shows.
+// tailLines is how many lines of a log a failed test shows.
 const tailLines = 40
 
-// Tail is where parts and processes of a test log to: its last lines are shown if the test fails. With JETMESH_TEST_LOG set
-// everything goes to stderr at once.
+// Tail returns a writer for the logs of a test's components and processes. Its last lines are shown if the test fails.
+// If JETMESH_TEST_LOG is set, everything goes straight to stderr.
 func Tail(tb testing.TB) io.Writer {
 	if Verbose() {
 		return os.Stderr
@@ -30,9 +30,9 @@ func Tail(tb testing.TB) io.Writer {
 func Verbose() bool { return os.Getenv("JETMESH_TEST_LOG") != "" }
 
 type tail struct {
-	mu    sync.Mutex
-	lines [][]byte // the last one may be incomplete
-	cut   int      // lines that are gone
+	mu      sync.Mutex
+	lines   [][]byte // the last one may be incomplete
+	dropped int      // number of earlier lines that were dropped
 }
 
 func (w *tail) Write(p []byte) (int, error) {
@@ -45,7 +45,7 @@ func (w *tail) Write(p []byte) (int, error) {
 		}
 		if w.lines = append(w.lines, bytes.Clone(line)); len(w.lines) > tailLines {
 			w.lines = w.lines[1:]
-			w.cut++
+			w.dropped++
 		}
 	}
 	return len(p), nil
@@ -55,6 +55,6 @@ func (w *tail) show(tb testing.TB) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.lines) > 0 {
-		tb.Logf("it logged, after %d more lines:\n%s", w.cut, bytes.Join(w.lines, nil))
+		tb.Logf("it logged, after %d more lines:\n%s", w.dropped, bytes.Join(w.lines, nil))
 	}
 }

@@ -1,4 +1,3 @@
-// Package natscluster runs three NATS servers that form a cluster, each a process of its own.
 package natscluster
 
 import (
@@ -19,11 +18,11 @@ import (
 	"jetmesh/internal/devserver/natsd"
 )
 
-// Size is the least that keeps three replicas.
+// Size is the number of servers: the minimum for three replicas.
 const Size = 3
 
-// Clients need no name, and only the system account tells how the servers are. A client hears of no server that its URL does
-// not name: it would go past the proxies of a test.
+// config lets clients connect without credentials, and adds a system account for querying the servers' state.
+// no_advertise keeps clients from discovering other servers, which would bypass a test's proxies.
 const config = `
 jetstream { max_memory_store: 64MB, max_file_store: 16GB }
 cluster { no_advertise: true }
@@ -35,21 +34,21 @@ system_account: SYS
 no_auth_user: mesh
 `
 
-// A Cluster must be closed.
+// A Cluster is a running cluster of NATS servers. The caller must call Close.
 type Cluster struct {
-	All  []*Node
-	look *nats.Conn // the system account
+	All []*Node
+	sys *nats.Conn // connected to the system account
 }
 
-// A Node can be killed, paused, resumed and restarted on its store and ports.
+// A Node is one server of a cluster. It can be killed, paused, resumed, and restarted with the same store and ports.
 type Node struct {
 	*natsd.Child
 	Name  string
 	Store string // the node's folder; remove it while the node is down to restart the node empty
 }
 
-// Start starts servers with empty stores in folders below dir. They may not have formed a cluster yet, see [Cluster.Behind].
-// The program must begin with [natsd.MaybeChildMain].
+// Start starts the servers with empty stores in folders below dir. They may not have formed a cluster yet when it
+// returns; see [Cluster.Behind]. The program must call [natsd.MaybeChildMain] first.
 func Start(ctx context.Context, dir string) (*Cluster, error) {
 	file := filepath.Join(dir, "nats.conf")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
@@ -62,13 +61,13 @@ func Start(ctx context.Context, dir string) (*Cluster, error) {
 			break
 		}
 		c.Close()
-		// A port that was free may be taken when its server wants it: then all are chosen anew.
+		// Another program may take a port before its server binds it. In that case, retry with new ports.
 		if tries == 3 || !strings.Contains(err.Error(), "address already in use") {
 			return nil, err
 		}
 	}
 	var err error
-	if c.look, err = c.Connect(nats.UserInfo("sys", "sys")); err != nil {
+	if c.sys, err = c.Connect(nats.UserInfo("sys", "sys")); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -100,15 +99,15 @@ func (c *Cluster) start(ctx context.Context, dir, file string) error {
 
 // Close kills the servers.
 func (c *Cluster) Close() {
-	if c.look != nil {
-		c.look.Close()
+	if c.sys != nil {
+		c.sys.Close()
 	}
 	for _, node := range c.All {
 		node.Kill()
 	}
 }
 
-// Connect connects to whichever server is there, and soon to another when it is lost.
+// Connect connects to any running server. The connection fails over quickly if that server is lost.
 func (c *Cluster) Connect(opts ...nats.Option) (*nats.Conn, error) {
 	return nats.Connect(c.URL(), append([]nats.Option{nats.MaxReconnects(-1), nats.ReconnectWait(50 * time.Millisecond), nats.ReconnectBufSize(-1),
 		nats.PingInterval(time.Second), nats.MaxPingsOutstanding(2)}, opts...)...)
@@ -123,10 +122,10 @@ func (c *Cluster) URL() string {
 	return strings.Join(urls, ",")
 }
 
-// Behind says why the cluster is not current. It returns "" once all nodes agree on the JetStream leader and have caught up on every
-// stream and durable.
+// Behind describes why the cluster has not caught up. It returns "" once all nodes agree on the JetStream leader and
+// have caught up on every stream and durable.
 func (c *Cluster) Behind(ctx context.Context) string {
-	state, err := c.ask(ctx, "JSZ", Size)
+	state, err := c.pingServers(ctx, "JSZ", Size)
 	if err != nil {
 		return err.Error()
 	}
@@ -135,7 +134,7 @@ func (c *Cluster) Behind(ctx context.Context) string {
 			return fmt.Sprintf("%s sees %+v", s.Server.Name, m)
 		}
 	}
-	health, err := c.ask(ctx, "HEALTHZ", Size)
+	health, err := c.pingServers(ctx, "HEALTHZ", Size)
 	if err != nil {
 		return err.Error()
 	}
@@ -149,15 +148,15 @@ func (c *Cluster) Behind(ctx context.Context) string {
 
 // Meta returns one server's view of the JetStream leader, or nil if it has none.
 func (c *Cluster) Meta(ctx context.Context) (*jetstream.ClusterInfo, error) {
-	all, err := c.ask(ctx, "JSZ", 1)
+	all, err := c.pingServers(ctx, "JSZ", 1)
 	if err != nil || all[0].Data.Meta == nil {
 		return nil, err
 	}
 	return &all[0].Data.Meta.ClusterInfo, nil
 }
 
-// answer of one server about itself.
-type answer struct {
+// serverReport is one server's response to a JSZ or HEALTHZ request.
+type serverReport struct {
 	Server struct{ Name string }
 	Data   struct {
 		Meta *struct {
@@ -168,24 +167,24 @@ type answer struct {
 	}
 }
 
-// ask asks all servers, and returns the first most answers.
-func (c *Cluster) ask(ctx context.Context, what string, most int) ([]answer, error) {
-	inbox := c.look.NewInbox()
-	sub, err := c.look.SubscribeSync(inbox)
+// pingServers sends a monitoring request to all servers, and returns the first n responses.
+func (c *Cluster) pingServers(ctx context.Context, what string, n int) ([]serverReport, error) {
+	inbox := c.sys.NewInbox()
+	sub, err := c.sys.SubscribeSync(inbox)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = sub.Unsubscribe() }() // fails only with the connection
-	if err := c.look.PublishRequest("$SYS.REQ.SERVER.PING."+what, inbox, nil); err != nil {
+	if err := c.sys.PublishRequest("$SYS.REQ.SERVER.PING."+what, inbox, nil); err != nil {
 		return nil, err
 	}
-	var all []answer
-	for len(all) < most {
+	var all []serverReport
+	for len(all) < n {
 		msg, err := sub.NextMsgWithContext(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("%d of %d servers answer %s: %w", len(all), most, what, err)
+			return nil, fmt.Errorf("%d of %d servers answer %s: %w", len(all), n, what, err)
 		}
-		var a answer
+		var a serverReport
 		if err := json.Unmarshal(msg.Data, &a); err != nil {
 			return nil, err
 		}

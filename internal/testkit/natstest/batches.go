@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/devserver/natsd"
 )
 
-// StartSmallBatches is Start for a server that refuses pull requests for more than two messages.
+// StartSmallBatches is like Start, but the server rejects pull requests for more than two messages.
 func StartSmallBatches(tb testing.TB) (*natsd.Server, *nats.Conn) {
 	tb.Helper()
 	s := Run(tb, natsd.Config{ConfigText: []byte("jetstream { max_memory_store: 64MB, max_file_store: 4GB, limits { max_request_batch: 2 } }")})

@@ -11,23 +11,22 @@ import (
 	"jetmesh/internal/testkit/natscluster"
 )
 
-// Nodes are a cluster of three servers, each a process of its own.
+// Nodes is a test's cluster of three servers, each in its own process.
 type Nodes struct {
 	*natscluster.Cluster
 	tb testing.TB
 	js jetstream.JetStream
 }
 
-// A Node is one of them.
+// A Node is one server of a cluster.
 type Node = natscluster.Node
 
-// Cluster starts three servers with empty stores that form a cluster, and waits until they do.
-// All are killed when the test ends, however it ends. TestMain must begin with
-// natsd.MaybeChildMain.
+// Cluster starts three servers with empty stores, and waits until they have formed a cluster. They are killed when the
+// test ends. TestMain must call natsd.MaybeChildMain first.
 func Cluster(tb testing.TB) *Nodes {
 	tb.Helper()
 	dir := tb.TempDir()
-	ctx, cancel := context.WithTimeout(context.Background(), startWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	cluster, err := natscluster.Start(ctx, dir)
 	if err != nil {
@@ -47,8 +46,8 @@ func Cluster(tb testing.TB) *Nodes {
 	return n
 }
 
-// StreamLeader is the node that leads a stream, or a bucket's stream KV_<bucket>. It waits while
-// there is none.
+// StreamLeader returns the node that leads a stream, waiting for an election if necessary. A bucket's stream is named
+// KV_<bucket>.
 func (n *Nodes) StreamLeader(stream string) *Node {
 	n.tb.Helper()
 	return n.leader("stream "+stream, func(ctx context.Context) (*jetstream.ClusterInfo, error) {
@@ -60,7 +59,7 @@ func (n *Nodes) StreamLeader(stream string) *Node {
 	})
 }
 
-// ConsumerLeader is the node that leads a durable. It waits while there is none.
+// ConsumerLeader returns the node that leads a durable, waiting for an election if necessary.
 func (n *Nodes) ConsumerLeader(stream, durable string) *Node {
 	n.tb.Helper()
 	return n.leader("durable "+durable, func(ctx context.Context) (*jetstream.ClusterInfo, error) {
@@ -118,34 +117,34 @@ func (n *Nodes) lead(api string, node *Node, leader func() *Node) {
 	})
 }
 
-// MetaLeader is the node that creates streams and durables. It waits while there is none.
+// MetaLeader returns JetStream's meta leader, which creates streams and durables. It waits for an election if
+// necessary.
 func (n *Nodes) MetaLeader() *Node {
 	n.tb.Helper()
 	return n.leader("JetStream", n.Meta)
 }
 
-// AwaitCurrent waits until all three nodes agree on the leader of JetStream and hold everything
-// that they should of every stream and durable.
+// AwaitCurrent waits until all three nodes agree on the meta leader and have caught up on every stream and durable.
 func (n *Nodes) AwaitCurrent() {
 	n.tb.Helper()
 	n.await("the whole cluster to be current", n.Behind)
 }
 
-// clusterPatience is long since it runs out only in a test that fails.
-const clusterPatience = 100 * time.Second
+// clusterTimeout bounds each wait for the cluster. It is generous, since only a failing test waits this long.
+const clusterTimeout = 100 * time.Second
 
-// await polls inTheWay, which names the remaining obstacle, until it returns "".
-func (n *Nodes) await(what string, inTheWay func(context.Context) string) {
+// await polls obstacle until it returns "". On timeout it fails the test with the last obstacle.
+func (n *Nodes) await(what string, obstacle func(context.Context) string) {
 	n.tb.Helper()
-	for deadline := time.Now().Add(clusterPatience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(clusterTimeout); ; time.Sleep(50 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(n.tb.Context(), 2*time.Second)
-		why := inTheWay(ctx)
+		why := obstacle(ctx)
 		cancel()
 		if why == "" {
 			return
 		}
 		if time.Now().After(deadline) {
-			n.tb.Fatalf("waited %s in vain for %s: %s", clusterPatience, what, why)
+			n.tb.Fatalf("waited %s in vain for %s: %s", clusterTimeout, what, why)
 		}
 	}
 }

@@ -1,5 +1,3 @@
-// Package natstest gives tests a NATS server with JetStream: in this process, or as a
-// child process that can be killed, paused and restarted, or as a cluster of three such.
 package natstest
 
 import (
@@ -15,9 +13,9 @@ import (
 	"jetmesh/internal/devserver/natsd"
 )
 
-const startWithin = 2 * time.Minute
+const startTimeout = 2 * time.Minute
 
-const noUsers = "jetstream { max_memory_store: 64MB, max_file_store: 4GB }"
+const defaultConfig = "jetstream { max_memory_store: 64MB, max_file_store: 4GB }"
 
 // Start runs a server in this process, with an empty store and no users, on a free port
 // of 127.0.0.1, and connects to it. Both end when the test ends.
@@ -32,13 +30,13 @@ func Start(tb testing.TB) (*natsd.Server, *nats.Conn) {
 	return s, nc
 }
 
-// Run is Start with the caller's configuration and without a connection. Its zero
-// fields mean: no users, a temporary store folder, a free port. In a synctest bubble,
-// set DontListen: a listener's goroutine would keep its clock from moving.
+// Run is like Start with the caller's configuration, and opens no connection. Zero fields mean no users, a temporary
+// store folder and a free port. In a synctest bubble, set DontListen: a listener's goroutine would keep the bubble's
+// clock from advancing.
 func Run(tb testing.TB, cfg natsd.Config) *natsd.Server {
 	tb.Helper()
 	if cfg.ConfigText == nil {
-		cfg.ConfigText = []byte(noUsers)
+		cfg.ConfigText = []byte(defaultConfig)
 	}
 	if cfg.StoreDir == "" {
 		cfg.StoreDir = tb.TempDir()
@@ -58,9 +56,9 @@ func Run(tb testing.TB, cfg natsd.Config) *natsd.Server {
 	return s
 }
 
-// Child runs this test binary again as a server with an empty store and no users, on a
-// port that stays the same over Restart; killed when the test ends. Further arguments
-// are those of natsd.RunChild. TestMain must begin with natsd.MaybeChildMain.
+// Child re-executes the test binary as a server with an empty store and no users, on a port that stays the same across
+// Restart. The server is killed when the test ends. args are passed to natsd.RunChild. TestMain must call
+// natsd.MaybeChildMain first.
 func Child(tb testing.TB, args ...string) *natsd.Child {
 	tb.Helper()
 	for tries := 0; ; tries++ {
@@ -76,7 +74,7 @@ func Child(tb testing.TB, args ...string) *natsd.Child {
 }
 
 func startChild(args ...string) (*natsd.Child, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), startWithin)
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	return natsd.StartSelf(ctx, args...)
 }

@@ -13,11 +13,11 @@ import (
 
 // admin creates and drops databases over one connection.
 type admin struct {
-	server url.URL
-	conn   *pgx.Conn
-	prefix string // of this process's databases
-	made   int
-	how    string // the cheaper way to copy on this server
+	server       url.URL
+	conn         *pgx.Conn
+	prefix       string // name prefix of this process's databases
+	created      int
+	copyStrategy string // CREATE DATABASE clause that selects the faster way to copy
 }
 
 func newAdmin(server string) (*admin, error) {
@@ -26,8 +26,8 @@ func newAdmin(server string) (*admin, error) {
 		return nil, fmt.Errorf("%s is not a postgres:// URL", urlVariable)
 	}
 	a := &admin{server: *u, prefix: "jetmesh_test_" + strings.ToLower(rand.Text()[:8])}
-	// Copying files beats writing the copy to the log, unless each file is synced.
-	// The choice exists since PostgreSQL 15.
+	// Copying files is faster than writing the copy to the WAL, unless fsync is on. The strategy option exists since
+	// PostgreSQL 15.
 	const copies = `select case when current_setting('server_version_num')::int >= 150000
 		and current_setting('fsync')::bool = false then ' strategy file_copy' else '' end`
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -35,7 +35,7 @@ func newAdmin(server string) (*admin, error) {
 	if a.conn, err = pgx.Connect(ctx, server); err != nil {
 		return nil, err
 	}
-	if err := a.conn.QueryRow(ctx, copies).Scan(&a.how); err != nil {
+	if err := a.conn.QueryRow(ctx, copies).Scan(&a.copyStrategy); err != nil {
 		_ = a.conn.Close(ctx)
 		return nil, err
 	}
@@ -44,30 +44,30 @@ func newAdmin(server string) (*admin, error) {
 
 func (a *admin) close() error { return a.conn.Close(context.Background()) }
 
-// url is the address of a database on the server.
+// url returns the URL of a database on the server.
 func (a *admin) url(database string) string {
 	u := a.server
 	u.Path = "/" + database
 	return u.String()
 }
 
-// create makes a database from another and returns its name.
+// create creates a database from the template from, and returns its name.
 func (a *admin) create(from string) (string, error) {
-	a.made++
-	name := fmt.Sprintf("%s_%d", a.prefix, a.made)
-	return name, a.exec("create database " + name + " template " + from + a.how)
+	a.created++
+	name := fmt.Sprintf("%s_%d", a.prefix, a.created)
+	return name, a.exec("create database " + name + " template " + from + a.copyStrategy)
 }
 
-// drop removes a database and closes its connections. Removing it twice is fine.
+// drop removes a database, if it exists, and closes its connections.
 func (a *admin) drop(name string) error {
 	return a.exec("drop database if exists " + name + " with (force)")
 }
 
-// seal makes a database ready for being copied: nobody is connected any more. The
-// server itself would look for that only every 100 ms.
+// seal prepares a database for use as a template by closing all connections to it. It polls for that itself, because
+// the server would check only every 100 ms.
 //
-// Before that somebody connects once more. Then the server keeps what each new connection must know of the catalog in
-// a file, which is copied too. Otherwise connections to a copy read the whole catalog.
+// It first connects once more, so that the server writes its catalog cache file, which copies inherit. Without that
+// file, connections to a copy read the whole catalog.
 func (a *admin) seal(name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

@@ -10,9 +10,8 @@ import (
 	"jetmesh/internal/devserver/postgres"
 )
 
-// Bouncer puts a pgbouncer that pools transactions in front of a database of [URL], and returns
-// the database's address through it. size is the number of its connections to the server. It ends
-// with the test.
+// Bouncer puts a pgbouncer in transaction pooling mode in front of a database from [URL], and returns the database's
+// URL through it. size is the number of server connections. pgbouncer stops when the test ends.
 func Bouncer(tb testing.TB, database string, size int) string {
 	tb.Helper()
 	u, err := url.Parse(database)

@@ -13,24 +13,22 @@ import (
 )
 
 var (
-	shared  home
-	running atomic.Bool // Main or Run is at work and will clean up
+	shared  testServer
+	running atomic.Bool // Run is in progress, and will clean up
 )
 
-// source is a database that others are copied from.
-type source struct {
+// templateDB is a database that test databases are copied from.
+type templateDB struct {
 	name string
 	err  error
 }
 
-// URL creates a database for this test and returns its address; it is dropped when
-// the test ends, together with whatever is still connected to it. Parallel tests may
-// call it.
+// URL creates a database for this test and returns its URL. When the test ends, the database is dropped and its
+// connections are closed. Parallel tests may call URL.
 //
-// The database is a copy of one that template filled, given its address, once per
-// process; nil stands for an empty database. Templates are told apart by their code:
-// a function literal counts once for the place where it is written, whatever it
-// captures.
+// The database is a copy of a template database, which the function template fills once per process; nil means an empty
+// database. Template functions are identified by their code pointer, so all closures of one function literal count as
+// the same template.
 func URL(tb testing.TB, template func(ctx context.Context, url string) error) string {
 	tb.Helper()
 	if !running.Load() {
@@ -48,17 +46,16 @@ func URL(tb testing.TB, template func(ctx context.Context, url string) error) st
 	return url
 }
 
-// Clone is URL for an example, which has no testing.TB: the caller drops the database.
+// Clone is like URL for an example, which has no testing.TB. The caller must call drop.
 func Clone(template func(ctx context.Context, url string) error) (url string, drop func() error, err error) {
 	return shared.clone(template)
 }
 
-// poolSize is more than the driver's default on a small machine, with which a test
-// could run out of connections on one machine only.
+// poolSize is fixed because pgx's default depends on the number of CPUs, so that a test could run out of connections on
+// small machines only.
 const poolSize = 16
 
-// Pool is URL with a pool of at most 16 connections to the database, closed when the
-// test ends.
+// Pool is like URL, but returns a pool of at most 16 connections, which is closed when the test ends.
 func Pool(tb testing.TB, template func(ctx context.Context, url string) error) *pgxpool.Pool {
 	tb.Helper()
 	cfg, err := pgxpool.ParseConfig(URL(tb, template))
@@ -85,8 +82,8 @@ func Pool(tb testing.TB, template func(ctx context.Context, url string) error) *
 	return pool
 }
 
-// clone copies the template's database, one at a time: the server copies files.
-func (h *home) clone(template func(context.Context, string) error) (url string, drop func() error, err error) {
+// clone copies the template's database. Copies are made one at a time, since the server copies files.
+func (h *testServer) clone(template func(context.Context, string) error) (url string, drop func() error, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err := h.open(); err != nil {
@@ -94,7 +91,7 @@ func (h *home) clone(template func(context.Context, string) error) (url string, 
 	}
 	from := "template0"
 	if template != nil {
-		s := h.source(template)
+		s := h.templateFor(template)
 		if s.err != nil {
 			return "", nil, fmt.Errorf("template: %w", s.err)
 		}
@@ -111,23 +108,23 @@ func (h *home) clone(template func(context.Context, string) error) (url string, 
 	}, nil
 }
 
-// source returns the database that a template filled, and lets it do so the first time.
-func (h *home) source(template func(context.Context, string) error) *source {
+// templateFor returns the template's database, and creates and fills it on first use.
+func (h *testServer) templateFor(template func(context.Context, string) error) *templateDB {
 	key := reflect.ValueOf(template).Pointer()
-	if s, ok := h.sources[key]; ok {
+	if s, ok := h.templates[key]; ok {
 		return s
 	}
-	s := new(source)
-	if h.sources == nil {
-		h.sources = make(map[uintptr]*source)
+	s := new(templateDB)
+	if h.templates == nil {
+		h.templates = make(map[uintptr]*templateDB)
 	}
-	h.sources[key] = s
+	h.templates[key] = s
 	if s.name, s.err = h.admin.create("template0"); s.err != nil {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	s.err = errors.New("it did not return") // as when it ends its test
+	s.err = errors.New("it did not return") // remains if template exits the goroutine, as t.Fatal does
 	if s.err = template(ctx, h.admin.url(s.name)); s.err == nil {
 		s.err = h.admin.seal(s.name)
 	}

@@ -26,22 +26,22 @@ func Run(m *testing.M) (code int) {
 	return code
 }
 
-// home is where the databases of this process live.
-type home struct {
-	mu      sync.Mutex
-	opened  bool
-	err     error // of opening; the same for every test
-	server  *postgres.Server
-	dir     string
-	admin   *admin
-	sources map[uintptr]*source
+// testServer is the server that holds this process's test databases.
+type testServer struct {
+	mu        sync.Mutex
+	opened    bool
+	err       error // the result of open, returned to every test
+	server    *postgres.Server
+	dir       string
+	admin     *admin
+	templates map[uintptr]*templateDB
 }
 
 // timeout bounds a test's wait for the server, on a busy machine.
 const timeout = 100 * time.Second
 
-// open starts the server or finds the one that was named. The caller holds mu.
-func (h *home) open() error {
+// open starts a private server, or connects to the one in JETMESH_TEST_DATABASE_URL. The caller must hold mu.
+func (h *testServer) open() error {
 	if h.opened {
 		return h.err
 	}
@@ -74,13 +74,13 @@ func (h *home) open() error {
 	return h.err
 }
 
-func (h *home) close() error {
+func (h *testServer) close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var errs []error
 	if h.admin != nil {
 		if h.server == nil { // an external server: leave nothing behind
-			for _, s := range h.sources {
+			for _, s := range h.templates {
 				errs = append(errs, h.admin.drop(s.name))
 			}
 		}

@@ -105,7 +105,7 @@ func TestEmptyDatabase(t *testing.T) {
 
 func TestTemplateThatFails(t *testing.T) {
 	URL(t, nil) // the server is there
-	h := &home{opened: true, admin: shared.admin}
+	h := &testServer{opened: true, admin: shared.admin}
 	broken, runs := errors.New("migration 3"), 0
 	for name, template := range map[string]func(context.Context, string) error{
 		"migration 3":       func(context.Context, string) error { runs++; return broken },
@@ -128,7 +128,7 @@ func TestTemplateThatFails(t *testing.T) {
 	if runs != 2 {
 		t.Errorf("%d runs of two templates, want one each", runs)
 	}
-	for _, s := range h.sources {
+	for _, s := range h.templates {
 		if err := h.admin.drop(s.name); err != nil {
 			t.Error(err)
 		}
@@ -162,7 +162,7 @@ func TestServerOfItsOwn(t *testing.T) {
 func TestNothingStaysOnANamedServer(t *testing.T) {
 	s := Server(t, false)
 	t.Setenv(urlVariable, s.URL("postgres"))
-	var h home
+	var h testServer
 	url, drop, err := h.clone(migrate)
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestNothingStaysOnANamedServer(t *testing.T) {
 	}
 
 	t.Setenv(urlVariable, "host=localhost")
-	if _, _, err := new(home).clone(nil); err == nil || !strings.Contains(err.Error(), urlVariable) {
+	if _, _, err := new(testServer).clone(nil); err == nil || !strings.Contains(err.Error(), urlVariable) {
 		t.Errorf("clone() = %v, want that the variable holds no URL", err)
 	}
 }

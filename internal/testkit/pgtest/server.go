@@ -8,9 +8,8 @@ import (
 	"jetmesh/internal/devserver/postgres"
 )
 
-// Server starts a server for this test alone, to be killed or restarted; it is
-// stopped and removed when the test ends. durable is [postgres.Config.Durable]: a test
-// that kills the server and counts what was committed needs it.
+// Server starts a server for this test alone, which the test may kill or restart. The server is stopped and removed
+// when the test ends. durable sets [postgres.Config.Durable], which a test needs if commits must survive a kill.
 func Server(tb testing.TB, durable bool) *postgres.Server {
 	tb.Helper()
 	return start(tb, func(ctx context.Context, dir string) (*postgres.Server, error) {

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Alter changes defaults of a pool's database, each given as "name = value". Only new sessions get them.
+// Alter changes default settings of a pool's database, each given as "name = value". Only new sessions see the change.
 func Alter(tb testing.TB, pool *pgxpool.Pool, settings ...string) {
 	tb.Helper()
 	cfg := pool.Config().ConnConfig

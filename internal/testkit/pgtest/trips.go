@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// CountTrips opens a pool of one connection, and counts its round trips on the wire: each time that it receives bytes after it has
-// sent some. The pool does not ping an idle connection, which would depend on time.
+// CountTrips opens a pool with one connection and counts its network round trips: each read that follows a write. The
+// pool does not ping idle connections, which would make the count depend on timing.
 func CountTrips(tb testing.TB, url string, mode pgx.QueryExecMode) (*pgxpool.Pool, *atomic.Int64) {
 	tb.Helper()
 	cfg, err := pgxpool.ParseConfig(url)

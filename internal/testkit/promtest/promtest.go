@@ -1,4 +1,3 @@
-// Package promtest reads a Prometheus collector's metrics in tests.
 package promtest
 
 import (
@@ -11,8 +10,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Gather is one scrape: values by name{label="value",…}, the labels in the order of their names. Of a histogram it is the
-// number of observations.
+// Gather scrapes a collector once. The result's keys have the form name{label="value",…}, with labels sorted by name.
+// A histogram's value is its number of observations.
 func Gather(tb testing.TB, c prometheus.Collector) map[string]float64 {
 	tb.Helper()
 	r := prometheus.NewPedanticRegistry()
@@ -45,15 +44,15 @@ func Gather(tb testing.TB, c prometheus.Collector) map[string]float64 {
 	return got
 }
 
-// patience bounds a wait. It is long because it only ever runs out in a test that fails.
-const patience = 100 * time.Second
+// waitTimeout bounds each wait. It is generous, since only a failing test waits this long.
+const waitTimeout = 100 * time.Second
 
 // Await scrapes until the metrics have the wanted values, and returns that scrape.
 func Await(tb testing.TB, c prometheus.Collector, want map[string]float64) map[string]float64 {
 	tb.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		got := Gather(tb, c)
-		if holds(got, want) {
+		if hasValues(got, want) {
 			return got
 		}
 		if time.Now().After(deadline) {
@@ -63,7 +62,7 @@ func Await(tb testing.TB, c prometheus.Collector, want map[string]float64) map[s
 	}
 }
 
-func holds(got, want map[string]float64) bool {
+func hasValues(got, want map[string]float64) bool {
 	for key, n := range want {
 		if v, there := got[key]; !there || v != n {
 			return false
@@ -72,7 +71,7 @@ func holds(got, want map[string]float64) bool {
 	return true
 }
 
-// Check compares some of the values of a scrape.
+// Check fails the test unless got has every value in want. Other metrics are ignored.
 func Check(tb testing.TB, got, want map[string]float64) {
 	tb.Helper()
 	for key, n := range want {

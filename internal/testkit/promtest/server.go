@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/devserver/freeport"
 )
 
-// A Server is a Prometheus on this machine.
+// A Server is a Prometheus process that a test started.
 type Server struct {
 	tb  testing.TB
 	url string
@@ -43,10 +43,10 @@ func Start(tb testing.TB, root, config string) *Server {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+		_ = cmd.Process.Signal(syscall.SIGTERM) // fails if it has already exited
 		select {
 		case <-ended:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			_ = cmd.Process.Kill()
 			<-ended
 		}
@@ -56,7 +56,7 @@ func Start(tb testing.TB, root, config string) *Server {
 		}
 	})
 	s := &Server{tb, "http://" + address}
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 		if r, err := http.Get(s.url + "/-/ready"); err == nil {
 			r.Body.Close()
 			if r.StatusCode == http.StatusOK {
@@ -75,7 +75,7 @@ func Start(tb testing.TB, root, config string) *Server {
 	}
 }
 
-// An Alert that fires, or is pending.
+// An Alert is a firing or pending Prometheus alert.
 type Alert struct {
 	Labels, Annotations map[string]string
 	State               string

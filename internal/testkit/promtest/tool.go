@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// Program finds prometheus or promtool, installed or where scripts/prometheus.sh unpacks them. root is the module's folder.
-// With -short it skips the test: make publish runs the short tests on machines that have only Go and git.
+// Program returns the path of prometheus or promtool, from PATH or from where scripts/prometheus.sh unpacks them. root
+// is the module's folder. With -short it skips the test, because `make publish` runs the short tests on machines that
+// have only Go and git.
 func Program(tb testing.TB, root, name string) string {
 	tb.Helper()
 	if testing.Short() {
