@@ -2,26 +2,28 @@ package sibling
 
 import "context"
 
-// A Database is where a handler made with outbox.Once runs its transaction. The runner waits for a connection before the
-// attempt begins.
+// A Database supplies the connection on which a handler made with outbox.Once runs its transaction. The runner waits
+// for a connection before the attempt begins.
 type Database interface {
-	// Acquire waits for a connection until ctx ends. The handler reports an error in acquiring it. ctx must outlive the result.
+	// Acquire waits for a connection until ctx ends. If acquiring fails, the handler reports the error when it runs.
+	// ctx must outlive the Connection.
 	Acquire(ctx context.Context) Connection
 	// Shared reports whether the database is a single connection, on which handlers take turns.
 	Shared() bool
-	// Inbox is the value of [InboxHeader] for the handler's outcomes.
+	// Inbox returns the value of [InboxHeader] for the handler's outcomes.
 	Inbox() string
 }
 
 // A Connection is held for one run of a handler.
 type Connection interface {
-	// Attach returns a context in which the handler finds the connection.
+	// Attach returns a context that carries the connection to the handler.
 	Attach(ctx context.Context) context.Context
 	Release()
 }
 
-// InboxHeader, on a message of outcomes, names the inbox in which their handlers noted their successes: the schema, "@", and the
-// database's identity, which is empty if the handler's process does not know it. Older handlers send no such header.
+// InboxHeader is a header of outcome messages. It names the inbox in which the handlers recorded their successes: the
+// schema, "@", and the database's identity, which is empty if the handler's process does not know it. Older handlers do
+// not send this header.
 const InboxHeader = "Mesh-Inbox"
 
 // NoInbox is the value of [InboxHeader] for handlers that were not made with outbox.Once.

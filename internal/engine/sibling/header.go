@@ -2,37 +2,39 @@ package sibling
 
 import "github.com/nats-io/nats.go"
 
-// A HeaderBuffer builds the headers of many messages in the same map. Most have the keys of the one before, in the same order:
-// then only the values change, and the map is not touched. The zero value is ready for use by one goroutine.
+// A HeaderBuffer reuses one map for the headers of many messages. Most messages have the same keys in the same order as
+// the previous one; then only the values change, and the map is not modified. The zero value is ready for use by one
+// goroutine.
 type HeaderBuffer struct {
 	header nats.Header
 	keys   []string
-	values [][]string // the map's, in the order of keys, and spare ones
-	n      int        // entries that were set since the last Header
+	values [][]string // the map's values in the order of keys, followed by spare slices
+	n      int        // entries set since the last call of Header
 }
 
-// Set adds an entry to the next header. It must not repeat a key.
+// Set adds an entry to the next header. A key may be set only once per header.
 func (b *HeaderBuffer) Set(key, value string) {
 	if b.n == len(b.values) {
 		b.values = append(b.values, make([]string, 1))
 	}
 	if b.n == len(b.keys) || b.keys[b.n] != key {
-		b.cut()
+		b.dropStale()
 		b.keys, b.header[key] = append(b.keys, key), b.values[b.n]
 	}
 	b.values[b.n][0] = value
 	b.n++
 }
 
-// Header returns the entries that were set since its last call. The result is valid until the next Set, and must not be changed.
+// Header returns the entries set since the previous call. The result is valid until the next Set, and must not be
+// modified.
 func (b *HeaderBuffer) Header() nats.Header {
-	b.cut()
+	b.dropStale()
 	b.n = 0
 	return b.header
 }
 
-// cut removes what is left of the header before.
-func (b *HeaderBuffer) cut() {
+// dropStale removes the previous header's remaining entries.
+func (b *HeaderBuffer) dropStale() {
 	if b.header == nil {
 		b.header = nats.Header{}
 	}

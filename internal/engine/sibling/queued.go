@@ -7,24 +7,24 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Queued describes an event that the runner of webhook endpoints has read from a queue.
+// Queued describes an event that hookqueue's runner has read from a webhook endpoint's queue.
 type Queued struct {
 	Queue      string
 	MaxRetries int
-	Malformed  error  // why the message is no event
-	Seq        uint64 // in the stream of queues
-	Unrecorded bool   // a read a moment ago found no failure record, so none is needed now
+	Malformed  error  // why the message could not be parsed as an event
+	Seq        uint64 // sequence in the stream of queues
+	Unrecorded bool   // a recent lookup found no failure record, so skip the lookup
 
-	MayStart func() bool                              // asked last before the handler runs
-	Stopping <-chan struct{}                          // closed when the runner takes no more events
-	Persist  func(context.Context, func() error) bool // repeats a write until it succeeds; false: it gave up
+	MayStart func() bool                              // checked just before the handler runs
+	Stopping <-chan struct{}                          // closed when the runner stops taking events
+	Persist  func(context.Context, func() error) bool // retries a write until it succeeds; false if it gave up
 	Log      zerolog.Logger
 }
 
 // A QueueResult tells the runner what to do with an event.
 type QueueResult struct {
-	Done      bool          // the event is to leave its queue
+	Done      bool          // remove the event from its queue
 	Failed    bool          // the handler ran and failed
-	Postponed bool          // the whole queue waits
-	Delay     time.Duration // until the next look
+	Postponed bool          // the whole queue must wait
+	Delay     time.Duration // wait this long before trying the event again
 }

@@ -1,28 +1,28 @@
-// Package sibling holds what package mesh shares with the other packages of this module, and with no program.
 package sibling
 
-// A Key is the argument of mesh.Mesh.Engine. Programs cannot import it, so the engine's steps may change with any release.
+// A Key is the argument of mesh.Mesh.Engine. Programs outside this module cannot import it, so the engine's methods may
+// change in any release.
 type Key struct{ _ struct{} }
 
-// Only is the key.
+// Only is the Key value that callers pass.
 var Only Key
 
-// A Delivered is a message that a subscription was given, and may have acked.
+// Delivered identifies a message that was delivered to a subscription, which may have acked it.
 type Delivered struct {
 	Source, EventID string
 	Generation      int
 	StreamSeq       uint64
 }
 
-// WorkingOn names the attempt whose handler runs. It is stored in outcomes.
+// WorkingOn identifies the attempt whose handler is running. It is stored in outcomes.
 type WorkingOn struct {
 	Generation int `json:"gen,omitempty"`
 	Attempt    int `json:"att"`
 }
 
-// The states of a compensation command, as outcomes store them. Of two that differ the later one counts.
+// The states of a compensation command, as stored in outcomes. If two outcomes differ, the later one wins.
 const (
-	CommandMade  = "made"  // now, or earlier: then whatever was told since counts
-	CommandOpen  = "open"  // it is still to be done, or again
-	CommandEnded = "ended" // it succeeded or was skipped
+	CommandMade  = "made"  // created, perhaps earlier; never overrides a reported state
+	CommandOpen  = "open"  // pending, or pending again
+	CommandEnded = "ended" // succeeded or skipped
 )

@@ -1,5 +1,6 @@
 package sibling
 
-// HeaderUnowned is set to "1" on a message that was published while only taps took its consumer. An owner acks it without
-// running a handler, and gets the event from its row. Stored messages have this name: renaming it makes owners handle them twice.
+// HeaderUnowned is set to "1" on a message that was published while its consumer had only taps and no owner. An owner
+// acks such a message without running a handler, and later gets the event from its outbox row. The name is stored in
+// messages: renaming it makes owners handle those events twice.
 const HeaderUnowned = "mesh-unowned"

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// Copy copies the database, and is the outbox in the copy on the same NATS server: as after pg_upgrade, a restored dump or logical
-// replication. Whatever works on the original must have been stopped for the moment.
+// Copy copies the database and returns an Env for the copy, on the same NATS server. This simulates pg_upgrade, a
+// restored dump or logical replication. Stop everything that uses the original database first.
 func (e *Env) Copy() *Env {
 	e.tb.Helper()
 	cfg := e.Pool.Config()
@@ -31,7 +31,7 @@ func (e *Env) Copy() *Env {
 	e.Pool.Reset()
 	Await(e.tb, "the database to be copied", func() bool {
 		err := do(e.Context(), `create database `+pgx.Identifier{name}.Sanitize()+` template `+pgx.Identifier{original}.Sanitize())
-		if used := (*pgconn.PgError)(nil); errors.As(err, &used) && used.Code == "55006" { // a connection that is being closed
+		if used := (*pgconn.PgError)(nil); errors.As(err, &used) && used.Code == "55006" { // a connection is still closing
 			return false
 		}
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// MeshForExample is a mesh with its streams in place, for an example, which has no testing.TB.
+// MeshForExample starts a server and returns a mesh with its streams created, for an example, which has no testing.TB.
 func MeshForExample() (m *mesh.Mesh, stop func()) {
 	url, stopServer := natstest.ForExample()
 	nc, err := mesh.Connect(url)

@@ -1,5 +1,3 @@
-// Package meshtest gives tests a whole mesh: a Postgres database with an outbox, a NATS
-// server with the mesh's streams, relays and handlers that end with the test.
 package meshtest
 
 import (
@@ -24,36 +22,35 @@ import (
 	"jetmesh/outbox"
 )
 
-// Patience bounds every wait for a condition. It is long because it only ever runs out in a
-// test that fails.
+// Patience bounds every wait for a condition. It is generous, since only a failing test waits this long.
 const Patience = 100 * time.Second
 
-// Topology is small, so that many tests have room on one disk.
+// Topology has small streams, so that many tests fit on one disk.
 var Topology = mesh.Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}
 
-// Env is a database and a NATS connection with everything in place.
+// Env is a test's migrated database and NATS connection, with the mesh's streams created.
 type Env struct {
 	tb   testing.TB
 	Pool *pgxpool.Pool
 	NC   *nats.Conn
 	Log  zerolog.Logger
-	Mesh mesh.Config // of every mesh that is made from now on
+	Mesh mesh.Config // configures every mesh that the Env creates from now on
 }
 
-// New makes an outbox in a fresh database and a mesh on a NATS server in this process.
+// New creates an outbox in a fresh database, and a mesh on an in-process NATS server.
 func New(tb testing.TB) *Env {
 	tb.Helper()
 	_, nc := natstest.Start(tb)
 	return On(tb, pgtest.Pool(tb, Migrate), nc)
 }
 
-// On makes the mesh's streams on the given server and uses the given, migrated database.
+// On returns an Env for an existing, migrated database and a NATS connection, and creates the mesh's streams.
 func On(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn) *Env {
 	tb.Helper()
 	return onReplicas(tb, pool, nc, 1)
 }
 
-// OnCluster is On with three replicas of everything.
+// OnCluster is like On, with three replicas of each stream.
 func OnCluster(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn) *Env {
 	tb.Helper()
 	return onReplicas(tb, pool, nc, 3)
@@ -72,12 +69,12 @@ func onReplicas(tb testing.TB, pool *pgxpool.Pool, nc *nats.Conn, replicas int) 
 	return e
 }
 
-// WithPool returns an outbox without a mesh, for tests that need only Postgres.
+// WithPool returns an Env without NATS, for tests that need only Postgres.
 func WithPool(tb testing.TB, pool *pgxpool.Pool) *Env {
 	return &Env{tb: tb, Pool: pool, Log: Logger(tb)}
 }
 
-// Migrate prepares a test database.
+// Migrate migrates a test database. It is a template function for pgtest.
 func Migrate(ctx context.Context, url string) error {
 	conn, err := pgx.Connect(ctx, url)
 	if err != nil {
@@ -87,7 +84,8 @@ func Migrate(ctx context.Context, url string) error {
 	return outbox.Migrate(ctx, conn)
 }
 
-// Logger keeps warnings for the case that the test fails; with JETMESH_TEST_LOG set it writes everything at once.
+// Logger returns a logger whose warnings are shown if the test fails. If JETMESH_TEST_LOG is set, it writes all levels
+// to stderr at once.
 func Logger(tb testing.TB) zerolog.Logger {
 	level := zerolog.WarnLevel
 	if logtest.Verbose() {
@@ -96,7 +94,7 @@ func Logger(tb testing.TB) zerolog.Logger {
 	return zerolog.New(logtest.Tail(tb)).Level(level).With().Timestamp().Logger()
 }
 
-// Context ends with the test.
+// Context returns a context that is canceled when the test ends.
 func (e *Env) Context() context.Context { return e.tb.Context() }
 
 func (e *Env) newMesh() *mesh.Mesh {
@@ -128,8 +126,7 @@ func (e *Env) Handle(subs ...mesh.Subscription) (m *mesh.Mesh, stop func()) {
 	return m, e.Run("mesh", m.Run)
 }
 
-// Run runs something until the test ends, or until stop is called; an error it ends with
-// fails the test.
+// Run calls run in a goroutine, and cancels it when the test ends or stop is called. An error from run fails the test.
 func (e *Env) Run(name string, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -158,7 +155,7 @@ func (e *Env) Write(events ...mesh.Event) []outbox.Written {
 	return written
 }
 
-// Row reads an event.
+// Row reads an event's row and its attempts.
 func (e *Env) Row(id string) (outbox.Row, []outbox.Attempt) {
 	e.tb.Helper()
 	row, attempts, err := outbox.Get(e.Context(), e.Pool, id)
@@ -168,7 +165,7 @@ func (e *Env) Row(id string) (outbox.Row, []outbox.Attempt) {
 	return row, attempts
 }
 
-// AwaitStatus waits until an event has a status.
+// AwaitStatus waits until an event has the given status, and returns its row.
 func (e *Env) AwaitStatus(id, status string) outbox.Row {
 	e.tb.Helper()
 	var row outbox.Row
@@ -179,7 +176,7 @@ func (e *Env) AwaitStatus(id, status string) outbox.Row {
 	return row
 }
 
-// Count counts the rows of a status.
+// Count returns the number of rows with the given status.
 func (e *Env) Count(status string) (n int) {
 	e.tb.Helper()
 	if err := e.Pool.QueryRow(e.Context(), `select count(*) from mesh.outbox where status = $1`, status).Scan(&n); err != nil {
@@ -188,7 +185,7 @@ func (e *Env) Count(status string) (n int) {
 	return n
 }
 
-// AwaitCount waits until n rows have a status.
+// AwaitCount waits until exactly n rows have the given status.
 func (e *Env) AwaitCount(status string, n int) {
 	e.tb.Helper()
 	Await(e.tb, fmt.Sprintf("%d events to be %s", n, status), func() bool { return e.Count(status) == n })
@@ -208,12 +205,12 @@ func Await(tb testing.TB, what string, holds func() bool) {
 			leaktest.WriteStacks(&where)
 			tb.Fatalf("waited %s in vain for %s, with\n%s", Patience, what, &where)
 		}
-		// A costly condition must not take the processor from the work that it waits for.
+		// Poll a costly condition less often, so that it does not take the CPU from the work that it waits for.
 		time.Sleep(max(pause, min(3*time.Since(began), 250*time.Millisecond)))
 	}
 }
 
-// Event is a valid event for a consumer, without a key.
+// Event returns a valid event for a consumer, without an idempotency key.
 func Event(consumer string) mesh.Event {
 	return mesh.Event{Consumer: consumer, Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{"total":12}`)}
 }

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 )
 
-// NoNames is a resolver that knows no host, so that a test asks no name server.
+// NoNames is a resolver that finds no host, so that a test makes no DNS queries.
 type NoNames struct{}
 
 // LookupNetIP always answers "no such host".

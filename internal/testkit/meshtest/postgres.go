@@ -9,13 +9,13 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 )
 
-// Postgres is a server of its own with a migrated database, for tests that restart it.
+// Postgres is a private server with a migrated database, for tests that restart it.
 type Postgres struct {
 	*postgres.Server
 	Pool *pgxpool.Pool
 }
 
-// NewPostgres starts one; it keeps commits over a crash.
+// NewPostgres starts a server whose commits survive a crash.
 func NewPostgres(tb testing.TB) *Postgres {
 	tb.Helper()
 	s := pgtest.Server(tb, true)
@@ -31,7 +31,7 @@ func NewPostgres(tb testing.TB) *Postgres {
 	return &Postgres{s, pool}
 }
 
-// StopAndStart restarts the server in good order.
+// StopAndStart shuts the server down cleanly and starts it again.
 func (p *Postgres) StopAndStart(tb testing.TB) {
 	tb.Helper()
 	if err := p.Stop(); err != nil {

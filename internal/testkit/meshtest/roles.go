@@ -15,7 +15,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Roles is a NATS server in this process as nats.conf describes it: with a user for each role, and nobody else.
+// Roles is an in-process NATS server configured by nats.conf: it has one user per role, and no other users.
 type Roles struct {
 	*natsd.Server
 	tb        testing.TB
@@ -26,28 +26,29 @@ type Roles struct {
 	denied []string
 }
 
-// firstRelease is the nats.conf of the first release (commit e6ed3ef). It stays as it is.
+// firstRelease is the nats.conf of the first release (commit e6ed3ef). Do not update it.
 //
 //go:embed testdata/first-release-nats.conf
 var firstRelease []byte
 
-// StartRoles starts it with an empty store. It ends with the test.
+// StartRoles starts a Roles server with an empty store, which stops when the test ends.
 func StartRoles(tb testing.TB) *Roles {
 	tb.Helper()
 	return startRoles(tb, jetmesh.NATSConf)
 }
 
-// StartFirstReleaseRoles is StartRoles on a server that still has the configuration of the first release.
+// StartFirstReleaseRoles is like StartRoles, with the first release's nats.conf.
 func StartFirstReleaseRoles(tb testing.TB) *Roles {
 	tb.Helper()
 	return startRoles(tb, firstRelease)
 }
 
-// StartRolesWith is StartRoles whose admin may publish to further subjects, written as in nats.conf.
+// StartRolesWith is like StartRoles, but the admin user may also publish to subjects, a list in the syntax of
+// nats.conf.
 func StartRolesWith(tb testing.TB, subjects string) *Roles {
 	tb.Helper()
-	const adminsAlone = `"$JS.API.STREAM.NAMES"`
-	return startRoles(tb, bytes.Replace(jetmesh.NATSConf, []byte(adminsAlone), []byte(adminsAlone+", "+subjects), 1))
+	const adminOnlySubject = `"$JS.API.STREAM.NAMES"`
+	return startRoles(tb, bytes.Replace(jetmesh.NATSConf, []byte(adminOnlySubject), []byte(adminOnlySubject+", "+subjects), 1))
 }
 
 func startRoles(tb testing.TB, conf []byte) *Roles {
@@ -61,7 +62,7 @@ func startRoles(tb testing.TB, conf []byte) *Roles {
 	return r
 }
 
-// URL has the role's user and password.
+// URL returns the server's URL with the role's user and password.
 func (r *Roles) URL(role mesh.Role) string {
 	r.tb.Helper()
 	u, err := natsroles.URL(r.Server.URL(), r.names, role, r.passwords)
@@ -94,14 +95,14 @@ func (r *Roles) Denied() []string {
 	return append([]string(nil), r.denied...)
 }
 
-// As is an outbox's environment whose meshes connect as a role.
+// As returns a copy of e whose meshes connect as the given role.
 func (r *Roles) As(e *Env, role mesh.Role) *Env {
 	as := *e
 	as.NC = r.Connect(role)
 	return &as
 }
 
-// Settle waits until the server has answered everything that a connection sent, and its denials are noted.
+// Settle waits until the server has processed everything that nc sent, so that any denials have arrived.
 func (r *Roles) Settle(nc *nats.Conn) {
 	r.tb.Helper()
 	if err := nc.FlushTimeout(Patience); err != nil {

@@ -13,7 +13,7 @@ import (
 	"jetmesh/saga"
 )
 
-// A Shop is a service whose sagas of two steps always fail, and cannot be undone before it is mended.
+// A Shop is a sample service with two-step sagas that always fail. Their compensations fail too, until Mend is called.
 type Shop struct {
 	e      *Env
 	x      *saga.Executor
@@ -28,7 +28,7 @@ type (
 
 var errClosed = errors.New("the register is closed")
 
-// Shop makes one on the outbox's database.
+// Shop returns a Shop that uses the Env's database.
 func (e *Env) Shop() *Shop {
 	e.tb.Helper()
 	s := &Shop{e: e}
@@ -46,7 +46,7 @@ func (e *Env) Shop() *Shop {
 		Retry:      saga.Retry{Tries: 1},
 	})
 	var err error
-	// One worker: two could each leave a due saga to the other, and end the pass early.
+	// Use one worker: two could each leave a due saga to the other, and end the pass early.
 	relay := saga.RelayConfig{Concurrency: 1, Backoff: time.Nanosecond, MaxBackoff: time.Nanosecond}
 	if s.x, err = saga.New(saga.Config{Pool: e.Pool, Registry: reg, Durable: true, Relay: relay, Logger: zerolog.Nop()}); err != nil {
 		e.tb.Fatal(err)
@@ -54,7 +54,7 @@ func (e *Env) Shop() *Shop {
 	return s
 }
 
-// Collectors are those of its executor and its relay.
+// Collectors returns the Prometheus collectors of the shop's executor and relay.
 func (s *Shop) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{s.x.Collector(), s.x.Relay().Collector()}
 }
@@ -66,10 +66,10 @@ func (s *Shop) undo() error {
 	return errClosed
 }
 
-// Mend has compensations succeed from now on.
+// Mend makes compensations succeed from now on.
 func (s *Shop) Mend() { s.mended.Store(true) }
 
-// Sell begins a saga, which fails and cannot be undone, and returns its id.
+// Sell runs a saga that fails and is left for the relay to compensate, and returns its id.
 func (s *Shop) Sell(ctx context.Context, name string) (id string) {
 	s.e.tb.Helper()
 	err := saga.Execute(ctx, s.x, saga.Work[*sale]{
@@ -84,7 +84,7 @@ func (s *Shop) Sell(ctx context.Context, name string) (id string) {
 	return left.Saga
 }
 
-// Pass lets the relay work until no saga is due.
+// Pass runs the relay until no saga is due.
 func (s *Shop) Pass(ctx context.Context) saga.Stats {
 	s.e.tb.Helper()
 	stats, err := s.x.Relay().RunOnce(ctx)

@@ -1,7 +1,7 @@
 package meshtest
 
-// TableScans is how often Postgres has read all of some tables, by the statistics of connections that have ended. Whatever works
-// on the outbox must have been stopped. (auto_explain tells by which statements.)
+// TableScans returns the number of sequential scans of the given tables. Postgres reliably counts only those of closed
+// connections, so stop everything that uses the outbox first. Use auto_explain to find the statements responsible.
 func (e *Env) TableScans(tables ...string) (n int) {
 	e.tb.Helper()
 	read := func(sql string, args ...any) {
