@@ -20,13 +20,13 @@ func main() {
 	debug.SetGCPercent(400) // as in jetmesh bench
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := measure(ctx, *runs, *events, *rate, *output); err != nil {
+	if err := measureAll(ctx, *runs, *events, *rate, *output); err != nil {
 		fmt.Fprintln(os.Stderr, "peers:", err)
 		os.Exit(1)
 	}
 }
 
-func measure(ctx context.Context, runs, events, rate int, output string) error {
+func measureAll(ctx context.Context, runs, events, rate int, output string) error {
 	var errs []error
 	if runs < 1 {
 		errs = append(errs, fmt.Errorf("-runs must be at least 1, not %d", runs))
