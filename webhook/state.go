@@ -9,9 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
-
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
@@ -181,19 +179,18 @@ func (s States) Watch(ctx context.Context, fn func()) error {
 // Follow calls take with every state and every later change, until ctx ends; a state that was removed comes as the zero State. It calls
 // current whenever it has read all. It needs the same connection as [States.All].
 func (s States) Follow(ctx context.Context, take func(Known), current func()) {
-	d := s.documents()
-	prefix := d.Subject("endpoint.")
+	bucket := s.bucket()
 	known, stale := map[string]bool{}, map[string]bool{}
 	tell := func(key string, st State) {
 		subscription, endpoint, _ := strings.Cut(key, ".")
 		take(Known{subscription, endpoint, st})
 	}
-	streamread.Source{JS: s.m.JetStream(), Stream: d.Stream(), Subject: prefix + ">"}.Follow(ctx, streamread.Follower{
+	bucket.Source("endpoint.>").Follow(ctx, streamread.Follower{
 		Failed: func(err error) { s.m.Logger().Debug().Err(err).Msg("cannot watch the states of webhook endpoints") },
 		Begin:  func() { stale = maps.Clone(known) },
 		Take: func(msg *streamread.Message) {
 			var st State
-			key := strings.TrimPrefix(msg.Subject, prefix)
+			key := strings.TrimPrefix(bucket.Key(msg.Subject), "endpoint.")
 			delete(stale, key)
 			if known[key] = true; msg.Deleted() {
 				delete(known, key)
@@ -222,12 +219,14 @@ func (s States) Forget(ctx context.Context, subscription, endpoint string) error
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	// Not by Put(nil): a marker that ends by itself is more than this bucket allows.
-	msg := &nats.Msg{Subject: s.documents().Subject(stateKey(subscription, endpoint)), Header: nats.Header{"KV-Operation": {"DEL"}}}
-	if _, err = s.m.JetStream().PublishMsg(ctx, msg, jetstream.WithExpectLastSequencePerSubject(revision)); err != nil {
+	marker := s.bucket().Message(stateKey(subscription, endpoint), nil, revision)
+	if _, err = s.m.JetStream().PublishMsg(ctx, marker); err != nil {
 		return fmt.Errorf("webhook: remove the state of endpoint %s: %w", endpoint, err)
 	}
 	return nil
 }
+
+func (s States) bucket() *kv.Bucket { return kv.Open(s.m.JetStream(), s.m.Names.FloorsBucket()) }
 
 func (s States) documents() mesh.Documents {
 	return mesh.Documents{Mesh: s.m, Bucket: s.m.Names.FloorsBucket()}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
@@ -47,13 +48,11 @@ func (n *Notifier) feeds() []feed {
 	}
 }
 
-func (f feed) subject(key string) string {
-	return mesh.Documents{Mesh: f.n.m, Bucket: f.bucket}.Subject(key)
-}
+func (f feed) subject(key string) string { return kv.Subject(f.bucket, key) }
 
 // follow reads failures until ctx ends or a fault.
 func (f feed) follow(ctx context.Context) error {
-	s, err := f.n.m.Open(ctx, "KV_"+f.bucket)
+	s, err := f.n.m.Open(ctx, kv.Stream(f.bucket))
 	if err != nil {
 		return err
 	}

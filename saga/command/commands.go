@@ -49,7 +49,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 	s := store{c.Mesh}
 	for range 10 {
 		// Also for the server's time, before the command gets its own.
-		bucket, err := s.m.Open(ctx, s.stream())
+		bucket, err := s.open(ctx)
 		if err != nil {
 			return Enqueued{}, err
 		}

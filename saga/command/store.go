@@ -59,18 +59,19 @@ const (
 // store reads and writes documents. Reads ask the stream's leader: the bucket has no direct access.
 type store struct{ m *mesh.Mesh }
 
-func (s store) stream() string { return "KV_" + s.m.Names.CommandsBucket() }
+func (s store) bucket() *kv.Bucket { return kv.Open(s.m.JetStream(), s.m.Names.CommandsBucket()) }
 
-// source is the whole bucket.
-func (s store) source() streamread.Source {
-	return streamread.Source{JS: s.m.JetStream(), Stream: s.stream(), Subject: s.subject("*")}
+// open looks the bucket's stream up. The reply has the bucket's size, and sets the mesh's clock to the server's time.
+func (s store) open(ctx context.Context) (jetstream.Stream, error) {
+	return s.m.Open(ctx, s.bucket().Stream)
 }
 
-func (s store) subject(id string) string { return "$KV." + s.m.Names.CommandsBucket() + "." + id }
+// source is the whole bucket.
+func (s store) source() streamread.Source { return s.bucket().Source("*") }
 
 // last is the newest message under an id, nil without error when there is none.
 func (s store) last(ctx context.Context, stream jetstream.Stream, id string) (*jetstream.RawStreamMsg, error) {
-	msg, err := stream.GetLastMsgForSubject(ctx, s.subject(id))
+	msg, err := stream.GetLastMsgForSubject(ctx, s.bucket().Subject(id))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
 	}
@@ -85,7 +86,7 @@ func (s store) get(ctx context.Context, id string) (Command, uint64, error) {
 	if uuid.Validate(id) != nil {
 		return Command{}, 0, fmt.Errorf("%w: %.80q", ErrNotFound, id) // and no subject
 	}
-	stream, err := s.m.Open(ctx, s.stream())
+	stream, err := s.open(ctx)
 	if err != nil {
 		return Command{}, 0, err
 	}
@@ -124,8 +125,11 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	if err != nil {
 		return 0, err
 	}
-	msg := &nats.Msg{Subject: s.subject(c.ID), Data: data, Header: nats.Header{hdrIndex: {indexOf(&c)}, hdrWrite: {write}, hdrOutboxes: {strings.Join(c.Outboxes, " ")}}}
-	opts := []jetstream.PublishOpt{jetstream.WithExpectLastSequencePerSubject(revision)}
+	msg := s.bucket().Message(c.ID, data, revision)
+	msg.Header.Set(hdrIndex, indexOf(&c))
+	msg.Header.Set(hdrWrite, write)
+	msg.Header.Set(hdrOutboxes, strings.Join(c.Outboxes, " "))
+	var opts []jetstream.PublishOpt
 	if c.settled() {
 		// Only a settled command expires; the next write of the document, as of a replay, takes its place and does not expire.
 		opts = append(opts, jetstream.WithMsgTTL(max(c.ExpiresAt.Sub(c.UpdatedAt).Round(time.Second), time.Second)))
@@ -141,7 +145,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	}
 	// The client repeats a publish that was not answered; then the first one may have caused the conflict.
 	var last *jetstream.RawStreamMsg
-	stream, lookErr := s.m.Open(ctx, s.stream())
+	stream, lookErr := s.open(ctx)
 	if lookErr == nil {
 		last, lookErr = s.last(ctx, stream, c.ID)
 	}

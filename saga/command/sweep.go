@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -111,7 +110,7 @@ func (w *sweep) begin() {
 }
 
 func (w *sweep) take(msg *streamread.Message) {
-	id := strings.TrimPrefix(msg.Subject, w.s.subject(""))
+	id := w.s.bucket().Key(msg.Subject)
 	i, ok := parseIndex(msg.Header)
 	if ok && w.seen != nil {
 		w.seen(id, i.epoch)

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
@@ -54,7 +52,7 @@ func (t *trimmer) run(ctx context.Context) {
 
 // trim goes on until there is room again, or nothing to trim.
 func (t *trimmer) trim(ctx context.Context) error {
-	stream, err := t.w.s.m.Open(ctx, t.w.s.stream())
+	stream, err := t.w.s.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -69,7 +67,7 @@ func (t *trimmer) trim(ctx context.Context) error {
 		documents.HeadersOnly = true
 		err := documents.Between(ctx, t.next, told+1, func(msg *streamread.Message) bool {
 			if i, ok := parseIndex(msg.Header); ok && i.status == StatusSucceeded {
-				ids = append(ids, strings.TrimPrefix(msg.Subject, t.w.s.subject("")))
+				ids = append(ids, t.w.s.bucket().Key(msg.Subject))
 			}
 			if looked++; looked == trimPage {
 				next = msg.Seq + 1
@@ -111,8 +109,7 @@ func (s store) trim(ctx context.Context, stream jetstream.Stream, id string) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	_, err = s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.subject(id), Data: data, Header: nats.Header{}},
-		jetstream.WithExpectLastSequencePerSubject(revision), jetstream.WithMsgTTL(left))
+	_, err = s.m.JetStream().PublishMsg(ctx, s.bucket().Message(id, data, revision), jetstream.WithMsgTTL(left))
 	if err != nil && !kv.IsConflict(err) { // another process trims, too
 		return fmt.Errorf("command: trim command %s: %w", id, err)
 	}

@@ -92,7 +92,7 @@ func (v *View) begin() {
 }
 
 func (v *View) take(msg *streamread.Message) {
-	id := strings.TrimPrefix(msg.Subject, v.s.subject(""))
+	id := v.s.bucket().Key(msg.Subject)
 	c := &viewed{revision: msg.Seq}
 	doc := listed{Command: &c.Command}
 	stored := !msg.Deleted() && json.Unmarshal(msg.Data, &doc) == nil && c.ID == id

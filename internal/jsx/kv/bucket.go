@@ -31,13 +31,19 @@ type Bucket struct {
 	name string
 }
 
+// Stream returns the name of the stream that stores a bucket.
+func Stream(bucket string) string { return "KV_" + bucket }
+
+// Subject returns the subject of a key, or of a pattern of keys, in a bucket.
+func Subject(bucket, key string) string { return "$KV." + bucket + "." + key }
+
 // Open sends no request. Keep the result: only its first read looks the stream up.
 func Open(js jetstream.JetStream, name string) *Bucket {
-	return &Bucket{Handle: streamread.Handle{JS: js, Stream: "KV_" + name}, name: name}
+	return &Bucket{Handle: streamread.Handle{JS: js, Stream: Stream(name)}, name: name}
 }
 
 // Subject is the subject of a key, or of a pattern of keys.
-func (b *Bucket) Subject(key string) string { return "$KV." + b.name + "." + key }
+func (b *Bucket) Subject(key string) string { return Subject(b.name, key) }
 
 // Key is the inverse of Subject.
 func (b *Bucket) Key(subject string) string { return strings.TrimPrefix(subject, b.Subject("")) }
