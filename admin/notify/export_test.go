@@ -48,7 +48,7 @@ func (n *Notifier) Survey(ctx context.Context) error { return n.survey(ctx) }
 func (n *Notifier) Age(ctx context.Context, age time.Duration) (changed int, held time.Duration) {
 	var list []notice
 	n.view.mu.Lock()
-	for _, lane := range n.view.waiting {
+	for _, lane := range n.view.mirror.Data().waiting {
 		for _, it := range lane {
 			list = append(list, *it)
 		}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
@@ -16,19 +18,26 @@ import (
 // agreeTimeout bounds the wait for the view to catch up.
 const agreeTimeout = 3 * time.Second
 
+// idleSyncInterval is long, because a caller that needs a current view asks the stream's leader at once.
+const idleSyncInterval = 30 * time.Second
+
 // A view keeps the bucket in memory: rules, unsent notices, and the keys of sent notices.
 type view struct {
 	bucket mesh.Documents
 
-	mu        sync.Mutex
+	mu      sync.Mutex
+	mirror  *mirror.Mirror[contents]
+	agreed  chan struct{} // closed when asOf changes
+	look    chan struct{} // holds one when the bucket's leader is to be asked at once
+	changed chan struct{} // holds one when there may be something to do
+}
+
+// contents is the view's copy of the bucket.
+type contents struct {
 	rules     map[string]Rule
 	waiting   map[string]map[string]*notice // by lane and key
 	told      map[string]told               // all notices by key
 	documents map[string]document           // incidents and findings by key
-	asOf      streamread.Moment             // everything that was stored by then is known; zero: not all was read yet
-	agreed    chan struct{}                 // closed when asOf changes
-	look      chan struct{}                 // holds one when the bucket's leader is to be asked at once
-	changed   chan struct{}                 // holds one when there may be something to do
 }
 
 type told struct {
@@ -47,13 +56,15 @@ type document struct {
 
 func newView(b mesh.Documents) *view {
 	v := &view{bucket: b, agreed: make(chan struct{}), look: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
-	v.resetLocked()
+	v.mirror = mirror.New(mirror.Config[contents]{Lock: &v.mu, New: newContents, Strict: true})
 	return v
 }
 
-func (v *view) resetLocked() {
-	v.rules, v.waiting, v.told = map[string]Rule{}, map[string]map[string]*notice{}, map[string]told{}
-	v.documents, v.asOf = map[string]document{}, streamread.Moment{}
+func newContents() *contents {
+	return &contents{
+		rules: map[string]Rule{}, waiting: map[string]map[string]*notice{},
+		told: map[string]told{}, documents: map[string]document{},
+	}
 }
 
 func (v *view) wake() { tell(v.changed) }
@@ -67,55 +78,45 @@ func tell(who chan struct{}) {
 
 // follow keeps the view up to date until ctx ends.
 func (v *view) follow(ctx context.Context, failed func(error)) {
-	all := streamread.Source{JS: v.bucket.Mesh.JetStream(), Stream: v.bucket.Stream(), Subject: v.bucket.Subject(">")}
-	all.Follow(ctx, streamread.Follower{
-		Begin: func() {
-			v.mu.Lock()
-			defer v.mu.Unlock()
-			v.resetLocked()
-		},
-		Take: v.take,
+	bucket := kv.Open(v.bucket.Mesh.JetStream(), v.bucket.Bucket)
+	// Notifier.Run goes on until ctx ends, even if the connection is closed.
+	_ = v.mirror.Follow(ctx, bucket.Source(">"), streamread.Follower{
+		Every: idleSyncInterval, Look: v.look, Failed: failed,
+		Take: func(msg *streamread.Message) { v.take(bucket.Key(msg.Subject), msg) },
 		Current: func(at streamread.Moment) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.asOf = at
+			v.mirror.Synced(at)
 			close(v.agreed)
 			v.agreed = make(chan struct{})
 		},
-		Failed: func(err error) {
-			v.mu.Lock()
-			v.asOf = streamread.Moment{}
-			v.mu.Unlock()
-			failed(err)
-		},
-		Look: v.look,
 	})
 }
 
-func (v *view) take(msg *streamread.Message) {
-	key := strings.TrimPrefix(msg.Subject, v.bucket.Subject(""))
+func (v *view) take(key string, msg *streamread.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	c := v.mirror.Data()
 	defer v.wake()
 	revision := msg.Seq
 	switch {
 	case strings.HasPrefix(key, ruleKey):
 		if r, ok := decodeRule(key, msg.Data, revision); !msg.Deleted() && ok {
-			v.rules[r.ID] = r
+			c.rules[r.ID] = r
 		} else {
-			delete(v.rules, strings.TrimPrefix(key, ruleKey))
+			delete(c.rules, strings.TrimPrefix(key, ruleKey))
 		}
 	case strings.HasPrefix(key, incidentsKey), strings.HasPrefix(key, findingsKey):
 		d := document{revision: revision, seen: time.Now()}
 		if !msg.Deleted() {
 			d.data = slices.Clone(msg.Data)
 		}
-		v.documents[key] = d
+		c.documents[key] = d
 	case strings.HasPrefix(key, noticeKey), strings.HasPrefix(key, alertKey):
 		if n, ok := decodeNotice(key, msg.Data, revision); !msg.Deleted() && ok {
-			v.setLocked(n)
+			c.set(n)
 		} else {
-			v.dropLocked(key)
+			c.drop(key)
 		}
 	}
 }
@@ -124,47 +125,48 @@ func (v *view) take(msg *streamread.Message) {
 func (v *view) set(n *notice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.setLocked(n)
+	v.mirror.Data().set(n)
 	v.wake()
 }
 
-func (v *view) setLocked(n *notice) {
-	if v.told[n.key].revision >= n.revision {
+func (c *contents) set(n *notice) {
+	if c.told[n.key].revision >= n.revision {
 		return
 	}
-	v.dropLocked(n.key)
+	c.drop(n.key)
 	t := told{revision: n.revision, until: n.DedupeUntil, sent: n.State == stateSent, givenUp: n.GivenUp}
 	if !n.over() {
 		t.lane = n.lane()
-		if v.waiting[t.lane] == nil {
-			v.waiting[t.lane] = map[string]*notice{}
+		if c.waiting[t.lane] == nil {
+			c.waiting[t.lane] = map[string]*notice{}
 		}
-		v.waiting[t.lane][n.key] = n
+		c.waiting[t.lane][n.key] = n
 	}
-	v.told[n.key] = t
+	c.told[n.key] = t
 }
 
-func (v *view) dropLocked(key string) {
-	t, ok := v.told[key]
+func (c *contents) drop(key string) {
+	t, ok := c.told[key]
 	if !ok {
 		return
 	}
 	if t.lane != "" {
-		if delete(v.waiting[t.lane], key); len(v.waiting[t.lane]) == 0 {
-			delete(v.waiting, t.lane)
+		if delete(c.waiting[t.lane], key); len(c.waiting[t.lane]) == 0 {
+			delete(c.waiting, t.lane)
 		}
 	}
-	delete(v.told, key)
+	delete(c.told, key)
 }
 
 // expire drops the entries that have expired on the server.
 func (v *view) expire(now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	maps.DeleteFunc(v.documents, func(_ string, d document) bool { return time.Since(d.seen) > incidentsTTL })
-	for key, t := range v.told {
+	c := v.mirror.Data()
+	maps.DeleteFunc(c.documents, func(_ string, d document) bool { return time.Since(d.seen) > incidentsTTL })
+	for key, t := range c.told {
 		if t.lane == "" && t.until.Add(2*time.Second).Before(now) {
-			v.dropLocked(key)
+			c.drop(key)
 		}
 	}
 }
@@ -178,7 +180,7 @@ func (v *view) agree(ctx context.Context, moment time.Time) error {
 	defer cancel()
 	for called := time.Now(); ; {
 		v.mu.Lock()
-		asOf, agreed := v.asOf, v.agreed
+		asOf, agreed := v.mirror.AsOf(), v.agreed
 		v.mu.Unlock()
 		if !asOf.At.IsZero() && (asOf.Server.After(moment) || asOf.At.After(called)) {
 			return nil
@@ -199,7 +201,7 @@ var always = time.Unix(1<<40, 0)
 func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, r := range v.rules {
+	for _, r := range v.mirror.Data().rules {
 		if keep(&r) {
 			list = append(list, r)
 		}
@@ -212,20 +214,20 @@ func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
 func (v *view) known(key string, now time.Time) (known bool, revision uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t := v.told[key]
+	t := v.mirror.Data().told[key]
 	return t.lane != "" || t.sent && t.until.After(now), t.revision
 }
 
 func (v *view) sent(key string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.told[key].sent
+	return v.mirror.Data().told[key].sent
 }
 
 func (v *view) givenUp(key string) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.told[key].givenUp
+	return v.mirror.Data().told[key].givenUp
 }
 
 // full reports whether there is no room for another notification in a lane.
@@ -233,29 +235,30 @@ func (v *view) full(lane string, givenUp bool) bool {
 	reserve := givenUp && v.waits() < givenUpReserve
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	c := v.mirror.Data()
 	if reserve {
-		return len(v.told) >= mostTold+givenUpReserve
+		return len(c.told) >= mostTold+givenUpReserve
 	}
-	return len(v.told) >= mostTold || len(v.waiting[lane]) >= mostOnWay
+	return len(c.told) >= mostTold || len(c.waiting[lane]) >= mostOnWay
 }
 
 // rule is zero if it was removed; read is false while that is not known.
 func (v *view) rule(id string) (r Rule, read bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.rules[id], !v.asOf.At.IsZero()
+	return v.mirror.Data().rules[id], !v.mirror.AsOf().At.IsZero()
 }
 
 func (v *view) document(key string) document {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.documents[key]
+	return v.mirror.Data().documents[key]
 }
 
 func (v *view) documentsUnder(prefix string) (list [][]byte) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for key, d := range v.documents {
+	for key, d := range v.mirror.Data().documents {
 		if strings.HasPrefix(key, prefix) {
 			list = append(list, d.data)
 		}
@@ -267,7 +270,7 @@ func (v *view) documentsUnder(prefix string) (list [][]byte) {
 func (v *view) lanes(now time.Time) (due []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for lane, list := range v.waiting {
+	for lane, list := range v.mirror.Data().waiting {
 		for _, n := range list {
 			if !n.due().After(now) {
 				due = append(due, lane)
@@ -283,8 +286,9 @@ func (v *view) lanes(now time.Time) (due []string) {
 func (v *view) next(lane string, now time.Time) (first *notice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	c := v.mirror.Data()
 	heads := map[string]*Alert{}
-	for _, n := range v.waiting[lane] {
+	for _, n := range c.waiting[lane] {
 		if n.HoldUntil.After(now) {
 			return nil
 		}
@@ -292,7 +296,7 @@ func (v *view) next(lane string, now time.Time) (first *notice) {
 			heads[a.Incident] = a
 		}
 	}
-	for _, n := range v.waiting[lane] {
+	for _, n := range c.waiting[lane] {
 		if n.due().After(now) || n.Alert != nil && n.Alert != heads[n.Alert.Incident] {
 			continue
 		}
@@ -307,7 +311,7 @@ func (v *view) next(lane string, now time.Time) (first *notice) {
 func (v *view) waits() (n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, list := range v.waiting {
+	for _, list := range v.mirror.Data().waiting {
 		n += len(list)
 	}
 	return n

@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -96,7 +97,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := x.m.Engine(sibling.Only).UntilClosed(ctx)
+	ctx, stop := natsconn.UntilClosed(ctx, x.m.Conn())
 	defer stop()
 	if err := x.start(ctx, served); err != nil || ctx.Err() != nil {
 		return errors.Join(err, closedError(x.m.Conn()))

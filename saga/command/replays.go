@@ -4,10 +4,10 @@ import "jetmesh/mesh"
 
 // Replays tallies the commands by their [Command].DecisionID.
 func (v *View) Replays() (map[string]*mesh.Replays, mesh.Freshness) {
-	v.rlock()
+	l := v.rlock()
 	defer v.mu.RUnlock()
 	jobs := map[string]*mesh.Replays{}
-	for _, c := range v.order {
+	for _, c := range l.order {
 		if c.DecisionID == "" {
 			continue
 		}

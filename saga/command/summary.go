@@ -42,7 +42,7 @@ type Summary struct {
 func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	tally := &v.tally
+	tally := &v.mirror.Data().tally
 	if f.byCommand() {
 		tally = &mesh.Tally{}
 		for c := range v.counted(f.matches) {
@@ -69,11 +69,11 @@ type ExhaustedGroup struct {
 
 // Exhausted groups the commands that wait for a person.
 func (v *View) Exhausted() []ExhaustedGroup {
-	v.rlock()
+	l := v.rlock()
 	defer v.mu.RUnlock()
 	var groups []ExhaustedGroup
 	at := map[[2]string]int{}
-	for _, c := range v.order {
+	for _, c := range l.order {
 		if c.Status != StatusFailed || !c.Exhausted {
 			continue
 		}
@@ -102,7 +102,7 @@ func (f *Filter) byCommand() bool {
 // counted are the commands that match; nil: all.
 func (v *View) counted(matches func(*Command) bool) iter.Seq[mesh.Counted] {
 	return func(yield func(mesh.Counted) bool) {
-		for _, c := range v.order {
+		for _, c := range v.mirror.Data().order {
 			if (matches == nil || matches(&c.Command)) && !yield(c.counted()) {
 				return
 			}

@@ -13,6 +13,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/mirror"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -35,7 +37,7 @@ func (s Sweeper) Run(ctx context.Context) error {
 	if s.Interval < 10*time.Millisecond {
 		return &mesh.FieldError{Field: "sweepInterval", Reason: fmt.Sprintf("must be at least 10ms, not %s", s.Interval)}
 	}
-	ctx, stop := s.Mesh.Engine(sibling.Only).UntilClosed(ctx)
+	ctx, stop := natsconn.UntilClosed(ctx, s.Mesh.Conn())
 	defer stop()
 	w := newSweep(s.Mesh, s.Interval, logging.Or(s.Logger, *s.Mesh.Logger()), func(string) bool { return true })
 	var trimming sync.WaitGroup
@@ -85,7 +87,7 @@ func (w *sweep) run(ctx context.Context) {
 		documents := w.s.source()
 		documents.HeadersOnly = true
 		documents.Follow(ctx, streamread.Follower{
-			Begin: w.begin, Take: w.take, Every: fresh,
+			Begin: w.begin, Take: w.take, Every: mirror.MaxAge,
 			Current: func(streamread.Moment) {
 				w.mu.Lock()
 				defer w.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/mirror"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 )
@@ -32,10 +32,9 @@ type View struct {
 	s   store
 	log zerolog.Logger
 
-	mu       sync.RWMutex
-	*listing           // what is shown
-	next     *listing  // what is being read, to be shown once it is whole; nil: nothing
-	expired  time.Time // when the view last forgot what is over
+	mu      sync.RWMutex
+	mirror  *mirror.Mirror[listing]
+	expired time.Time // when the view last forgot what is over
 }
 
 // A listing is what a view has read of the bucket.
@@ -46,15 +45,15 @@ type listing struct {
 	sorted  bool
 	groups  groups // of order, once that is sorted
 	tally   mesh.Tally
-	asOf    time.Time // when it last agreed with the bucket
+	loaded  bool // the whole bucket has been read into it
 }
 
 func newListing() *listing {
 	return &listing{by: map[string]*viewed{}, trimmed: map[uuid.UUID]times{}, groups: groups{}, sorted: true}
 }
 
-// fresh is how long a view may go without a sign of life from the server and still count as fresh.
-const fresh = 5 * time.Second
+// count returns the number of documents that the bucket should hold.
+func (l *listing) count() int { return len(l.by) + len(l.trimmed) }
 
 // times of a trimmed command, of which there may be a million.
 type times struct{ created, settled, expires int64 }
@@ -70,25 +69,22 @@ func older(a, b *viewed) int {
 
 // NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
 func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
-	return &View{s: store{m}, log: log, listing: newListing()}
+	v := &View{s: store{m}, log: log}
+	v.mirror = mirror.New(mirror.Config[listing]{Lock: &v.mu, New: newListing, Count: (*listing).count})
+	return v
 }
 
 // Run keeps the view up to date until ctx ends. Faults it waits out with growing pauses, while the view says that it is stale.
 // It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
-	ctx, stop := v.s.m.Engine(sibling.Only).UntilClosed(ctx)
-	defer stop()
-	v.s.source().Follow(ctx, streamread.Follower{
-		Begin: v.begin, Take: v.take, Current: v.current, Held: v.held, Every: fresh / 5,
+	err := v.mirror.Follow(ctx, v.s.source(), streamread.Follower{
+		Take: v.take, Current: v.current,
 		Failed: func(err error) { logFault(v.log, err).Msg("view of commands is stale, trying again") },
 	})
-	return closedError(v.s.m.Conn())
-}
-
-func (v *View) begin() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.next = newListing()
+	if err != nil {
+		return fmt.Errorf("command: %w", err)
+	}
+	return nil
 }
 
 func (v *View) take(msg *streamread.Message) {
@@ -99,7 +95,7 @@ func (v *View) take(msg *streamread.Message) {
 	doc.Was.recall(&c.Command)
 	trimmed := stored && c.Digest != ""
 	v.mu.Lock()
-	into := cmp.Or(v.next, v.listing)
+	into := v.mirror.Target()
 	news := into.insert(id, c, stored && !trimmed)
 	into.remember(id, &c.Command, trimmed)
 	v.mu.Unlock()
@@ -147,7 +143,7 @@ func (*skipped) UnmarshalJSON([]byte) error { return nil }
 
 // insert applies the write or removal of a command. It reports whether that is a change to tell of.
 func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
-	news = stored && !l.asOf.IsZero()
+	news = stored && l.loaded
 	old := l.by[id]
 	if old != nil {
 		l.tally.Remove(old.counted())
@@ -160,7 +156,7 @@ func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
 	case old == nil:
 		l.by[id] = c
 		if n := len(l.order); l.sorted && n > 0 && older(l.order[n-1], c) > 0 {
-			if l.asOf.IsZero() {
+			if !l.loaded {
 				l.sorted = false // while the whole bucket is read, they come in any order
 			} else {
 				at, _ := slices.BinarySearchFunc(l.order, c, older)
@@ -213,31 +209,23 @@ func (v *View) current(streamread.Moment) {
 	now := now(v.s.m)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.next != nil {
-		v.listing, v.next = v.next, nil
-	}
-	v.sortLocked()
-	v.asOf = time.Now()
+	l := v.mirror.Target()
+	l.sortLocked()
+	l.loaded = true
+	v.mirror.Synced(streamread.Moment{At: time.Now()})
 	if now.Sub(v.expired) > expireEvery {
 		v.expired = now
-		v.order = slices.DeleteFunc(v.order, func(c *viewed) bool {
+		l.order = slices.DeleteFunc(l.order, func(c *viewed) bool {
 			over := v.over(c, now)
 			if over {
-				delete(v.by, c.ID)
-				v.groups.remove(c)
-				v.tally.Remove(c.counted())
+				delete(l.by, c.ID)
+				l.groups.remove(c)
+				l.tally.Remove(c.counted())
 			}
 			return over
 		})
-		maps.DeleteFunc(v.trimmed, func(_ uuid.UUID, t times) bool { return t.expires <= now.UnixNano() })
+		maps.DeleteFunc(l.trimmed, func(_ uuid.UUID, t times) bool { return t.expires <= now.UnixNano() })
 	}
-}
-
-// held is how many documents the bucket should hold.
-func (v *View) held() int {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	return len(v.by) + len(v.trimmed)
 }
 
 // over reports whether the server has forgotten a command.
@@ -253,7 +241,7 @@ func (v *View) Freshness() mesh.Freshness {
 }
 
 func (v *View) freshness() mesh.Freshness {
-	return mesh.Freshness{AsOf: v.asOf, Stale: time.Since(v.asOf) > fresh}
+	return mesh.Freshness{AsOf: v.mirror.AsOf().At, Stale: v.mirror.Stale()}
 }
 
 // List returns one page of commands, the newest first by CreatedAt, without payload, headers and attempts: see [Commands.Get]. limit is
@@ -269,22 +257,22 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 		}
 	}
 	now := now(v.s.m)
-	v.rlock()
+	l := v.rlock()
 	defer v.mu.RUnlock()
-	from := v.order
+	from := l.order
 	switch {
 	case f.IdempotencyKey != "": // there is one at most
 		from = nil
 		id := CommandID(f.IdempotencyKey)
-		if c := v.by[id]; c != nil {
+		if c := l.by[id]; c != nil {
 			from = []*viewed{c}
-		} else if c := v.recall(id); c != nil {
+		} else if c := l.recall(id); c != nil {
 			from, f = []*viewed{c}, Filter{}
 		}
 	case f.TraceID != "":
-		from = v.groups[group{traceID: f.TraceID}]
+		from = l.groups[group{traceID: f.TraceID}]
 	case f.AggregateID != "":
-		from = v.groups[group{aggregateID: f.AggregateID}]
+		from = l.groups[group{aggregateID: f.AggregateID}]
 	}
 	if below != nil {
 		end, _ := slices.BinarySearchFunc(from, below, older)
@@ -309,10 +297,10 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 // Choose returns the ids and statuses of the commands that match, and for which keep reports true, the oldest first.
 func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, mesh.Freshness) {
 	now := now(v.s.m)
-	v.rlock()
+	l := v.rlock()
 	defer v.mu.RUnlock()
 	var list []Target
-	for _, c := range v.order {
+	for _, c := range l.order {
 		if f.matches(&c.Command) && keep(&c.Command) && !v.over(c, now) {
 			list = append(list, Target{ID: c.ID, Status: c.Status})
 		}
@@ -323,10 +311,10 @@ func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, mesh.Freshn
 // FailedAgain counts the commands that have failed since a job replayed them, and have
 // had no operator decision since, by their [Command].DecisionID.
 func (v *View) FailedAgain() map[string]int {
-	v.rlock()
+	l := v.rlock()
 	defer v.mu.RUnlock()
 	again := map[string]int{}
-	for _, c := range v.order {
+	for _, c := range l.order {
 		if c.DecisionID != "" && c.Status == StatusFailed && !c.Marked {
 			again[c.DecisionID]++
 		}
@@ -335,15 +323,16 @@ func (v *View) FailedAgain() map[string]int {
 }
 
 // rlock locks the view for reading, in order.
-func (v *View) rlock() {
+func (v *View) rlock() *listing {
 	v.mu.RLock()
-	for !v.sorted {
+	for !v.mirror.Data().sorted {
 		v.mu.RUnlock()
 		v.mu.Lock()
-		v.sortLocked()
+		v.mirror.Data().sortLocked()
 		v.mu.Unlock()
 		v.mu.RLock()
 	}
+	return v.mirror.Data()
 }
 
 func cursorAt(f Filter, c *Command) string {
