@@ -23,46 +23,48 @@ import (
 	"jetmesh/mesh"
 )
 
-// Error codes of events that were not delivered. They are stored like those of package mesh: renaming one breaks filters and alerts.
+// Error codes for events that were not delivered. They are stored like the codes of package mesh, so renaming one
+// breaks filters and alerts.
 const (
-	CodeStatus      = "webhook_status"      // the answer's status means failure
-	CodeGone        = "webhook_gone"        // 410: the endpoint is disabled
-	CodeNetwork     = "webhook_network"     // no answer, or half of one
-	CodeTimeout     = "webhook_timeout"     // the answer had not ended in time
-	CodeRefused     = "webhook_refused"     // URL, address or header is not allowed
-	CodeOAuth       = "webhook_oauth"       // no access token could be got
+	CodeStatus      = "webhook_status"      // the response had a failure status
+	CodeGone        = "webhook_gone"        // the response was 410 Gone, which disables the endpoint
+	CodeNetwork     = "webhook_network"     // the response was missing or incomplete
+	CodeTimeout     = "webhook_timeout"     // the response did not finish in time
+	CodeRefused     = "webhook_refused"     // the URL, its address or a header is not allowed
+	CodeOAuth       = "webhook_oauth"       // no access token could be obtained
 	CodeTransform   = "webhook_transform"   // the endpoint's transformation failed on the event
-	CodeNoEndpoint  = "webhook_no_endpoint" // none for the event
-	CodeDisabled    = "webhook_disabled"    // no attempt: the endpoint is disabled
-	CodeUnavailable = "webhook_unavailable" // no attempt: the endpoint fails all the time, or has asked for a pause
-	CodeBusy        = "webhook_busy"        // no attempt: the endpoint is slower than its events come
+	CodeNoEndpoint  = "webhook_no_endpoint" // no endpoint is configured for the event
+	CodeDisabled    = "webhook_disabled"    // not sent: the endpoint is disabled
+	CodeUnavailable = "webhook_unavailable" // not sent: the endpoint keeps failing, or asked for a pause
+	CodeBusy        = "webhook_busy"        // not sent: the endpoint is at its concurrency or rate limit
 )
 
 // An Attempt is one request and its result.
 type Attempt struct {
-	Endpoint string // its key
+	Endpoint string // the endpoint's key
 	Host     string // scheme and host
 	EventID  string
-	Type     string // of the event
-	Number   int    // from 1
+	Type     string // the event's type
+	Number   int    // the event's attempt number, starting at 1
 
 	StartedAt time.Time
-	Connected time.Duration // until there was a connection; 0 if there never was one
-	FirstByte time.Duration // until the answer began; 0 if it never did
-	Duration  time.Duration // until it had ended
+	Connected time.Duration // time to get a connection; 0 if there was none
+	FirstByte time.Duration // time to the first response byte; 0 if there was none
+	Duration  time.Duration // time to the end of the attempt
 
-	Status   int    // 0: no answer
-	Answer   string // the first KiB of its body, without control characters, and without what the request held of secrets
-	Location string // where a redirect points, without its query and without secrets
-	Err      error  // nil: success. A [mesh.PermanentError] says that another attempt is in vain
+	Status   int    // the HTTP status; 0 if there was no response
+	Answer   string // the first KiB of the response body, with control characters and secrets removed
+	Location string // the redirect target, with its query and secrets removed
+	Err      error  // nil on success; a [mesh.PermanentError] if retrying is pointless
 
-	retryAfter time.Duration      // as the answer asked for
-	request    *map[string]string // a pointer keeps attempts comparable
+	retryAfter time.Duration      // from the Retry-After header
+	request    *map[string]string // see RequestHeaders; a pointer keeps Attempt comparable
 	halved     *[]string          // see Halved
 }
 
-// Halved returns the ids of the events of a batch that was refused and sent again in halves. Such an attempt has the batch's id and
-// [BatchType], and counts for none of its events. For other attempts Halved returns nil.
+// Halved returns the event ids of a batch that the receiver rejected and that was then resent in two halves. Such an
+// attempt has the batch's id and [BatchType], and does not count as an attempt for any of its events. For all other
+// attempts Halved returns nil.
 func (a *Attempt) Halved() []string {
 	if a.halved == nil {
 		return nil
@@ -70,7 +72,8 @@ func (a *Attempt) Halved() []string {
 	return *a.halved
 }
 
-// RequestHeaders are all headers that were sent, without the values of configured ones and of the event's own, and with signatures cut short.
+// RequestHeaders returns the headers that were sent. The values of configured headers and of the event's headers are
+// masked, and signatures are truncated.
 func (a *Attempt) RequestHeaders() map[string]string {
 	if a.request == nil {
 		return nil
@@ -79,12 +82,12 @@ func (a *Attempt) RequestHeaders() map[string]string {
 }
 
 const (
-	readAnswer = 64 << 10 // bytes of an answer that are read at most, so that its connection can be used again
-	lookAnswer = 8 << 10  // of those, the ones in which secrets are looked for
-	keepAnswer = 1 << 10
+	maxResponseRead    = 64 << 10 // bytes of a response body that are read, so that the connection can be reused
+	maxResponseScanned = 8 << 10  // bytes that are scanned for secrets
+	maxResponseKept    = 1 << 10
 )
 
-// String is the attempt for the delivery log.
+// String describes the attempt for the delivery log.
 func (a *Attempt) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s (%s) ", a.Endpoint, a.Host)
@@ -104,29 +107,30 @@ func (a *Attempt) String() string {
 	return b.String()
 }
 
-// An attemptError is why an attempt failed.
+// An attemptError describes why an attempt failed or was not made.
 type attemptError struct {
-	code  string
-	text  string
-	event bool // it is likely to be the event's fault, not the endpoint's
-	// verdict: an owner has rejected the event as documented, which shows that it works.
-	verdict bool
-	tripped bool // the circuit breaker allowed no request
+	code       string
+	text       string
+	eventFault bool // the failure is probably caused by the event, not by the endpoint
+	// ownerRejected is true if an [Owner] endpoint answered 410 or 422. That rejects the event, and shows that the
+	// endpoint is healthy.
+	ownerRejected bool
+	breakerOpen   bool // the circuit breaker blocked the request
 }
 
 func (e *attemptError) Error() string     { return e.text }
 func (e *attemptError) ErrorCode() string { return e.code }
 
-func failure(code, format string, args ...any) error {
+func newAttemptError(code, format string, args ...any) error {
 	return &attemptError{code: code, text: fmt.Sprintf(format, args...)}
 }
 
-// send makes one attempt. The timeouts end it, whatever the receiver does.
+// send makes one attempt. The endpoint's timeouts bound it, however the receiver behaves.
 func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt {
 	a := &Attempt{Endpoint: d.key, Host: d.url.Scheme + "://" + d.url.Host, EventID: e.ID, Type: e.Type, Number: number, StartedAt: time.Now()}
 	if d.owner && len(e.Headers) > 0 {
 		d = new(*d)
-		d.passed, d.hides = passedHeaders(e.Headers), nil
+		d.eventHeaders, d.cachedSecrets = passedHeaders(e.Headers), nil
 	}
 	if d.tokens != nil {
 		token, err := d.tokens.get(ctx)
@@ -134,36 +138,36 @@ func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt
 			if answer, ok := errors.AsType[*tokenRefusal](err); ok {
 				a.retryAfter = answer.retryAfter
 			}
-			a.Duration, a.Err = time.Since(a.StartedAt), failure(CodeOAuth, "%s (%s) got no OAuth token: %s", d.key, a.Host, d.clean([]byte(err.Error())))
+			a.Duration, a.Err = time.Since(a.StartedAt), newAttemptError(CodeOAuth, "%s (%s) got no OAuth token: %s", d.key, a.Host, d.redact([]byte(err.Error())))
 			return a
 		}
 		d = new(*d)
-		d.Headers, d.hides = joinHeaders(d.Headers, map[string]string{"Authorization": "Bearer " + token}), nil
+		d.Headers, d.cachedSecrets = joinHeaders(d.Headers, map[string]string{"Authorization": "Bearer " + token}), nil
 		defer func() {
 			if a.Status == http.StatusUnauthorized {
-				d.tokens.reject(token)
+				d.tokens.invalidate(token)
 			}
 		}()
 	}
 	header, err := d.exchange(ctx, e, a)
 	a.Duration = time.Since(a.StartedAt)
 	if err == nil {
-		a.Err = d.judge(a, header)
+		a.Err = d.classifyResponse(a, header)
 	} else {
-		a.Err = d.fault(a, err)
+		a.Err = d.transportError(a, err)
 	}
 	return a
 }
 
-var errTime = errors.New("timed out")
+var errAttemptTimeout = errors.New("timed out")
 
-// exchange sends the request and reads the answer.
+// exchange sends the request and reads the response.
 func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (http.Header, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(2*d.ConnectTimeout, func() { cancel(errTime) }) // one for the connection, one for TLS
+	timer := time.AfterFunc(2*d.ConnectTimeout, func() { cancel(errAttemptTimeout) }) // one timeout for TCP, one for TLS
 	defer timer.Stop()
-	var connected, firstByte atomic.Int64 // the client may still call when it has returned
+	var connected, firstByte atomic.Int64 // atomic because trace hooks may run after Do returns
 	defer func() { a.Connected, a.FirstByte = time.Duration(connected.Load()), time.Duration(firstByte.Load()) }()
 	req, err := d.request(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) {
@@ -176,17 +180,17 @@ func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (htt
 	if err != nil {
 		return nil, err
 	}
-	a.request = new(d.shownRequest(req.Header))
+	a.request = new(d.redactRequestHeaders(req.Header))
 	answer, err := d.client.Do(req)
 	if err == nil {
 		defer answer.Body.Close()
 		a.Status = answer.StatusCode
 		if a.Status < 200 {
-			return answer.Header, nil // 101 has no body, but a connection that knows no timeout
+			return answer.Header, nil // the body of a 101 response is the raw connection, which ignores timeouts
 		}
 		var body []byte
-		body, err = io.ReadAll(io.LimitReader(answer.Body, readAnswer))
-		a.Answer = d.clean(body)
+		body, err = io.ReadAll(io.LimitReader(answer.Body, maxResponseRead))
+		a.Answer = d.redact(body)
 		if err == nil {
 			return answer.Header, nil
 		}
@@ -197,89 +201,91 @@ func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (htt
 	return nil, err
 }
 
-// fault says why a response could not be read completely.
-func (d *delivery) fault(a *Attempt, err error) error {
+// transportError classifies an error that prevented a complete response.
+func (d *delivery) transportError(a *Attempt, err error) error {
 	refusal, timeout := (*RefusedError)(nil), net.Error(nil)
 	switch {
 	case errors.As(err, &refusal):
-		return mesh.Permanent(failure(CodeRefused, "%s (%s) %s", d.key, a.Host, refusal))
-	case errors.Is(err, errTime), errors.As(err, &timeout) && timeout.Timeout():
-		return failure(CodeTimeout, "%s: timed out", a)
+		return mesh.Permanent(newAttemptError(CodeRefused, "%s (%s) %s", d.key, a.Host, refusal))
+	case errors.Is(err, errAttemptTimeout), errors.As(err, &timeout) && timeout.Timeout():
+		return newAttemptError(CodeTimeout, "%s: timed out", a)
 	}
-	return failure(CodeNetwork, "%s: %s", a, d.clean([]byte(err.Error()))) // it may quote what the receiver sent
+	return newAttemptError(CodeNetwork, "%s: %s", a, d.redact([]byte(err.Error()))) // err may quote the receiver's response
 }
 
-// judge classifies a response.
-func (d *delivery) judge(a *Attempt, header http.Header) error {
+// classifyResponse returns nil for a success status, and otherwise a retryable or a permanent error.
+func (d *delivery) classifyResponse(a *Attempt, header http.Header) error {
 	status := a.Status
 	if status >= d.SuccessMin && status <= d.SuccessMax {
 		return nil
 	}
 	if status >= 300 && status < 400 {
-		a.Location = d.location(header.Get("Location"))
+		a.Location = d.redactLocation(header.Get("Location"))
 	}
-	err := &attemptError{code: CodeStatus, text: a.String(), event: slices.Contains(aboutEvent, status)}
+	err := &attemptError{code: CodeStatus, text: a.String(), eventFault: slices.Contains(eventFaultStatuses, status)}
 	switch {
 	case d.owner && (status == http.StatusGone || status == http.StatusUnprocessableEntity):
-		err.event, err.verdict = true, true // the handler rejects this event; the endpoint stays enabled
+		err.eventFault, err.ownerRejected = true, true // the handler rejects this event; the endpoint stays enabled
 		return mesh.Permanent(err)
 	case status == http.StatusGone:
-		return mesh.Permanent(failure(CodeGone, "%s", a))
+		return mesh.Permanent(newAttemptError(CodeGone, "%s", a))
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable:
 		a.retryAfter = retryAfter(header.Get("Retry-After"), time.Now())
 		return err
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly, status < 400, status >= 500:
 		return err
-	case *d.RetryClientErrors, status == http.StatusUnauthorized && d.tokens != nil: // the next attempt has a new token
+	case *d.RetryClientErrors, status == http.StatusUnauthorized && d.tokens != nil: // a retry fetches a new token
 		return err
 	}
 	return mesh.Permanent(err)
 }
 
-// location is a redirect's target as the log shows it. Login pages put tokens into the query.
-func (d *delivery) location(value string) string {
+// redactLocation returns a redirect target without its query, where login pages often put tokens.
+func (d *delivery) redactLocation(value string) string {
 	u, err := url.Parse(value)
 	if err != nil {
 		return ""
 	}
 	u.User, u.RawQuery, u.Fragment = nil, "", ""
-	return d.clean([]byte(u.String()))
+	return d.redact([]byte(u.String()))
 }
 
-// aboutEvent are answers that a receiver gives to one event and not to the next.
-var aboutEvent = []int{
+// eventFaultStatuses are the statuses that usually concern one event, not the endpoint as a whole.
+var eventFaultStatuses = []int{
 	http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity,
 	http.StatusRequestHeaderFieldsTooLarge,
 }
 
-const mostRetryAfter = time.Hour
+const maxRetryAfter = time.Hour
 
-// retryAfter reads seconds or a date, and is 0 for anything else.
+// retryAfter parses a Retry-After header, in seconds or as a date, capped at maxRetryAfter. It returns 0 for an invalid
+// value.
 func retryAfter(value string, now time.Time) time.Duration {
 	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
-		return time.Duration(min(seconds, uint64(mostRetryAfter/time.Second))) * time.Second
+		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
 	}
 	if at, err := http.ParseTime(value); err == nil {
-		return min(max(at.Sub(now), 0), mostRetryAfter)
+		return min(max(at.Sub(now), 0), maxRetryAfter)
 	}
 	return 0
 }
 
 const hiddenSecret = "[secret]"
 
-// clean is the beginning of an answer as people may see it: receivers send back what they were sent.
-func (d *delivery) clean(body []byte) string {
+// redact returns the start of a response body in a form that is safe to log. It removes secrets, because receivers
+// often echo the request.
+func (d *delivery) redact(body []byte) string {
 	if len(body) == 0 {
 		return ""
 	}
-	cut := len(body) > lookAnswer
-	text := string(body[:min(len(body), lookAnswer)])
+	cut := len(body) > maxResponseScanned
+	text := string(body[:min(len(body), maxResponseScanned)])
 	longest := 0
-	for _, secret := range d.sensitive() {
+	for _, secret := range d.secretStrings() {
 		text = strings.ReplaceAll(text, secret, hiddenSecret)
 		longest = max(longest, len(secret))
 	}
-	if cut { // the beginning of a secret may stand at the end
+	if cut { // the cut may have left part of a secret at the end
 		text = text[:max(len(text)-longest, 0)]
 	}
 	text = strings.Map(func(r rune) rune {
@@ -292,21 +298,22 @@ func (d *delivery) clean(body []byte) string {
 		return r
 	}, strings.ToValidUTF8(text, "\ufffd"))
 	text = strings.Join(strings.Fields(text), " ")
-	if len(text) > keepAnswer {
-		text = strings.ToValidUTF8(text[:keepAnswer], "") + "…"
+	if len(text) > maxResponseKept {
+		text = strings.ToValidUTF8(text[:maxResponseKept], "") + "…"
 	}
 	return text
 }
 
-// sensitive are the strings of a request that no log may hold, where they are long enough to be secrets, in each form in which receivers
-// write them. The longest come first: one may begin with another.
-func (d *delivery) sensitive() []string {
-	if d.hides != nil {
-		return d.hides
+// secretStrings returns the parts of a request that must not be logged, in every encoding in which a receiver may echo
+// them. Values too short to be secrets are skipped. The longest strings come first, because one may be a prefix of
+// another.
+func (d *delivery) secretStrings() []string {
+	if d.cachedSecrets != nil {
+		return d.cachedSecrets
 	}
 	list := []string{}
-	add := func(text string, least int) {
-		if len(text) < least {
+	add := func(text string, minLen int) {
+		if len(text) < minLen {
 			return
 		}
 		list = append(list, text, url.QueryEscape(text), url.PathEscape(text), html.EscapeString(text))
@@ -327,7 +334,7 @@ func (d *delivery) sensitive() []string {
 			urls = append(urls, u)
 		}
 	}
-	for _, value := range d.passed {
+	for _, value := range d.eventHeaders {
 		add(value, 8)
 		add(escape(value), 8)
 	}

@@ -16,26 +16,26 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 )
 
-// TLS settings of one endpoint, as PEM. They print as nothing.
+// TLS holds one endpoint's TLS settings, in PEM. Printing a TLS shows only a placeholder.
 type TLS struct {
-	CA          string // trusted beside the system's roots
-	Certificate string // shown to a receiver that asks for one; needs Key
+	CA          string // trusted in addition to the system's roots
+	Certificate string // the client certificate; needs Key
 	Key         string
 }
 
-// String hides it.
+// String returns a placeholder, to keep the key out of logs.
 func (TLS) String() string { return hiddenSecret }
 
-// GoString hides it.
+// GoString returns the same placeholder as String.
 func (TLS) GoString() string { return hiddenSecret }
 
-// config adds the settings to those of the process, which may be nil.
-func (t *TLS) config(base *tls.Config, f *faults) *tls.Config {
+// config returns a copy of base, which may be nil, with these settings added.
+func (t *TLS) config(base *tls.Config, f *fieldErrors) *tls.Config {
 	cfg := base.Clone()
 	if cfg == nil {
 		cfg = &tls.Config{MinVersion: tls.VersionTLS12}
 	}
-	cfg.ClientSessionCache = nil // a resumed session would keep another endpoint's identity
+	cfg.ClientSessionCache = nil // resuming a session would reuse another endpoint's client certificate
 	if t.CA != "" {
 		if cfg.RootCAs != nil {
 			cfg.RootCAs = cfg.RootCAs.Clone()
@@ -52,24 +52,25 @@ func (t *TLS) config(base *tls.Config, f *faults) *tls.Config {
 	return cfg
 }
 
-// OAuth are client credentials (RFC 6749, 4.4), by which requests get a bearer token. They print as nothing.
+// OAuth holds the client credentials (RFC 6749, 4.4) that obtain bearer tokens for an endpoint's requests. Printing an
+// OAuth shows only a placeholder.
 type OAuth struct {
-	TokenURL     string // passes the same guard as the endpoint's URL
+	TokenURL     string // subject to the same address checks as the endpoint's URL
 	ClientID     string
 	ClientSecret string
 	Scopes       []string
-	Audience     string // which some servers need
+	Audience     string // required by some token servers
 }
 
-// String hides it.
+// String returns a placeholder, to keep the secret out of logs.
 func (OAuth) String() string { return hiddenSecret }
 
-// GoString hides it.
+// GoString returns the same placeholder as String.
 func (OAuth) GoString() string { return hiddenSecret }
 
-func (o *OAuth) check(f *faults, headers map[string]string) {
+func (o *OAuth) check(f *fieldErrors, headers map[string]string) {
 	_, err := parseURL(o.TokenURL)
-	f.refuse("oauth.tokenUrl", err)
+	f.addRefusal("oauth.tokenUrl", err)
 	f.check(o.ClientID != "", "oauth.clientId", "is missing")
 	f.check(o.ClientSecret != "" && o.ClientSecret != hidden, "oauth.clientSecret", "is missing: give it again when the token URL or the endpoint's host changes")
 	for name := range headers {
@@ -77,12 +78,12 @@ func (o *OAuth) check(f *faults, headers map[string]string) {
 	}
 }
 
-// tokens keeps an endpoint's access token until it expires or the receiver rejects it.
-type tokens struct {
-	credentials clientcredentials.Config // its AuthStyle is the one that has worked, guarded by mu
+// A tokenSource caches an endpoint's access token until it expires or the receiver rejects it.
+type tokenSource struct {
+	credentials clientcredentials.Config // AuthStyle is set once a style has worked; guarded by mu
 	client      *http.Client
 
-	mu       sync.Mutex // held during a request for a token, whose result serves all who wait
+	mu       sync.Mutex // held during a token request, so that concurrent callers share its result
 	token    *oauth2.Token
 	err      error
 	failedAt time.Time
@@ -92,8 +93,8 @@ type guardedTransport struct{ *Client }
 
 func (t guardedTransport) RoundTrip(r *http.Request) (*http.Response, error) { return t.Do(r) }
 
-func newTokens(o *OAuth, c *Client, timeout time.Duration) *tokens {
-	t := &tokens{
+func newTokens(o *OAuth, c *Client, timeout time.Duration) *tokenSource {
+	t := &tokenSource{
 		credentials: clientcredentials.Config{ClientID: o.ClientID, ClientSecret: o.ClientSecret, TokenURL: o.TokenURL, Scopes: o.Scopes},
 		client: &http.Client{Transport: guardedTransport{c}, Timeout: timeout,
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
@@ -104,7 +105,7 @@ func newTokens(o *OAuth, c *Client, timeout time.Duration) *tokens {
 	return t
 }
 
-func (t *tokens) get(ctx context.Context) (string, error) {
+func (t *tokenSource) get(ctx context.Context) (string, error) {
 	asked := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,27 +121,28 @@ func (t *tokens) get(ctx context.Context) (string, error) {
 	return t.token.AccessToken, nil
 }
 
-// fetch asks for a token. Until one way has worked, it sends the credentials by Basic authentication and then in the body. Package oauth2
-// would do so too, but after any error, and would report only the second answer.
-func (t *tokens) fetch(ctx context.Context) (*oauth2.Token, error) {
+// fetch requests a token. Until it knows which style the server accepts, it sends the credentials by Basic
+// authentication first, and then in the body. Package oauth2 has the same fallback, but uses it after any error and
+// reports only the second response.
+func (t *tokenSource) fetch(ctx context.Context) (*oauth2.Token, error) {
 	if style := t.credentials.AuthStyle; style != oauth2.AuthStyleAutoDetect {
-		return t.ask(ctx, style)
+		return t.requestToken(ctx, style)
 	}
-	token, err := t.ask(ctx, oauth2.AuthStyleInHeader)
+	token, err := t.requestToken(ctx, oauth2.AuthStyleInHeader)
 	first, _ := errors.AsType[*tokenRefusal](err)
 	if first == nil || first.code == "invalid_scope" || first.status == http.StatusTooManyRequests || first.retryAfter > 0 {
 		return token, err
 	}
-	token, err = t.ask(ctx, oauth2.AuthStyleInParams)
+	token, err = t.requestToken(ctx, oauth2.AuthStyleInParams)
 	second, _ := errors.AsType[*tokenRefusal](err)
-	if second != nil && second.text != first.text && (second.ofClient() || !first.ofClient()) {
+	if second != nil && second.text != first.text && (second.isInvalidClient() || !first.isInvalidClient()) {
 		second.text = first.text + "; with the credentials in the body, " + second.text
 	}
 	return token, err
 }
 
-// ask makes one request. Its error leaves out the token URL and the answer's body.
-func (t *tokens) ask(ctx context.Context, style oauth2.AuthStyle) (*oauth2.Token, error) {
+// requestToken makes one token request. Its error omits the token URL and the response body.
+func (t *tokenSource) requestToken(ctx context.Context, style oauth2.AuthStyle) (*oauth2.Token, error) {
 	credentials := t.credentials
 	credentials.AuthStyle = style
 	token, err := credentials.Token(context.WithValue(ctx, oauth2.HTTPClient, t.client))
@@ -177,12 +179,12 @@ func refusalOf(answer *oauth2.RetrieveError) *tokenRefusal {
 
 func (r *tokenRefusal) Error() string { return "the token server answered " + r.text }
 
-// ofClient reports whether the server did not recognise the client.
-func (r *tokenRefusal) ofClient() bool {
+// isInvalidClient reports whether the server rejected the client's credentials.
+func (r *tokenRefusal) isInvalidClient() bool {
 	return r.code == "invalid_client" || r.status == http.StatusUnauthorized
 }
 
-func (t *tokens) reject(token string) {
+func (t *tokenSource) invalidate(token string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.token != nil && t.token.AccessToken == token {

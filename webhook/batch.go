@@ -17,13 +17,13 @@ import (
 // BatchType is the event type of a request whose body is a JSON array of events.
 const BatchType = "webhook.batch"
 
-// BatchIDPrefix begins the id of such a request. The rest is a hash of its body.
+// BatchIDPrefix starts the id of a batch request. The rest of the id is a hash of the body.
 const BatchIDPrefix = "batch_"
 
 const (
-	mostBatch  = 100
-	batchBytes = 512 << 10              // of a body with more than one event
-	batchWait  = 250 * time.Millisecond // for more events
+	maxBatchSize  = 100
+	maxBatchBytes = 512 << 10              // body size limit; a single larger event is sent alone
+	batchWait     = 250 * time.Millisecond // how long a batch waits for more events
 )
 
 // A batchItem is one event in the body of a batch.
@@ -34,15 +34,15 @@ type batchItem struct {
 	AggregateID   string          `json:"aggregateId"`
 	Time          time.Time       `json:"time,omitzero"`
 	Data          json.RawMessage `json:"data,omitempty"`
-	DataBase64    []byte          `json:"dataBase64,omitempty"` // of a payload that is not JSON
+	DataBase64    []byte          `json:"dataBase64,omitempty"` // used if the payload is not JSON
 }
 
-// A batcher gathers the events of concurrent handlers into one request, whose answer counts for each of them. A batch that may have
-// been refused because of one event, or of its size, is sent again in halves.
+// A batcher combines the events of concurrent handlers into one request, and gives each event the request's result. If
+// a batch may have been rejected because of one event or because of its size, the batcher resends it in two halves.
 type batcher struct {
 	size       int
 	maxRetries int
-	observe    func(*Attempt) // is told of the requests that count for no event; may be nil
+	observe    func(*Attempt) // called for batches that were split; may be nil
 
 	mu   sync.Mutex
 	open *batch
@@ -50,25 +50,25 @@ type batcher struct {
 
 type batch struct {
 	members []*batchMember
-	bytes   int // of the body, without its closing bracket
+	bytes   int // body size so far, without the closing bracket
 	closed  chan struct{}
 }
 
 // A batchMember is an event whose handler waits for its result.
 type batchMember struct {
 	id     string
-	number int    // of its attempt
-	item   []byte // a batchItem
+	number int    // the event's attempt number
+	item   []byte // the encoded batchItem
 
 	done    chan struct{}
 	attempt *Attempt
 	err     error
 }
 
-// A sendFunc makes a request. Its error says that none was made.
+// A sendFunc sends one request. It returns an error only if no request was made.
 type sendFunc func(*mesh.Event) (*Attempt, error)
 
-// add returns when the event was sent. The handler that opened the batch sends all of it.
+// add puts an event into the open batch and waits for its result. The caller that opened the batch sends it.
 func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendFunc) (*Attempt, error) {
 	item := batchItem{ID: e.ID, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Time: e.Time, DataBase64: e.Payload}
 	if (e.ContentType == "" || strings.Contains(e.ContentType, "json")) && json.Valid(e.Payload) {
@@ -76,7 +76,7 @@ func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendF
 	}
 	var data bytes.Buffer
 	encoder := json.NewEncoder(&data)
-	encoder.SetEscapeHTML(false) // it could make the body six times as large
+	encoder.SetEscapeHTML(false) // escaping could make the body six times as large
 	if err := encoder.Encode(item); err != nil {
 		return nil, mesh.Permanent(err)
 	}
@@ -97,7 +97,7 @@ func (b *batcher) join(m *batchMember) (mine *batch, first bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	size := 1 + len(m.item) // with the bracket or comma before it
-	if b.open != nil && b.open.bytes+size >= batchBytes {
+	if b.open != nil && b.open.bytes+size >= maxBatchBytes {
 		b.closeLocked(b.open)
 	}
 	if first = b.open == nil; first {
@@ -117,7 +117,7 @@ func (b *batcher) closeLocked(which *batch) {
 	}
 }
 
-// gather waits for more events, and closes the batch.
+// gather waits until the batch is full or batchWait has passed, then closes it and returns its members.
 func (b *batcher) gather(ctx context.Context, mine *batch) []*batchMember {
 	select {
 	case <-mine.closed:
@@ -130,18 +130,21 @@ func (b *batcher) gather(ctx context.Context, mine *batch) []*batchMember {
 	return mine.members
 }
 
-// send gives every member its result. whole is the refused request of which the members are a half, or nil. Halves go one after the
-// other, within the room that the batch had in the lane.
+// send sends the members as one request and gives each its result. If they are half of a rejected batch, whole is that
+// batch's attempt; otherwise it is nil. The halves are sent one after the other, so that splitting does not raise the
+// endpoint's concurrency.
 func (b *batcher) send(members []*batchMember, whole *Attempt, send sendFunc) {
 	a, err := send(batchOf(members))
 	switch {
-	case err == nil && b.halves(a, members):
-		b.noteHalved(*a, members)
+	case err == nil && b.shouldSplit(a, members):
+		b.observeSplit(*a, members)
 		b.send(members[:len(members)/2], a, send)
 		b.send(members[len(members)/2:], a, send)
 		return
-	case whole != nil && blamesEndpoint(whole.Err) && tripped(err):
-		a, err = whole, nil // the endpoint fails everything: to postpone the events would never end their last attempt
+	case whole != nil && blamesEndpoint(whole.Err) && isBreakerOpen(err):
+		// The breaker is open, so the endpoint fails everything. Use the failure of the whole batch: postponed events
+		// would never finish their last attempt.
+		a, err = whole, nil
 	}
 	for _, m := range members {
 		m.attempt, m.err = a, err
@@ -158,9 +161,10 @@ func batchOf(members []*batchMember) *mesh.Event {
 	return &mesh.Event{ID: BatchIDPrefix + hashOf(body)[:32], Type: BatchType, Payload: body}
 }
 
-// halves reports whether the answer is about an event, or may be and would make a dead letter.
-func (b *batcher) halves(a *Attempt, members []*batchMember) bool {
-	if len(members) == 1 || !coded(a.Err, CodeStatus) {
+// shouldSplit reports whether to resend a rejected batch in halves: the status points at one event, or it might and the
+// failure would create a dead letter.
+func (b *batcher) shouldSplit(a *Attempt, members []*batchMember) bool {
+	if len(members) == 1 || !hasCode(a.Err, CodeStatus) {
 		return false
 	}
 	if !blamesEndpoint(a.Err) {
@@ -173,7 +177,7 @@ func (b *batcher) halves(a *Attempt, members []*batchMember) bool {
 	return permanent || slices.ContainsFunc(members, func(m *batchMember) bool { return m.number >= b.maxRetries })
 }
 
-func (b *batcher) noteHalved(a Attempt, members []*batchMember) {
+func (b *batcher) observeSplit(a Attempt, members []*batchMember) {
 	if b.observe == nil {
 		return
 	}

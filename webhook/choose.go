@@ -10,22 +10,23 @@ import (
 	"jetmesh/mesh"
 )
 
-// Headers of an event that say how it is delivered. None of them is sent. Their case does not matter.
+// Control headers: event headers that set how the event is delivered. They are case-insensitive, and are never sent.
 const (
-	headersBegin       = "webhook."
-	headerEndpointKey  = "webhook.endpoint-key"
-	headerEndpoint     = "webhook.endpoint"
-	headerSecret       = "webhook.secret"
-	headerMethod       = "webhook.method"
-	headerContentType  = "webhook.content-type"
-	headerSigning      = "webhook.signing-enabled"
-	headerEnabled      = "webhook.enabled"
-	headerHeadersBegin = "webhook.header."
+	controlHeaderPrefix = "webhook."
+	headerEndpointKey   = "webhook.endpoint-key"
+	headerEndpoint      = "webhook.endpoint"
+	headerSecret        = "webhook.secret"
+	headerMethod        = "webhook.method"
+	headerContentType   = "webhook.content-type"
+	headerSigning       = "webhook.signing-enabled"
+	headerEnabled       = "webhook.enabled"
+	extraHeaderPrefix   = "webhook.header."
 )
 
-// choose finds out where an event goes, and how.
-func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
-	own, headers := ownHeaders(e)
+// resolveDelivery picks the event's endpoint and lane, and applies the event's control headers to the endpoint's
+// settings.
+func (h *handler) resolveDelivery(e *mesh.Event) (*delivery, *lane, error) {
+	own, headers := splitEventHeaders(e)
 	key, err := h.keyFor(e, own)
 	if err != nil {
 		return nil, nil, err
@@ -35,8 +36,8 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 		return &base.delivery, base.lane, nil
 	}
 	d := base.delivery
-	d.hides = nil
-	var f faults
+	d.cachedSecrets = nil
+	var f fieldErrors
 	if name := unknownHeader(own); name != "" {
 		f.check(false, name, "is not a known webhook header")
 	}
@@ -54,7 +55,7 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 	}
 	flag(headerSigning, &d.Signing)
 	flag(headerEnabled, &d.Enabled)
-	d.unwanted = !*d.Enabled && own[headerEnabled] != ""
+	d.skippedByEvent = !*d.Enabled && own[headerEnabled] != ""
 	if text := own[headerMethod]; text != "" {
 		d.Method = strings.ToUpper(text)
 	}
@@ -68,29 +69,30 @@ func (h *handler) choose(e *mesh.Event) (*delivery, *lane, error) {
 	if text := own[headerEndpoint]; text != "" {
 		d.URL = text
 		u, err := parseURL(text)
-		if f.refuse(headerEndpoint, err); err == nil && (base.url == nil || originOf(u) != originOf(base.url)) {
+		if f.addRefusal(headerEndpoint, err); err == nil && (base.url == nil || originOf(u) != originOf(base.url)) {
 			f.check(d.TLS == nil && d.OAuth == nil, headerEndpoint, "names another host than the one that the endpoint's credentials are for")
-			d.Headers = nil // they may hold a password, which is for the endpoint's own host
-			l = h.foreign(u, &d.Endpoint)
+			d.Headers = nil // configured headers may hold credentials, which must not go to another host
+			l = h.adHocLane(u, &d.Endpoint)
 		}
 		d.url = u
 	}
 	d.Headers = joinHeaders(d.Headers, headers)
 	d.check(&f)
 	if len(f.errs) > 0 {
-		return nil, nil, mesh.Permanent(failure(CodeRefused, "endpoint %s: %s", key, oneLine(f.errs)))
+		return nil, nil, mesh.Permanent(newAttemptError(CodeRefused, "endpoint %s: %s", key, oneLine(f.errs)))
 	}
 	if d.url == nil {
-		return nil, nil, failure(CodeNoEndpoint, "there is no endpoint for event type %s: add an endpoint of that name, or set the default endpoint's URL", e.Type)
+		return nil, nil, newAttemptError(CodeNoEndpoint, "there is no endpoint for event type %s: add an endpoint of that name, or set the default endpoint's URL", e.Type)
 	}
 	return &d, l, nil
 }
 
-// keyFor is the endpoint's key: the key that the event names, else its type, else the default endpoint's.
+// keyFor returns the key of the event's endpoint: the key in its webhook.endpoint-key header, else its type if an
+// endpoint has that key, else the default key.
 func (h *handler) keyFor(e *mesh.Event, own map[string]string) (string, error) {
 	if key := own[headerEndpointKey]; key != "" {
 		if h.endpoints[key] == nil {
-			return "", failure(CodeNoEndpoint, "the event names endpoint %.80q, which is not configured", key)
+			return "", newAttemptError(CodeNoEndpoint, "the event names endpoint %.80q, which is not configured", key)
 		}
 		return key, nil
 	}
@@ -100,20 +102,21 @@ func (h *handler) keyFor(e *mesh.Event, own map[string]string) (string, error) {
 	return defaultKey, nil
 }
 
-// ownHeaders are an event's headers about its delivery, in lower case, and those that it wants to be sent.
-func ownHeaders(e *mesh.Event) (own, sent map[string]string) {
+// splitEventHeaders returns an event's control headers, with lower-case names, and the request headers that it adds
+// with webhook.header.<Name>.
+func splitEventHeaders(e *mesh.Event) (own, sent map[string]string) {
 	for key, value := range e.Headers {
 		switch lower := strings.ToLower(key); {
-		case strings.HasPrefix(lower, headerHeadersBegin):
-			sent = with(sent, key[len(headerHeadersBegin):], value)
-		case strings.HasPrefix(lower, headersBegin):
-			own = with(own, lower, value)
+		case strings.HasPrefix(lower, extraHeaderPrefix):
+			sent = withEntry(sent, key[len(extraHeaderPrefix):], value)
+		case strings.HasPrefix(lower, controlHeaderPrefix):
+			own = withEntry(own, lower, value)
 		}
 	}
 	return own, sent
 }
 
-func with(m map[string]string, key, value string) map[string]string {
+func withEntry(m map[string]string, key, value string) map[string]string {
 	if m == nil {
 		m = map[string]string{}
 	}
@@ -121,7 +124,7 @@ func with(m map[string]string, key, value string) map[string]string {
 	return m
 }
 
-// joinHeaders lets more take the place of those of the same name.
+// joinHeaders merges two sets of headers. If a name is in both, ignoring case, the value in more wins.
 func joinHeaders(headers, more map[string]string) map[string]string {
 	if len(more) == 0 {
 		return headers
@@ -147,40 +150,41 @@ func oneLine(errs []error) string {
 	return strings.Join(texts, "; ")
 }
 
-// plainHeaders hold no secret.
-var plainHeaders = []string{headerEndpointKey, headerMethod, headerContentType, headerSigning, headerEnabled}
+// nonSecretHeaders are the control headers whose values are safe to display.
+var nonSecretHeaders = []string{headerEndpointKey, headerMethod, headerContentType, headerSigning, headerEnabled}
 
-// ShownHeaders are an event's headers as people may see them: without secrets, and without more of a URL than its host.
+// ShownHeaders returns an event's headers in a form that is safe to display: secrets are masked, and URLs are reduced
+// to their scheme and host.
 func ShownHeaders(headers map[string]string) map[string]string {
-	var shownOnes map[string]string
+	var masked map[string]string
 	for key, value := range headers {
 		lower := strings.ToLower(key)
 		switch {
 		case lower == headerEndpoint:
 			u, err := url.Parse(value)
 			if value = hidden; err == nil && u.Host != "" {
-				value = shown(u)
+				value = redactURL(u)
 			}
-		case !strings.HasPrefix(lower, headersBegin), slices.Contains(plainHeaders, lower):
+		case !strings.HasPrefix(lower, controlHeaderPrefix), slices.Contains(nonSecretHeaders, lower):
 			continue
-		default: // also one that is misspelt
+		default: // mask unknown names too: they may be a misspelt webhook.secret
 			value = hidden
 		}
-		if shownOnes == nil {
-			shownOnes = maps.Clone(headers)
+		if masked == nil {
+			masked = maps.Clone(headers)
 		}
-		shownOnes[key] = value
+		masked[key] = value
 	}
-	if shownOnes == nil {
+	if masked == nil {
 		return headers
 	}
-	return shownOnes
+	return masked
 }
 
-// unknownHeader finds an unknown webhook header: most likely it is misspelt.
+// unknownHeader returns the first control header that is not known, probably a typo, or "" if there is none.
 func unknownHeader(own map[string]string) string {
 	for _, name := range slices.Sorted(maps.Keys(own)) {
-		if name != headerEndpoint && name != headerSecret && !slices.Contains(plainHeaders, name) {
+		if name != headerEndpoint && name != headerSecret && !slices.Contains(nonSecretHeaders, name) {
 			return name
 		}
 	}

@@ -10,18 +10,19 @@ import (
 	"jetmesh/mesh"
 )
 
-// CheckConsumer returns a [mesh.FieldError] if the subscription that cfg describes is a service's. Processes that run a subscription of
-// the same name share its events, so a wrong consumer would send part of that service's events to the endpoint instead.
+// CheckConsumer returns a [mesh.FieldError] if cfg would join a subscription that a service already runs. Processes
+// with the same subscription name share its events, so a wrong consumer would divert some of that service's events to
+// the endpoint.
 //
-// A subscription stores its number of retries, and that of webhooks is far from a handler's. Programs of the first release store none:
-// then a warning is all that can be given.
+// The check compares the subscription's stored retry limit, which is much higher for webhooks than for handlers.
+// Programs built with the first release do not store the limit; in that case CheckConsumer only logs a warning.
 func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	consumer := cmp.Or(cfg.Consumer, defaultConsumer)
 	if consumer == defaultConsumer {
 		return nil
 	}
 	owner, err := m.Engine(sibling.Only).ClaimedBy(ctx, consumer)
-	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run refuses an owner of another name
+	if err != nil || owner != cmp.Or(cfg.Name, consumer) { // Run itself rejects an owner with another name
 		return err
 	}
 	retries, _, found, err := NewStates(m).documents().Get(ctx, "retries."+owner)

@@ -1,44 +1,49 @@
-// Package webhook delivers events to other companies' systems by HTTP, and verifies their signatures at the receiver.
+// Package webhook delivers events to external systems as signed HTTP requests, and verifies them at the receiver.
 //
 //	m.Handle(webhook.Subscription(webhook.Config{Endpoint: webhook.Endpoint{URL: url, Secrets: []webhook.Secret{{Value: secret}}}}))
 //
-// A receiver needs [Verify] alone, or any language's HMAC: see [Sign].
+// A receiver needs only [Verify], or an HMAC function in any language: see [Sign].
 //
-// # The way of an event
+// # The path of an event
 //
-//	event ─▶ endpoint ─▶ lane ─▶ request ─▶ answer
-//	             │         │                  ├─ success ──────────────▶ dispatched
-//	             │         │                  ├─ 3xx, 4xx, 5xx, network, time ─▶ failed: tried again, at last a dead letter
-//	             │         │                  └─ 410, refused ─────────▶ dead letter
-//	             │         └─ disabled, away, busy ─▶ postponed: no attempt, it waits in the outbox
+//	event ─▶ endpoint ─▶ lane ─▶ request ─▶ response
+//	             │         │                  ├─ success ─────────────────────────▶ dispatched
+//	             │         │                  ├─ 3xx, 4xx, 5xx, network, timeout ─▶ failed: retried, then a dead letter
+//	             │         │                  └─ 410, refused ────────────────────▶ dead letter
+//	             │         └─ disabled, unavailable, busy ─▶ postponed: uses no attempt, waits in the outbox
 //	             └─ none ─▶ failed
 //
-// The endpoint is the one that the event's header webhook.endpoint-key names, else the one named like its type, else the default. The
-// event may override its settings by the headers webhook.endpoint, webhook.secret, webhook.method, webhook.content-type,
-// webhook.signing-enabled and webhook.enabled (false: it is not sent at all), and add request headers by webhook.header.<Name>, unless
-// [Config].RefuseOverrides.
+// An event goes to the endpoint named in its webhook.endpoint-key header, else to the endpoint whose key is the event's
+// type, else to the default endpoint. It can override the endpoint's settings with the control headers
+// webhook.endpoint, webhook.secret, webhook.method, webhook.content-type, webhook.signing-enabled and webhook.enabled
+// (false skips the event), and add request headers with webhook.header.<Name>. [Config].RefuseOverrides rejects the
+// headers that change the URL or the signature.
 //
-// Each attempt has a timestamp and signature of its own, and the same event id and bytes. The receiver's response is stored in the event's
-// delivery log, up to a KiB, without the secrets that the request held.
+// All attempts carry the same event id and body, with a fresh timestamp and signature. The first KiB of the response is
+// stored in the event's delivery log, with the request's secrets removed.
 //
 // # Allowed hosts
 //
-// Anyone who can set a URL can make this process send a request from inside the network. So a [Client] judges the very addresses that it
-// connects to, and refuses a host with any non-public address; it follows no redirect. Notifications use the same client.
+// Anyone who can set a URL can make this process send a request from inside the network. A [Client] therefore checks
+// the exact addresses that it connects to, refuses a host with any non-public address, and follows no redirects.
+// Notifications use the same client.
 //
 // # Isolation of endpoints
 //
-// An endpoint has a lane of its own: a bound on requests at once and in a second, and a circuit breaker, which sends nothing for half a
-// minute after 20 failures in a row. An event that the lane cannot take is postponed ([mesh.Postpone]): it takes no
-// handler from others, spends no attempt, and holds no place in the stream. An endpoint that has had nothing but failures
-// for [Endpoint].DisableAfter, or answers 410 Gone, is disabled, and its events wait until an operator enables it
-// ([States]); then they come within some minutes, or at once when they are replayed. Neither an answer about one event, such as 422, nor
-// time without requests counts against an endpoint.
+// Each endpoint has its own lane: a concurrency limit, a rate limit, and a circuit breaker that opens for 30 seconds
+// after 20 consecutive failures. An event that the lane cannot take is postponed ([mesh.Postpone]), so it occupies no
+// handler, uses no attempt, and does not hold up the stream.
+//
+// An endpoint is disabled when it answers 410 Gone, or when all its requests have failed for [Endpoint].DisableAfter.
+// Its events then wait until an operator enables it ([States]). They are delivered within minutes after that, or at
+// once if they are replayed. Idle time, and responses that concern a single event, such as 422, do not count toward
+// DisableAfter.
 //
 // # One event, several endpoints
 //
-// The subscription above owns its consumer: an event goes to one endpoint, whose answer is the event's status. Further endpoints are taps
-// ([Tap]), one each: a durable with progress, retries, records and dead letters of its own, and a filter by type. So one event reaches any
-// number of them, none waits for another, and an endpoint is added, paused, replayed to or removed as any subscription is. Client, lane,
-// signature, answers and states are the same.
+// The subscription above owns its consumer: each event goes to one endpoint, whose response decides the event's status.
+// Each additional endpoint is a [Tap]: a durable with its own progress, retries, failure records, dead letters and type
+// filter. One event can reach any number of taps, and none waits for another. A tap is added, paused, replayed to or
+// removed like any other subscription. It uses the same client, lane, signatures and states, and treats responses the
+// same way.
 package webhook

@@ -15,73 +15,78 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Endpoint is where events are delivered, and how. The zero value of a setting means its
-// default; a named endpoint inherits the default endpoint's value.
+// An Endpoint says where and how events are delivered. A zero field means its default. A named endpoint inherits zero
+// fields from the default endpoint.
 type Endpoint struct {
 	URL string // http or https; default: none
-	// Enabled is false for an endpoint that takes nothing for now: its events wait. Default true.
+	// Enabled, if false, stops deliveries to the endpoint, and its events wait. Default true.
 	Enabled *bool
 
-	Secrets []Secret // for signing, the newest first; one of them has no end
+	Secrets []Secret // signing secrets, newest first; at least one must have no NotAfter
 	Signing *bool    // default true, which needs a secret
-	Scheme  string   // of the signature: [SchemeMesh] (default), [SchemeStandard] or [SchemeBoth]
+	Scheme  string   // the signature scheme: [SchemeMesh] (default), [SchemeStandard] or [SchemeBoth]
 
-	Method      string            // POST (default), PUT, PATCH or DELETE
-	ContentType string            // default: the event's own, which is application/json unless it says otherwise
-	Headers     map[string]string // further ones. They are sent to the URL's own origin alone, not to another that an event or a named endpoint has
+	Method      string // POST (default), PUT, PATCH or DELETE
+	ContentType string // default: the event's content type, or else application/json
+	// Headers are extra request headers. They are sent only to this URL's origin, not to another origin that an event
+	// or a named endpoint chooses.
+	Headers map[string]string
 
-	// TLS and OAuth are for this endpoint's own origin: named endpoints do not inherit them, and an event cannot send them elsewhere.
+	// TLS and OAuth apply only to this endpoint's origin: named endpoints do not inherit them, and an event cannot
+	// redirect them to another host.
 	TLS   *TLS   `json:",omitempty"`
 	OAuth *OAuth `json:",omitempty"`
 
 	SuccessMin, SuccessMax int // status codes that mean success; default 200 to 299
-	// RetryClientErrors is whether an answer of 4xx is tried again like one of 5xx; if not, the event is a dead letter at once. Default
-	// true: receivers are misconfigured, and mended. 408, 425 and 429 are always tried again, 410 never.
+	// RetryClientErrors retries 4xx responses like 5xx responses. If false, a 4xx makes the event a dead letter at
+	// once. Default true, because a 4xx often comes from a misconfigured receiver that is fixed later. 408, 425 and 429
+	// are always retried, and 410 never.
 	RetryClientErrors *bool
 
-	ConnectTimeout time.Duration // for the name service and the connection; default 5s, 10ms to 1m
-	RequestTimeout time.Duration // from the connection to the answer's last byte; default 15s, 10ms to 5m
+	ConnectTimeout time.Duration // for the DNS lookup and the connection; default 5s, 10ms to 1m
+	RequestTimeout time.Duration // from getting a connection to the last response byte; default 15s, 10ms to 5m
 
 	BlockPrivateNetworks *bool    // default true; see [ClientConfig].AllowPrivateNetworks
-	AllowedHosts         []string // exempt from that, see [ClientConfig]
+	AllowedHosts         []string // exempt from BlockPrivateNetworks; see [ClientConfig]
 
-	Concurrency  int           // requests at once, of this process; default 16, at most 1000
-	Rate         float64       // requests a second, of this process; default: no bound
-	DisableAfter time.Duration // of nothing but failures, without idle time; default 120h, at least 1m; negative: never
+	Concurrency  int           // concurrent requests per process; default 16, at most 1000
+	Rate         float64       // requests per second per process; default unlimited
+	DisableAfter time.Duration // disable after failing this long, not counting idle time; default 120h, at least 1m; negative: never
 }
 
-var leastDisableAfter = time.Minute
+var minDisableAfter = time.Minute
 
-// Schemes of signatures.
+// Signature schemes.
 const (
 	SchemeMesh     = "sha256"   // Webhook-Signature: sha256=<hex>, see [Sign]
 	SchemeStandard = "standard" // Standard Webhooks 1.0.0: v1,<base64>, with the header Webhook-Id. It covers neither method nor URL
-	SchemeBoth     = "both"     // in one header, with a space between them, as Standard Webhooks has it
+	SchemeBoth     = "both"     // both signatures in one header, separated by a space
 )
 
-// A Secret signs until its end. While it is replaced, requests are signed with the old and the new one. It prints as nothing.
+// A Secret is a signing key with an optional expiry. During a rotation, requests are signed with both the old and the
+// new secret. Printing a Secret shows only a placeholder.
 type Secret struct {
-	Value    string    // at least 8 bytes; of Standard Webhooks: whsec_ and base64 of 24 to 64 random bytes
-	NotAfter time.Time // zero: no end
-	Scheme   string    `json:",omitempty"` // by which it signs; default: the endpoint's
+	Value    string    // at least 8 bytes; for Standard Webhooks, whsec_ plus the base64 of 24 to 64 random bytes
+	NotAfter time.Time // when the secret stops signing; zero means never
+	Scheme   string    `json:",omitempty"` // overrides the endpoint's Scheme for this secret
 }
 
-// String hides it.
+// String returns a placeholder, to keep the secret out of logs.
 func (Secret) String() string { return "[secret]" }
 
-// GoString hides it.
+// GoString returns the same placeholder as String.
 func (Secret) GoString() string { return "[secret]" }
 
-// String is the endpoint as people may see it: its host alone.
+// String returns only the scheme and host of the endpoint's URL, which are safe to display.
 func (e Endpoint) String() string {
 	u, err := url.Parse(e.URL)
 	if err != nil || e.URL == "" {
 		return "[endpoint]"
 	}
-	return shown(u)
+	return redactURL(u)
 }
 
-// GoString is String.
+// GoString returns the same text as String.
 func (e Endpoint) GoString() string { return e.String() }
 
 func sameOrigin(a, b string) bool {
@@ -90,8 +95,8 @@ func sameOrigin(a, b string) bool {
 	return a == b || err == nil && err2 == nil && originOf(first) == originOf(second)
 }
 
-// or returns e with its unset fields taken from other.
-func (e Endpoint) or(other Endpoint) Endpoint {
+// withDefaults returns e with its unset fields taken from other.
+func (e Endpoint) withDefaults(other Endpoint) Endpoint {
 	e.URL, e.Scheme, e.Method, e.ContentType = cmp.Or(e.URL, other.URL), cmp.Or(e.Scheme, other.Scheme), cmp.Or(e.Method, other.Method), cmp.Or(e.ContentType, other.ContentType)
 	e.Enabled, e.Signing = cmp.Or(e.Enabled, other.Enabled), cmp.Or(e.Signing, other.Signing)
 	e.RetryClientErrors, e.BlockPrivateNetworks = cmp.Or(e.RetryClientErrors, other.RetryClientErrors), cmp.Or(e.BlockPrivateNetworks, other.BlockPrivateNetworks)
@@ -110,25 +115,26 @@ func (e Endpoint) or(other Endpoint) Endpoint {
 	return e
 }
 
-var defaults = Endpoint{
+var endpointDefaults = Endpoint{
 	Enabled: new(true), Signing: new(true), Scheme: SchemeMesh, Method: "POST", SuccessMin: 200, SuccessMax: 299, RetryClientErrors: new(true),
 	ConnectTimeout: 5 * time.Second, RequestTimeout: 15 * time.Second, BlockPrivateNetworks: new(true), Concurrency: 16, DisableAfter: 120 * time.Hour,
 }
 
-// faults collects the errors of invalid settings.
-type faults struct {
-	prefix string // of the fields
+// fieldErrors collects a mesh.FieldError for each invalid setting.
+type fieldErrors struct {
+	prefix string // prepended to each field name
 	errs   []error
 }
 
-func (f *faults) check(ok bool, field, reason string, args ...any) {
+func (f *fieldErrors) check(ok bool, field, reason string, args ...any) {
 	if !ok {
 		f.errs = append(f.errs, &mesh.FieldError{Field: f.prefix + field, Reason: fmt.Sprintf(reason, args...)})
 	}
 }
 
-// refuse notes an error whose text holds nothing secret.
-func (f *faults) refuse(field string, err error) {
+// addRefusal records err, if it is not nil. It quotes only the reason of a RefusedError, because other errors may
+// contain secrets.
+func (f *fieldErrors) addRefusal(field string, err error) {
 	if r := (*RefusedError)(nil); errors.As(err, &r) {
 		f.check(false, field, "cannot be used: %s", r.Reason)
 	} else if err != nil {
@@ -136,48 +142,48 @@ func (f *faults) refuse(field string, err error) {
 	}
 }
 
-// check reports everything that is wrong with settings that are complete, by name.
-func (e *Endpoint) check(f *faults) {
+// check records every invalid setting in f. The defaults must already have been applied.
+func (e *Endpoint) check(f *fieldErrors) {
 	if e.URL != "" {
 		_, err := parseURL(e.URL)
-		f.refuse("url", err)
+		f.addRefusal("url", err)
 	}
 	f.check(slices.Contains(methods, e.Method), "method", "must be one of %s, not %.20q", strings.Join(methods, ", "), e.Method)
 	f.check(e.ContentType == "" || httpguts.ValidHeaderFieldValue(e.ContentType), "contentType", "is not a valid header value")
-	f.refuse("headers", checkHeaders(e.Headers))
+	f.addRefusal("headers", checkHeaders(e.Headers))
 	f.check(e.SuccessMin >= 200 && e.SuccessMax <= 599 && e.SuccessMin <= e.SuccessMax, "successStatusMin",
 		"and successStatusMax must be a span within 200 to 599, not %d to %d", e.SuccessMin, e.SuccessMax)
-	f.check(within(e.ConnectTimeout, 10*time.Millisecond, time.Minute), "connectTimeout", "must be 10ms to 1m, not %s", e.ConnectTimeout)
-	f.check(within(e.RequestTimeout, 10*time.Millisecond, 5*time.Minute), "requestTimeout", "must be 10ms to 5m, not %s", e.RequestTimeout)
-	f.check(within(e.Concurrency, 1, 1000), "concurrency", "must be 1 to 1000, not %d", e.Concurrency)
+	f.check(inRange(e.ConnectTimeout, 10*time.Millisecond, time.Minute), "connectTimeout", "must be 10ms to 1m, not %s", e.ConnectTimeout)
+	f.check(inRange(e.RequestTimeout, 10*time.Millisecond, 5*time.Minute), "requestTimeout", "must be 10ms to 5m, not %s", e.RequestTimeout)
+	f.check(inRange(e.Concurrency, 1, 1000), "concurrency", "must be 1 to 1000, not %d", e.Concurrency)
 	f.check(e.Rate >= 0 && e.Rate <= 1e6, "rate", "must be 0 to 1,000,000 requests a second, not %g", e.Rate)
-	f.check(e.DisableAfter < 0 || e.DisableAfter >= leastDisableAfter, "disableAfter", "must be at least 1m, or negative for never, not %s", e.DisableAfter)
+	f.check(e.DisableAfter < 0 || e.DisableAfter >= minDisableAfter, "disableAfter", "must be at least 1m, or negative for never, not %s", e.DisableAfter)
 	f.check(slices.Contains([]string{SchemeMesh, SchemeStandard, SchemeBoth}, e.Scheme), "scheme", "must be sha256, standard or both, not %.20q", e.Scheme)
 	if e.OAuth != nil {
 		e.OAuth.check(f, e.Headers)
 	}
 	if *e.Signing && e.URL != "" {
-		f.refuse("secrets", checkSecrets(e.Secrets, e.Scheme))
+		f.addRefusal("secrets", checkSecrets(e.Secrets, e.Scheme))
 	}
 }
 
-// Validate reports everything that is wrong with an endpoint's settings, as [mesh.FieldError]s joined.
+// Validate checks the endpoint's settings. The error joins a [mesh.FieldError] for each invalid one.
 func (e Endpoint) Validate() error { return Config{Endpoint: e}.Validate() }
 
-func within[T cmp.Ordered](v, least, most T) bool { return v >= least && v <= most }
+func inRange[T cmp.Ordered](v, low, high T) bool { return v >= low && v <= high }
 
 var methods = []string{"POST", "PUT", "PATCH", "DELETE"}
 
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil {
-		return nil, refused("the URL cannot be read") // the error holds it
+		return nil, refused("the URL cannot be read") // do not wrap err: it quotes the URL
 	}
 	_, err = checkURL(u)
 	return u, err
 }
 
-const leastSecret = 8
+const minSecretBytes = 8
 
 func checkSecrets(secrets []Secret, scheme string) error {
 	if len(secrets) == 0 {
@@ -195,7 +201,7 @@ func checkSecrets(secrets []Secret, scheme string) error {
 			return refused("a secret's scheme is not sha256, standard or both")
 		case !standard && cmp.Or(s.Scheme, scheme) != SchemeMesh:
 			return refused("Standard Webhooks needs a secret of whsec_ and base64 of 24 to 64 random bytes")
-		case len(s.Value) < leastSecret:
+		case len(s.Value) < minSecretBytes:
 			return refused("a secret is shorter than 8 bytes")
 		}
 		endless = endless || s.NotAfter.IsZero()
@@ -206,12 +212,12 @@ func checkSecrets(secrets []Secret, scheme string) error {
 	return nil
 }
 
-// Headers that are the request's own, or that speak to proxies on the way.
-var denied = []string{
+// reservedHeaders cannot be configured: the client sets them itself, or they control the connection and its proxies.
+var reservedHeaders = []string{
 	"connection", "content-length", "content-type", "expect", "host", "http2-settings", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade",
 }
 
-const mostOwnHeaders, mostOwnHeaderBytes = 64, 16 << 10
+const maxCustomHeaders, maxCustomHeaderBytes = 64, 16 << 10
 
 // checkHeaders validates user-supplied headers.
 func checkHeaders(headers map[string]string) error {
@@ -221,9 +227,9 @@ func checkHeaders(headers map[string]string) error {
 		size += len(name) + len(headers[name])
 		switch {
 		case !httpguts.ValidHeaderFieldName(name):
-			// Not quoted: it may be a whole header line, with its secret.
+			// Do not quote the name: it may be a whole header line, including a secret.
 			return refused("a header name is empty, or holds a colon, a space or another character that is not allowed")
-		case slices.Contains(denied, lower) || strings.HasPrefix(lower, "webhook-") || strings.HasPrefix(lower, "proxy-"):
+		case slices.Contains(reservedHeaders, lower) || strings.HasPrefix(lower, "webhook-") || strings.HasPrefix(lower, "proxy-"):
 			return refused(fmt.Sprintf("the header %.60s is reserved", name))
 		case !httpguts.ValidHeaderFieldValue(headers[name]):
 			return refused(fmt.Sprintf("the header %.60s holds a control character", name))
@@ -232,7 +238,7 @@ func checkHeaders(headers map[string]string) error {
 		}
 		seen[lower] = true
 	}
-	if len(headers) > mostOwnHeaders || size > mostOwnHeaderBytes {
+	if len(headers) > maxCustomHeaders || size > maxCustomHeaderBytes {
 		return refused("there are more than 64 headers, or they take more than 16 KiB")
 	}
 	return nil

@@ -13,7 +13,8 @@ import (
 	"code.dny.dev/ssrf"
 )
 
-// Azure's metadata service has a public address, which stands in no registry.
+// Azure's metadata service has a public address that is in no list of special-purpose ranges, so it is denied
+// explicitly.
 var azureWireServer = netip.MustParsePrefix("168.63.129.16/32")
 
 // A Resolver looks up the addresses of a host, as [net.Resolver] does.
@@ -21,18 +22,18 @@ type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// guard dials only allowed addresses. It judges the very addresses that it dials, all of
-// them before the first: a host with any refused address is refused.
+// A guard prevents server-side request forgery by dialing only allowed addresses. It checks all of a host's addresses
+// before it dials the first, refuses the host if any is not allowed, and dials exactly the addresses that it checked.
 type guard struct {
-	private  bool            // everything may be reached
-	trusted  map[string]bool // canonical hosts whose addresses are not judged
-	judge    *ssrf.Guardian
-	denied   []netip.Prefix
-	nat64    nat64
-	resolver Resolver
-	timeout  time.Duration // of the name service and the connection together
+	allowPrivate bool            // allow every address
+	trusted      map[string]bool // canonical host names that skip the address check
+	ssrf         *ssrf.Guardian
+	denied       []netip.Prefix
+	nat64        nat64
+	resolver     Resolver
+	timeout      time.Duration // for the DNS lookup and the connection together
 
-	connecting func(address string) error // called before a socket connects; for tests
+	beforeConnect func(address string) error // called before a socket connects; for tests
 }
 
 func newGuard(cfg *ClientConfig, trusted map[string]bool) *guard {
@@ -45,9 +46,9 @@ func newGuard(cfg *ClientConfig, trusted map[string]bool) *guard {
 		}
 	}
 	g := &guard{
-		private: cfg.AllowPrivateNetworks, trusted: trusted, resolver: cfg.Resolver, timeout: cfg.ConnectTimeout,
+		allowPrivate: cfg.AllowPrivateNetworks, trusted: trusted, resolver: cfg.Resolver, timeout: cfg.ConnectTimeout,
 		denied: cfg.DeniedNetworks, nat64: nat64{configured: cfg.NAT64Prefixes},
-		judge: ssrf.New(ssrf.WithAnyPort(), ssrf.WithDeniedV4Prefixes(v4...), ssrf.WithDeniedV6Prefixes(v6...)),
+		ssrf: ssrf.New(ssrf.WithAnyPort(), ssrf.WithDeniedV4Prefixes(v4...), ssrf.WithDeniedV6Prefixes(v6...)),
 	}
 	if g.resolver == nil {
 		g.resolver = net.DefaultResolver
@@ -55,9 +56,9 @@ func newGuard(cfg *ClientConfig, trusted map[string]bool) *guard {
 	return g
 }
 
-var errAddress = refused("the host has an address in a network that is not public; --webhook-ssrf-allowed-hosts exempts a host")
+var errPrivateAddress = refused("the host has an address in a network that is not public; --webhook-ssrf-allowed-hosts exempts a host")
 
-// addresses are those of a host, if all of them may be reached.
+// addresses resolves a host. It returns an error if any of the addresses is not allowed.
 func (g *guard) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
 	host, err := canonicalHost(host)
 	if err != nil {
@@ -75,25 +76,26 @@ func (g *guard) addresses(ctx context.Context, host string) ([]netip.Addr, error
 		list[i] = list[i].Unmap()
 		switch {
 		case list[i].Zone() != "":
-			return nil, errAddress
-		case g.free(host):
-		case !g.public(ctx, list[i]):
-			return nil, errAddress
+			return nil, errPrivateAddress
+		case g.exempt(host):
+		case !g.allowed(ctx, list[i]):
+			return nil, errPrivateAddress
 		}
 	}
 	return list, nil
 }
 
-// public reports whether an address may be reached. Behind NAT64 the embedded IPv4 address decides, unless the prefix itself is denied.
-func (g *guard) public(ctx context.Context, ip netip.Addr) bool {
+// allowed reports whether an address may be dialed. For a NAT64 address it checks the embedded IPv4 address, unless the
+// NAT64 prefix itself is denied.
+func (g *guard) allowed(ctx context.Context, ip netip.Addr) bool {
 	return !slices.ContainsFunc(g.denied, func(p netip.Prefix) bool { return p.Contains(ip) }) &&
-		g.judge.SafeAddr(g.nat64.destination(ctx, g.resolver, ip)) == nil
+		g.ssrf.SafeAddr(g.nat64.destination(ctx, g.resolver, ip)) == nil
 }
 
-// free reports whether a host's addresses are not judged.
-func (g *guard) free(canonical string) bool { return g.private || g.trusted[canonical] }
+// exempt reports whether a host skips the address check.
+func (g *guard) exempt(canonical string) bool { return g.allowPrivate || g.trusted[canonical] }
 
-// lookupError leaves out the name server's address.
+// lookupError rewrites a DNS error so that it does not reveal the name server's address.
 func lookupError(err error) error {
 	if dns := (*net.DNSError)(nil); errors.As(err, &dns) {
 		switch {
@@ -120,18 +122,18 @@ func (g *guard) dial(ctx context.Context, network, address string) (net.Conn, er
 	}
 	canonical, _ := canonicalHost(host)
 	dialer := net.Dialer{KeepAlive: 30 * time.Second, Control: func(_, address string, _ syscall.RawConn) error {
-		// Once more, on the address that the socket is given.
-		if to, err := netip.ParseAddrPort(address); !g.free(canonical) && (err != nil || !g.public(ctx, to.Addr())) {
-			return errAddress
+		// Check again, on the address that the socket is about to connect to.
+		if to, err := netip.ParseAddrPort(address); !g.exempt(canonical) && (err != nil || !g.allowed(ctx, to.Addr())) {
+			return errPrivateAddress
 		}
-		if g.connecting != nil {
-			return g.connecting(address)
+		if g.beforeConnect != nil {
+			return g.beforeConnect(address)
 		}
 		return nil
 	}}
 	var failed error
 	for i, ip := range list {
-		// A silent address leaves time for those behind it.
+		// Split the remaining time evenly, so that an unresponsive address leaves time for the others.
 		deadline, _ := ctx.Deadline()
 		share := time.Until(deadline) / time.Duration(len(list)-i)
 		trying, cancel := context.WithTimeout(ctx, share)

@@ -16,66 +16,67 @@ import (
 	"jetmesh/mesh"
 )
 
-// A lane isolates one endpoint from the others: it takes no more handlers than it has room
-// for, and gives up none of them to an endpoint that is known to be down.
+// A lane isolates one endpoint from the others, with a concurrency limit, a rate limit and a circuit breaker. It
+// postpones events that it cannot send soon, so that a slow or failing endpoint does not tie up the subscription's
+// handlers.
 type lane struct {
 	subscription, key string
 	disableAfter      time.Duration
-	lookEvery         time.Duration
-	states            *States // nil: the state is this process's alone
+	stateInterval     time.Duration
+	states            *States // nil if the state is local to this process
 	log               zerolog.Logger
 	meters            meters
 
-	shared  chan struct{} // handlers of this and other lanes; may be nil
-	slots   chan struct{} // requests at once
-	queue   chan struct{} // those, and as many that wait for a slot
+	shared  chan struct{} // semaphore shared by all ad hoc lanes; nil for a configured endpoint
+	slots   chan struct{} // semaphore for requests in flight
+	queue   chan struct{} // semaphore for requests in flight or waiting for a slot
 	limit   *rate.Limiter
 	breaker *gobreaker.CircuitBreaker[*Attempt]
 
-	reading  sync.Mutex // held during a read of the state that other events wait for
-	mu       sync.Mutex
-	quiet    time.Time     // until then the endpoint has asked for a pause
-	pace     time.Duration // between answers, by the latest ones
-	answered time.Time     // when the latest one ended
-	open     int           // requests that hold a slot
-	next     time.Time     // when the event comes again that was put off last
-	failing  time.Time     // nothing but failures in this process since then
-	failures int           // since then
-	failed   time.Time     // the latest of them
-	worked   time.Time     // its latest success
-	refused  int           // new events that it has refused since then
-	refusing time.Time     // when it refused the first of them
-	state    State
-	known    bool      // the state was read
-	looked   time.Time // when somebody began to
+	readMu         sync.Mutex // held during a state read that other events must wait for
+	mu             sync.Mutex
+	pausedUntil    time.Time     // end of the pause requested by Retry-After
+	pace           time.Duration // moving average of the time between responses
+	lastResponseAt time.Time
+	inFlight       int       // requests that hold a slot
+	nextRetryAt    time.Time // when the most recently postponed event is due again
+	failingSince   time.Time // start of this process's current run of failures
+	failures       int       // failures since failingSince
+	lastFailureAt  time.Time
+	lastSuccessAt  time.Time
+	refusals       int       // new events rejected since lastSuccessAt
+	firstRefusalAt time.Time // when the first of those refusals happened
+	state          State
+	stateKnown     bool      // true once the state has been read
+	stateReadAt    time.Time // when the latest state read began
 }
 
 const (
-	tripAfter = 20               // failures in a row, after which nothing is sent for
-	openFor   = 30 * time.Second // this long; then one request tries
+	breakerThreshold = 20               // consecutive failures that open the circuit breaker
+	breakerOpenTime  = 30 * time.Second // how long the breaker stays open before one trial request
 
-	lookEvery    = 2 * time.Second  // at an endpoint's state
-	lookDisabled = 10 * time.Minute // how soon an event asks again whether its endpoint is enabled
+	stateRefreshInterval    = 2 * time.Second  // how long an enabled endpoint's state is cached
+	disabledRecheckInterval = 10 * time.Minute // how long events for a disabled endpoint are postponed
 
-	leastPutOff, mostPutOff = time.Second, 10 * time.Minute
+	minPostpone, maxPostpone = time.Second, 10 * time.Minute
 
-	moment = 250 * time.Millisecond
+	maxQueueWait = 250 * time.Millisecond
 )
 
 func newLane(subscription, key string, e *Endpoint, states *States, metrics *Metrics, log zerolog.Logger) *lane {
 	l := &lane{
 		subscription: subscription, key: key, disableAfter: e.DisableAfter, states: states, log: log.With().Str("subscription", subscription).Str("endpoint", key).Logger(),
-		meters: meters{Metrics: metrics, subscription: subscription, endpoint: key, off: !*e.Enabled}, lookEvery: lookEvery,
+		meters: meters{Metrics: metrics, subscription: subscription, endpoint: key, disabledInConfig: !*e.Enabled}, stateInterval: stateRefreshInterval,
 		slots: make(chan struct{}, e.Concurrency), queue: make(chan struct{}, 2*e.Concurrency), limit: rate.NewLimiter(rate.Inf, 0),
 	}
 	if e.Rate > 0 {
 		l.limit = rate.NewLimiter(rate.Limit(e.Rate), max(int(e.Rate), 1))
 	}
 	l.breaker = gobreaker.NewCircuitBreaker[*Attempt](gobreaker.Settings{
-		Timeout:      openFor,
-		ReadyToTrip:  func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= tripAfter },
+		Timeout:      breakerOpenTime,
+		ReadyToTrip:  func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= breakerThreshold },
 		IsSuccessful: func(err error) bool { return !blamesEndpoint(err) },
-		IsExcluded:   func(err error) bool { return errors.Is(err, errCutOff) || coded(err, CodeRefused) },
+		IsExcluded:   func(err error) bool { return errors.Is(err, errCanceledLocally) || hasCode(err, CodeRefused) },
 		OnStateChange: func(_ string, _, to gobreaker.State) {
 			if to != gobreaker.StateHalfOpen {
 				l.log.Info().Str("state", to.String()).Msg("circuit breaker of a webhook endpoint changed state")
@@ -85,30 +86,31 @@ func newLane(subscription, key string, e *Endpoint, states *States, metrics *Met
 	return l
 }
 
-// errCutOff: the attempt was ended from here, and says nothing of the endpoint.
-var errCutOff = errors.New("cut off")
+// errCanceledLocally marks an attempt that this process cancelled. It does not count for or against the endpoint.
+var errCanceledLocally = errors.New("cut off")
 
-// try runs send when the endpoint can take a request. Its error is that of an event that has to wait, or nil.
+// try runs send if the endpoint can take a request now. Otherwise it returns an error that postpones the event. The
+// request's own failure is in the Attempt.
 func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) {
-	st, known := l.look(ctx)
+	st, known := l.currentState(ctx)
 	if !known {
-		return nil, putOff(spread(lookEvery), CodeUnavailable, "cannot read the state of endpoint %s from NATS: its events wait", l.key)
+		return nil, postpone(jitter(stateRefreshInterval), CodeUnavailable, "cannot read the state of endpoint %s from NATS: its events wait", l.key)
 	}
 	if st.Disabled {
-		return nil, putOff(spread(lookDisabled), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
+		return nil, postpone(jitter(disabledRecheckInterval), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
 	}
-	if pause := l.asked(); pause > 0 {
-		return nil, putOff(pause+rand.N(leastPutOff), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
+	if pause := l.pauseRemaining(); pause > 0 {
+		return nil, postpone(pause+rand.N(minPostpone), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
 	}
 	if l.breaker.State() == gobreaker.StateOpen {
-		return nil, l.away()
+		return nil, l.breakerOpenError()
 	}
 	for _, room := range []chan struct{}{l.queue, l.shared} {
 		if room == nil {
 			continue
 		}
-		if !l.enter(ctx, room) {
-			return nil, putOff(l.turn(), CodeBusy, "endpoint %s is at its concurrency limit", l.key)
+		if !l.acquire(ctx, room) {
+			return nil, postpone(l.nextRetryDelay(), CodeBusy, "endpoint %s is at its concurrency limit", l.key)
 		}
 		defer func() { <-room }()
 	}
@@ -118,60 +120,61 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	defer l.ask()()
+	defer l.beginRequest()()
 	if err := l.limit.Wait(ctx); ctx.Err() != nil {
 		return nil, ctx.Err()
-	} else if err != nil { // the handler's time would be over before its turn comes
-		return nil, putOff(l.turn(), CodeBusy, "endpoint %s is at its rate limit", l.key)
+	} else if err != nil { // the wait would exceed the handler's deadline
+		return nil, postpone(l.nextRetryDelay(), CodeBusy, "endpoint %s is at its rate limit", l.key)
 	}
-	if sibling.Paused(ctx) { // the waits above, or those of the handler, may have outlasted the start of a pause
-		return nil, putOff(leastPutOff, CodeUnavailable, "subscription %s is paused, or NATS does not answer", l.subscription)
+	if sibling.Paused(ctx) { // the subscription may have been paused while the event waited
+		return nil, postpone(minPostpone, CodeUnavailable, "subscription %s is paused, or NATS does not answer", l.subscription)
 	}
 	a, err := l.breaker.Execute(func() (*Attempt, error) {
 		a := send()
 		err := a.Err
 		if err != nil && ctx.Err() != nil {
-			err = errCutOff
+			err = errCanceledLocally
 		}
-		l.meters.attempted(a, err)
+		l.meters.countAttempt(a, err)
 		return a, err
 	})
-	if a == nil { // it was not sent
-		return nil, l.away()
+	if a == nil { // the breaker blocked the request
+		return nil, l.breakerOpenError()
 	}
-	l.note(ctx, a, err)
+	l.recordAttempt(ctx, a, err)
 	return a, nil
 }
 
-// ask counts a request as open, until end is called.
-func (l *lane) ask() (end func()) {
+// beginRequest counts a request as in flight until end is called.
+func (l *lane) beginRequest() (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open++; l.open == 1 {
-		l.answered = time.Now() // until now nobody asked
+	if l.inFlight++; l.inFlight == 1 {
+		l.lastResponseAt = time.Now() // idle time must not count as response time
 	}
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.open--
+		l.inFlight--
 	}
 }
 
-// enter waits a moment for room where the endpoint answers fast enough that there will be some. To wait for another one would take
-// handlers from the others.
-func (l *lane) enter(ctx context.Context, room chan struct{}) bool {
+// acquire takes a place in the semaphore room. If it is full, acquire waits up to maxQueueWait, but only if the
+// endpoint responds fast enough to free a place by then. Waiting for a slow endpoint would take handlers away from the
+// others.
+func (l *lane) acquire(ctx context.Context, room chan struct{}) bool {
 	select {
 	case room <- struct{}{}:
 		return true
 	default:
 	}
 	l.mu.Lock()
-	brisk := time.Since(l.answered) < moment && l.pace*time.Duration(cap(l.queue)) < moment
+	fast := time.Since(l.lastResponseAt) < maxQueueWait && l.pace*time.Duration(cap(l.queue)) < maxQueueWait
 	l.mu.Unlock()
-	if !brisk {
+	if !fast {
 		return false
 	}
-	timer := time.NewTimer(moment)
+	timer := time.NewTimer(maxQueueWait)
 	defer timer.Stop()
 	select {
 	case room <- struct{}{}:
@@ -182,51 +185,52 @@ func (l *lane) enter(ctx context.Context, room chan struct{}) bool {
 	return false
 }
 
-func (l *lane) away() error {
+func (l *lane) breakerOpenError() error {
 	text := fmt.Sprintf("endpoint %s keeps failing: its events wait until a periodic trial request succeeds", l.key)
-	return mesh.Postpone(spread(openFor), &attemptError{code: CodeUnavailable, text: text, tripped: true})
+	return mesh.Postpone(jitter(breakerOpenTime), &attemptError{code: CodeUnavailable, text: text, breakerOpen: true})
 }
 
-// tripped reports whether an error is that of away.
-func tripped(err error) bool {
+// isBreakerOpen reports whether err comes from breakerOpenError.
+func isBreakerOpen(err error) bool {
 	a, ok := errors.AsType[*attemptError](err)
-	return ok && a.tripped
+	return ok && a.breakerOpen
 }
 
-func putOff(d time.Duration, code, format string, args ...any) error {
-	return mesh.Postpone(d, failure(code, format, args...))
+func postpone(d time.Duration, code, format string, args ...any) error {
+	return mesh.Postpone(d, newAttemptError(code, format, args...))
 }
 
-// spread is a random time around d, so that events that wait together do not come back together.
-func spread(d time.Duration) time.Duration { return d/2 + rand.N(d) }
+// jitter returns a random duration between d/2 and 3d/2, so that events postponed together do not return together.
+func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
-// asked is the remainder of a pause that the endpoint asked for.
-func (l *lane) asked() time.Duration {
+// pauseRemaining returns how much is left of a pause requested by Retry-After.
+func (l *lane) pauseRemaining() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(time.Until(l.quiet), l.state.PausedUntil.Sub(l.now()))
+	return max(time.Until(l.pausedUntil), l.state.PausedUntil.Sub(l.now()))
 }
 
-// turn is when an event comes again for which there was no room: one after the other, as fast as the endpoint answers.
-func (l *lane) turn() time.Duration {
+// nextRetryDelay returns how long to postpone an event that found the lane full. It spaces such events out at the rate
+// at which the endpoint responds.
+func (l *lane) nextRetryDelay() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	pace := l.pace
-	if l.open > 0 { // an endpoint that was asked nothing is not slow
-		pace = max(pace, time.Since(l.answered)/time.Duration(cap(l.slots)))
+	if l.inFlight > 0 { // time since the last response counts only while requests are in flight
+		pace = max(pace, time.Since(l.lastResponseAt)/time.Duration(cap(l.slots)))
 	}
 	if per := l.limit.Limit(); per != rate.Inf {
 		pace = max(pace, time.Duration(float64(time.Second)/float64(per)))
 	}
 	now := time.Now()
-	if least := now.Add(leastPutOff); l.next.Before(least) {
-		l.next = least
+	if earliest := now.Add(minPostpone); l.nextRetryAt.Before(earliest) {
+		l.nextRetryAt = earliest
 	}
-	l.next = l.next.Add(pace)
-	return min(l.next.Sub(now), mostPutOff)
+	l.nextRetryAt = l.nextRetryAt.Add(pace)
+	return min(l.nextRetryAt.Sub(now), maxPostpone)
 }
 
-// now is the time of the server, by which people enable and disable endpoints.
+// now returns the NATS server's time, the clock used for changes to an endpoint's state.
 func (l *lane) now() time.Time {
 	if l.states == nil {
 		return time.Now()
@@ -234,8 +238,9 @@ func (l *lane) now() time.Time {
 	return l.states.m.Now()
 }
 
-// change changes the state for all processes, or for this one alone where they share none. It reports whether the state is what fn left.
-func (l *lane) change(ctx context.Context, fn func(*State) bool) bool {
+// updateState applies fn to the state shared through NATS, or to the local state if there is no Mesh. It returns false
+// if the update failed.
+func (l *lane) updateState(ctx context.Context, fn func(*State) bool) bool {
 	if l.states == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -251,32 +256,32 @@ func (l *lane) change(ctx context.Context, fn func(*State) bool) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.looked = time.Now()
-	l.takeLocked(st)
+	l.stateReadAt = time.Now()
+	l.setStateLocked(st)
 	return true
 }
 
-// look returns the endpoint's state; known is false until NATS has answered once. "Enabled" may be some seconds old. "Disabled" is
-// always confirmed by a read that began after the call, since it postpones the event for minutes.
-func (l *lane) look(ctx context.Context) (st State, known bool) {
+// currentState returns the endpoint's state; known is false until the first read from NATS has succeeded. An enabled
+// state may come from the cache. A disabled state is always read again, because it postpones the event for minutes.
+func (l *lane) currentState(ctx context.Context) (st State, known bool) {
 	fresh := time.Now()
 	l.mu.Lock()
 	if l.states == nil {
 		defer l.mu.Unlock()
 		return l.state, true
 	}
-	if l.known && !l.state.Disabled {
-		fresh = fresh.Add(-l.lookEvery)
+	if l.stateKnown && !l.state.Disabled {
+		fresh = fresh.Add(-l.stateInterval)
 	} else {
 		l.mu.Unlock()
-		l.reading.Lock()
-		defer l.reading.Unlock()
+		l.readMu.Lock()
+		defer l.readMu.Unlock()
 		l.mu.Lock()
 	}
-	st, known = l.state, l.known
-	due := l.looked.Before(fresh)
+	st, known = l.state, l.stateKnown
+	due := l.stateReadAt.Before(fresh)
 	if due {
-		l.looked = time.Now()
+		l.stateReadAt = time.Now()
 	}
 	l.mu.Unlock()
 	if !due {
@@ -289,26 +294,27 @@ func (l *lane) look(ctx context.Context) (st State, known bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.takeLocked(read)
+	l.setStateLocked(read)
 	return read, true
 }
 
-// takeLocked takes over a stored state. An operator's enable ends a pause.
-func (l *lane) takeLocked(st State) {
+// setStateLocked replaces the cached state. If the endpoint was enabled or disabled meanwhile, it also ends a
+// Retry-After pause.
+func (l *lane) setStateLocked(st State) {
 	if st.ChangedAt.After(l.state.ChangedAt) {
-		l.quiet = time.Time{}
+		l.pausedUntil = time.Time{}
 	}
-	l.state, l.known = st, true
+	l.state, l.stateKnown = st, true
 	l.meters.setState(st)
 }
 
-func coded(err error, code string) bool {
+func hasCode(err error, code string) bool {
 	a := (*attemptError)(nil)
 	return errors.As(err, &a) && a.code == code
 }
 
-// blamesEndpoint reports whether a failure is likely to meet every event.
+// blamesEndpoint reports whether a failure is probably the endpoint's fault, and so would affect every event.
 func blamesEndpoint(err error) bool {
 	a := (*attemptError)(nil)
-	return errors.As(err, &a) && !a.event
+	return errors.As(err, &a) && !a.eventFault
 }

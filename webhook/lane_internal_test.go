@@ -11,18 +11,18 @@ import (
 // The lanes of a subscription share their handlers, so an idle endpoint's event can find no room.
 func TestOnlySilenceAfterARequestPutsEventsOffFurther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLane("webhook", "default", new((&Endpoint{Concurrency: 1}).or(defaults)), nil, NewMetrics(), zerolog.Nop())
-		if wait := l.turn(); wait != leastPutOff {
+		l := newLane("webhook", "default", new((&Endpoint{Concurrency: 1}).withDefaults(endpointDefaults)), nil, NewMetrics(), zerolog.Nop())
+		if wait := l.nextRetryDelay(); wait != minPostpone {
 			t.Errorf("before the first request an event waits %s", wait)
 		}
-		end := l.ask()
+		end := l.beginRequest()
 		time.Sleep(time.Minute)
-		if wait := l.turn(); wait != leastPutOff+time.Minute {
+		if wait := l.nextRetryDelay(); wait != minPostpone+time.Minute {
 			t.Errorf("after a minute without an answer an event waits %s", wait)
 		}
 		end()
 		time.Sleep(time.Hour)
-		if wait := l.turn(); wait != leastPutOff {
+		if wait := l.nextRetryDelay(); wait != minPostpone {
 			t.Errorf("after an idle hour an event waits %s", wait)
 		}
 	})

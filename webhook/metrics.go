@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics count the endpoint activity of all subscriptions that share them. They are a [prometheus.Collector]: register them once. Labels
-// are subscriptions and the keys of their endpoints; events make none, and those of a
-// subscription are gone when it ends. A scrape queries no server.
+// Metrics is a [prometheus.Collector] for the endpoints of all subscriptions that share it. Register it once. Series
+// are labelled by subscription and endpoint key, never by values from events, and are removed when their subscription
+// ends. A scrape queries no server.
 type Metrics struct {
 	attempts, postponed       *prometheus.CounterVec
 	seconds                   *prometheus.HistogramVec
@@ -24,7 +24,7 @@ type queueLabels struct {
 	labelled map[string]bool // the queues that have counters of their own
 }
 
-// NewMetrics makes some for [Config] and [TapConfig].
+// NewMetrics returns Metrics for use in [Config] and [TapConfig].
 func NewMetrics() *Metrics {
 	labels := []string{"subscription", "endpoint"}
 	return &Metrics{
@@ -71,7 +71,8 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// SetDisabled tells of the endpoint of a [Tap] that does not run while it is disabled, since the tap itself cannot. False forgets it.
+// SetDisabled reports the endpoint of a [Tap] as disabled, for callers that stop the tap while it is disabled. Passing
+// false removes all of the tap's series.
 func (m *Metrics) SetDisabled(tap string, disabled bool) {
 	if !disabled {
 		m.forget(tap)
@@ -80,7 +81,8 @@ func (m *Metrics) SetDisabled(tap string, disabled bool) {
 	meters{Metrics: m, subscription: tap, endpoint: defaultKey}.setState(State{Disabled: true})
 }
 
-// SetState tells of the endpoint of a [Sender], which exists only while there is something to send. A healthy one has no such series.
+// SetState exports the state of a [Sender]'s endpoint. The Sender cannot do so itself, because it exists only while it
+// has events to send. A healthy endpoint has no state series.
 func (m *Metrics) SetState(queue string, st State) {
 	meters{Metrics: m, subscription: queue, endpoint: defaultKey}.setState(st)
 	if !st.Disabled {
@@ -88,14 +90,14 @@ func (m *Metrics) SetState(queue string, st State) {
 	}
 }
 
-// The first mostLabelled queues that send something have counters of their own, and all others share those of otherQueues. Each costs some
-// 25 series.
-const mostLabelled, otherQueues = 200, "(other)"
+// The first maxLabelledQueues queues that send an event get their own label, at about 25 series each. All later queues
+// share the label otherQueues.
+const maxLabelledQueues, otherQueues = 200, "(other)"
 
 func (m *Metrics) labelOf(queue string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.labelled[queue] && len(m.labelled) >= mostLabelled {
+	if !m.labelled[queue] && len(m.labelled) >= maxLabelledQueues {
 		return otherQueues
 	}
 	m.labelled[queue] = true
@@ -112,19 +114,20 @@ func (m *Metrics) forget(subscription string) {
 	}
 }
 
-// meters are those of one endpoint.
+// meters records the metrics of one endpoint.
 type meters struct {
 	*Metrics
 	subscription, endpoint string
-	off                    bool // by its settings
-	stateless              bool // its state is told by [Metrics.SetState]
+	disabledInConfig       bool // Endpoint.Enabled is false
+	stateless              bool // the state gauges are set by [Metrics.SetState] instead
 }
 
-// byEvents labels all hosts that events name. No endpoint's key has parentheses.
-const byEvents = "(event)"
+// adHocLabel is the endpoint label for all hosts that events name in webhook.endpoint. It cannot clash with an
+// endpoint's key, which has no parentheses.
+const adHocLabel = "(event)"
 
-// begin has every counter there at 0.
-func (m meters) begin() {
+// initCounters creates all of the endpoint's counters at 0.
+func (m meters) initCounters() {
 	for _, outcome := range []string{"succeeded", "status", "gone", "timeout", "network", "refused", "uncounted"} {
 		m.attempts.WithLabelValues(m.subscription, m.endpoint, outcome)
 	}
@@ -133,10 +136,10 @@ func (m meters) begin() {
 	}
 }
 
-func (m meters) attempted(a *Attempt, err error) {
+func (m meters) countAttempt(a *Attempt, err error) {
 	outcome := "succeeded"
 	switch {
-	case errors.Is(err, errCutOff):
+	case errors.Is(err, errCanceledLocally):
 		outcome = "uncounted"
 	case a.Err != nil:
 		outcome = codeOf(a.Err)
@@ -145,8 +148,8 @@ func (m meters) attempted(a *Attempt, err error) {
 	m.seconds.WithLabelValues(m.subscription, m.endpoint).Observe(a.Duration.Seconds())
 }
 
-func (m meters) waits(err error) {
-	if reason := codeOf(err); reason != "" { // else the handler was cut off
+func (m meters) countPostponed(err error) {
+	if reason := codeOf(err); reason != "" { // no code means that the handler was cancelled
 		m.postponed.WithLabelValues(m.subscription, m.endpoint, reason).Inc()
 	}
 }
@@ -158,18 +161,18 @@ func (m meters) setState(st State) {
 	for gauge, value := range map[*prometheus.GaugeVec]int64{m.failing: min(st.FailingSince.Unix(), 1), m.paused: st.PausedUntil.Unix()} {
 		if value > 0 {
 			gauge.WithLabelValues(m.subscription, m.endpoint).Set(float64(value))
-		} else { // the zero time
+		} else { // the time is not set
 			gauge.DeleteLabelValues(m.subscription, m.endpoint)
 		}
 	}
 	value := 0.0
-	if st.Disabled || m.off {
+	if st.Disabled || m.disabledInConfig {
 		value = 1
 	}
 	m.disabled.WithLabelValues(m.subscription, m.endpoint).Set(value)
 }
 
-// codeOf is an error's code without this package's common prefix.
+// codeOf returns the code of an attemptError without the "webhook_" prefix, or "" for other errors.
 func codeOf(err error) string {
 	a := (*attemptError)(nil)
 	if !errors.As(err, &a) {

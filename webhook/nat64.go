@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A NAT64 gateway forwards to the IPv4 address that is embedded in an IPv6 address (RFC 6052). That IPv4 address is the one to judge.
+// A NAT64 gateway forwards to the IPv4 address that is embedded in an IPv6 address (RFC 6052), so the guard must check
+// that IPv4 address.
 
 var (
 	wellKnownNAT64 = netip.MustParsePrefix("64:ff9b::/96")
@@ -19,8 +20,8 @@ var (
 	ipv4Only = []netip.Addr{netip.MustParseAddr("192.0.0.170"), netip.MustParseAddr("192.0.0.171")}
 )
 
-// How long the resolver's prefixes are cached, and how long after a failed look-up.
-const nat64Fresh, nat64Retry = 10 * time.Minute, 10 * time.Second
+// Discovered prefixes are cached for nat64CacheTTL. A failed discovery is retried after nat64RetryInterval.
+const nat64CacheTTL, nat64RetryInterval = 10 * time.Minute, 10 * time.Second
 
 // nat64 knows the NAT64 prefixes of this network.
 type nat64 struct {
@@ -31,14 +32,14 @@ type nat64 struct {
 	expires    time.Time
 }
 
-// destination is the IPv4 address that ip stands for, or ip itself.
+// destination returns the IPv4 address embedded in a NAT64 address. It returns any other address unchanged.
 func (n *nat64) destination(ctx context.Context, r Resolver, ip netip.Addr) netip.Addr {
 	if !ip.Is6() || !ip.IsGlobalUnicast() {
 		return ip
 	}
 	for _, p := range slices.Concat(n.configured, []netip.Prefix{wellKnownNAT64}, n.discover(ctx, r)) {
 		if p.Contains(ip) {
-			return embedded(ip, p.Bits())
+			return embeddedIPv4(ip, p.Bits())
 		}
 	}
 	return ip
@@ -54,13 +55,13 @@ func (n *nat64) discover(ctx context.Context, r Resolver) []netip.Prefix {
 	defer cancel()
 	list, err := r.LookupNetIP(ctx, "ip", "ipv4only.arpa.")
 	if dns := (*net.DNSError)(nil); err != nil && !(errors.As(err, &dns) && dns.IsNotFound) {
-		n.expires = time.Now().Add(nat64Retry)
+		n.expires = time.Now().Add(nat64RetryInterval)
 		return n.discovered
 	}
-	n.discovered, n.expires = nil, time.Now().Add(nat64Fresh)
+	n.discovered, n.expires = nil, time.Now().Add(nat64CacheTTL)
 	for _, ip := range list {
 		for _, bits := range nat64Lengths {
-			if ip.Unmap().Is6() && slices.Contains(ipv4Only, embedded(ip, bits)) {
+			if ip.Unmap().Is6() && slices.Contains(ipv4Only, embeddedIPv4(ip, bits)) {
 				n.discovered = append(n.discovered, netip.PrefixFrom(ip, bits).Masked())
 				break
 			}
@@ -69,8 +70,9 @@ func (n *nat64) discover(ctx context.Context, r Resolver) []netip.Prefix {
 	return n.discovered
 }
 
-// embedded reads the four bytes behind a prefix. Byte 8 is reserved and never one of them.
-func embedded(ip netip.Addr, bits int) netip.Addr {
+// embeddedIPv4 extracts the IPv4 address that follows a prefix of the given length. It skips byte 8, which RFC 6052
+// reserves.
+func embeddedIPv4(ip netip.Addr, bits int) netip.Addr {
 	b := ip.As16()
 	if bits == 96 {
 		return netip.AddrFrom4([4]byte(b[12:]))

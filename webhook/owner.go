@@ -11,34 +11,35 @@ import (
 	"jetmesh/mesh"
 )
 
-// Owner makes an endpoint the handler of its consumers, so that a service in any language handles events as signed HTTP requests.
-// The answer is the event's status: 2xx is handled, 410 and 422 are dead letters, and everything else is retried. MaxRetries
-// defaults to 10, as for a Go handler. Types, Match and Start must be empty: an owner gets every event, beginning with the oldest.
-// Requests carry the event's headers, see [EventHeaderPrefix].
+// Owner makes an endpoint the handler of its consumers, so that a service in any language can handle events as signed
+// HTTP requests. The response decides the event's status: 2xx means handled, 410 and 422 make it a dead letter, and
+// everything else is retried. MaxRetries defaults to 10, as for a Go handler. Types, Match and Start must be empty,
+// because an owner gets every event, starting with the oldest. Requests carry the event's headers; see
+// [EventHeaderPrefix].
 func Owner(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(true, nil)
 	if err == nil && (len(cfg.Types) > 0 || cfg.Match != nil) {
 		err = &mesh.FieldError{Field: "types", Reason: "must be empty: an owner gets every event of its consumer"}
 	}
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
-		s := mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.patiently(ctx, d) })
+		s := mesh.OnRaw(consumer, mesh.AnyType, func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
 		s.Name, s.MaxRetries = cmp.Or(cfg.Name, consumer), cfg.MaxRetries
 		return s
 	})
 }
 
-// EventHeaderPrefix precedes the names of an event's own headers in a request to an [Owner]: version is sent as Webhook-Header-Version.
-// Values are percent-encoded like the aggregate's id. Headers named webhook.* are never sent. Beyond 4 KiB the longest are left out, and
-// Webhook-Headers-Omitted counts them.
+// EventHeaderPrefix is added to the names of an event's headers in a request to an [Owner]: the header version is sent
+// as Webhook-Header-Version. Values are percent-encoded like the aggregate id. Headers named webhook.* are never sent.
+// If the headers exceed 4 KiB, the longest are omitted, and Webhook-Headers-Omitted says how many.
 const EventHeaderPrefix = "Webhook-Header-"
 
 // maxPassedBytes keeps a request's headers below 8 KiB, the default limit of Tomcat and others.
 const maxPassedBytes = 4 << 10
 
-// passedHeaders returns the request headers for an event's own headers.
+// passedHeaders converts an event's headers to request headers for an [Owner].
 func passedHeaders(headers map[string]string) map[string]string {
 	size := func(key string) int { return len(EventHeaderPrefix) + len(key) + len(escape(headers[key])) }
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(headers)), func(key string) bool { return strings.HasPrefix(strings.ToLower(key), headersBegin) })
+	keys := slices.DeleteFunc(slices.Collect(maps.Keys(headers)), func(key string) bool { return strings.HasPrefix(strings.ToLower(key), controlHeaderPrefix) })
 	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(cmp.Compare(size(a), size(b)), strings.Compare(a, b)) })
 	passed, room := make(map[string]string, len(keys)), maxPassedBytes
 	for i, key := range keys {

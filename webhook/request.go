@@ -19,22 +19,23 @@ import (
 // A delivery holds the settings for sending one event: the endpoint's, overridden by the event's headers.
 type delivery struct {
 	Endpoint
-	key    string // of the endpoint
-	url    *url.URL
-	client *Client
-	tokens *tokens           // nil without OAuth
-	hides  []string          // what sensitive returns; nil: not known yet
-	passed map[string]string // the event's own headers that an owner gets, see passedHeaders
+	key           string // the endpoint's key
+	url           *url.URL
+	client        *Client
+	tokens        *tokenSource      // nil without OAuth
+	cachedSecrets []string          // result of secretStrings; nil if it must be computed
+	eventHeaders  map[string]string // event headers that are sent to an owner; see passedHeaders
 
-	owner    bool // the receiver is the event's handler, see [Owner]
-	unwanted bool // the event itself says that it is not to be sent
+	owner          bool // the receiver is the event's handler, see [Owner]
+	skippedByEvent bool // the event has the header webhook.enabled=false
 }
 
-// request builds the request of one attempt: the same id and the same bytes each time, with a new timestamp and signature.
+// request builds the request for one attempt. All attempts have the same event id and body, but a fresh timestamp and
+// signature.
 func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, d.Method, d.url.String(), bytes.NewReader(e.Payload))
 	if err != nil {
-		return nil, refused("the request cannot be made") // the error holds the URL
+		return nil, refused("the request cannot be made") // do not wrap err: it quotes the URL
 	}
 	h := make(http.Header, 16+len(d.Headers))
 	req.Header = h
@@ -65,11 +66,11 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 	}
 	if d.owner {
 		h.Set("Webhook-Idempotency-Key", escape(e.MsgID()))
-		for name, value := range d.passed {
+		for name, value := range d.eventHeaders {
 			h.Set(name, escape(value))
 		}
 	}
-	d.passTrace(ctx, e, h)
+	d.setTraceHeaders(ctx, e, h)
 	if !*d.Signing {
 		return req, nil
 	}
@@ -84,9 +85,9 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 	return req, nil
 }
 
-// shownRequest are a request's headers for the delivery log. Configured values may be passwords, and a signature lets its reader repeat
-// the request.
-func (d *delivery) shownRequest(h http.Header) map[string]string {
+// redactRequestHeaders returns a request's headers for the delivery log. It masks configured values, which may be
+// passwords, and truncates signatures, which would let a reader replay the request.
+func (d *delivery) redactRequestHeaders(h http.Header) map[string]string {
 	shown := make(map[string]string, len(h))
 	for name, values := range h {
 		if shown[name] = values[0]; strings.HasPrefix(name, EventHeaderPrefix) {
@@ -106,9 +107,9 @@ func (d *delivery) shownRequest(h http.Header) map[string]string {
 	return shown
 }
 
-// passTrace sends the W3C trace context of this attempt's span, else that of the event's writer. Only an owner gets the tracestate,
-// which may hold details of the sender's systems.
-func (d *delivery) passTrace(ctx context.Context, e *mesh.Event, h http.Header) {
+// setTraceHeaders adds the W3C trace context of this attempt's span, or else of the span that wrote the event. Only an
+// owner gets the tracestate, which may reveal details of the sender's systems.
+func (d *delivery) setTraceHeaders(ctx context.Context, e *mesh.Event, h http.Header) {
 	span := trace.SpanContextFromContext(ctx)
 	if !span.IsValid() {
 		span, _ = e.SpanContext()
@@ -122,7 +123,7 @@ func (d *delivery) passTrace(ctx context.Context, e *mesh.Event, h http.Header) 
 	}
 }
 
-// signatures are those of all secrets that have not ended, those of Standard Webhooks first.
+// signatures signs the message with every unexpired secret. Standard Webhooks signatures come first.
 func (d *delivery) signatures(m *Message, hash string, now time.Time) (list []string, err error) {
 	var own []string
 	for _, s := range d.Secrets {
@@ -148,7 +149,8 @@ func (d *delivery) signatures(m *Message, hash string, now time.Time) (list []st
 	return append(list, own...), nil
 }
 
-// escape writes a text as CloudEvents has it in headers: all but visible ASCII, and also quote and percent, becomes %XX.
+// escape percent-encodes a header value as CloudEvents does: quotes, percent signs and all bytes other than visible
+// ASCII become %XX.
 func escape(s string) string {
 	plain := func(c byte) bool { return c > ' ' && c < 0x7f && c != '"' && c != '%' }
 	begin := 0

@@ -10,8 +10,9 @@ import (
 	"jetmesh/mesh"
 )
 
-// Send makes one attempt to deliver an event to an endpoint, without a mesh: to try an endpoint out. It returns an error, and sends
-// nothing, where settings are wrong; the attempt's own failure is in its Err. An event without an id is given one.
+// Send makes one attempt to deliver an event, without a mesh. Use it to test an endpoint. If the settings are invalid,
+// it sends nothing and returns an error; a failed request is reported in Attempt.Err. An event without an id is given
+// one.
 func Send(ctx context.Context, e Endpoint, client ClientConfig, event mesh.Event) (*Attempt, error) {
 	h, err := newHandler(Config{Endpoint: e, Client: client})
 	if err != nil {

@@ -10,35 +10,37 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Sender delivers the events of one endpoint's [mesh.Queue]. It is cheap to make and to drop: it shares its connections with other
-// senders, unless the endpoint has TLS settings of its own.
+// A Sender delivers the events of one endpoint's [mesh.Queue]. It is cheap to create and discard, because it shares its
+// connections with other senders unless the endpoint has its own TLS settings.
 type Sender struct {
 	hookqueue.Handler
 
-	route   *route
-	running atomic.Int64
-	used    atomic.Pointer[time.Time]
+	route    *route
+	running  atomic.Int64
+	lastUsed atomic.Pointer[time.Time]
 }
 
-// lookPushed is how often a sender reads the state, of whose changes it is told anyway.
-const lookPushed = time.Minute
+// senderStateInterval is how often a Sender rereads the endpoint's state. It can be long, because SetState reports
+// changes as they happen.
+const senderStateInterval = time.Minute
 
-// NewSender returns a sender that starts from a known state. Consumers, Types, Match and Start do not count: the queue has chosen the events.
+// NewSender returns a Sender whose endpoint starts in state st. It ignores Consumers, Types, Match and Start, because
+// the queue's events are already filtered.
 func NewSender(cfg TapConfig, shared *Client, st State) (*Sender, error) {
 	h, err := cfg.handler(false, shared)
 	if err != nil {
 		return nil, err
 	}
 	s := &Sender{route: h.endpoints[defaultKey]}
-	s.route.lane.lookEvery = lookPushed
+	s.route.lane.stateInterval = senderStateInterval
 	s.SetState(st)
-	s.used.Store(new(time.Now()))
+	s.lastUsed.Store(new(time.Now()))
 	s.Handler = hookqueue.Handler{
 		MaxRetries: cmp.Or(cfg.MaxRetries, defaultMaxRetries), Backoff: cfg.Backoff, Concurrency: s.route.Concurrency, Batch: max(cfg.Batch, 1), Ordered: cfg.Ordered,
 		Handle: func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 			s.running.Add(1)
 			defer func() {
-				s.used.Store(new(time.Now()))
+				s.lastUsed.Store(new(time.Now()))
 				s.running.Add(-1)
 			}()
 			return h.deliver(ctx, d, &s.route.delivery, s.route.lane)
@@ -52,22 +54,23 @@ func (s *Sender) SetState(st State) {
 	l := s.route.lane
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.looked = time.Now()
-	l.takeLocked(st)
+	l.stateReadAt = time.Now()
+	l.setStateLocked(st)
 }
 
-// Idle reports whether the sender can be dropped. A sender that remembers failures, a token or connections is kept for longer.
+// Idle reports whether the sender has been unused long enough to be discarded. A sender that holds a failure count, a
+// token, a rate limit or its own connections is kept for longer.
 func (s *Sender) Idle() bool {
 	l, keep := s.route.lane, 2*time.Second
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.failing.IsZero() || l.refused > 0 || s.route.OAuth != nil || s.route.TLS != nil || s.route.Rate > 0 {
+	if !l.failingSince.IsZero() || l.refusals > 0 || s.route.OAuth != nil || s.route.TLS != nil || s.route.Rate > 0 {
 		keep = 15 * time.Minute
 	}
-	return s.running.Load() == 0 && time.Since(*s.used.Load()) > keep
+	return s.running.Load() == 0 && time.Since(*s.lastUsed.Load()) > keep
 }
 
-// Close closes the idle connections that are the sender's own.
+// Close closes the sender's own idle connections. It leaves the shared client alone.
 func (s *Sender) Close() {
 	if s.route.TLS != nil {
 		s.route.client.CloseIdleConnections()

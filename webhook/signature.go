@@ -15,20 +15,20 @@ import (
 const (
 	HeaderEventID   = "Webhook-Event-Id"
 	HeaderTimestamp = "Webhook-Timestamp" // Unix seconds of this attempt
-	HeaderSignature = "Webhook-Signature" // one or more signatures, with spaces between them
+	HeaderSignature = "Webhook-Signature" // one or more signatures, separated by spaces
 )
 
 const (
-	headerStandardID = "Webhook-Id" // the event id, under its name in Standard Webhooks
+	headerStandardID = "Webhook-Id" // the Standard Webhooks header for the event id
 
 	signaturePrefix = "sha256="
 	standardPrefix  = "v1,"
-	secretPrefix    = "whsec_" // of secrets as Standard Webhooks has them: base64 follows
+	secretPrefix    = "whsec_" // starts a Standard Webhooks secret; the rest is base64
 )
 
 // A Message is the data that a signature covers.
 type Message struct {
-	Method    string // in capitals
+	Method    string // in upper case
 	Path      string // escaped, as it is sent; "" counts as "/"
 	Query     string // as it is sent, without the "?"
 	Timestamp int64  // Unix seconds, as in the header Webhook-Timestamp
@@ -36,11 +36,11 @@ type Message struct {
 	Body      []byte
 }
 
-// Sign is the signature of a message, sha256=<hex>: HMAC-SHA256 over
+// Sign returns the signature of a message, sha256=<hex>: HMAC-SHA256 over
 //
 //	METHOD LF path LF query LF timestamp LF event-id LF hex(sha256(body))
 //
-// Its key is the secret's bytes; of a secret that begins with whsec_, those that the base64 behind it stands for.
+// The HMAC key is the secret's bytes. For a secret that begins with whsec_, it is the base64-decoded remainder.
 func Sign(secret string, m Message) (string, error) {
 	key, err := keyOf(secret)
 	if err != nil {
@@ -55,7 +55,7 @@ func hashOf(body []byte) string {
 }
 
 func (m *Message) sign(key []byte, bodyHash string) (string, error) {
-	// With a line feed in a field, two messages would share one signature.
+	// Reject line feeds: they separate the fields, so two different messages could get the same signature.
 	for _, field := range []string{m.Method, m.Path, m.Query, m.EventID} {
 		if strings.Contains(field, "\n") {
 			return "", errors.New("webhook: a line feed in method, path, query or event id cannot be signed")
@@ -70,7 +70,7 @@ func (m *Message) sign(key []byte, bodyHash string) (string, error) {
 	return signaturePrefix + hex.EncodeToString(mac.Sum(nil)), nil
 }
 
-// signStandard is the signature of Standard Webhooks 1.0.0, which covers neither method nor URL.
+// signStandard returns the Standard Webhooks 1.0.0 signature, which covers neither method nor URL.
 func (m *Message) signStandard(key []byte) string {
 	mac := hmac.New(sha256.New, key)
 	fmt.Fprintf(mac, "%s.%d.", m.EventID, m.Timestamp)
@@ -83,7 +83,7 @@ var (
 	errBadSecret = errors.New("webhook: the secret begins with whsec_, but the rest is not base64")
 )
 
-// keyOf never names the secret in its error.
+// keyOf returns the HMAC key for a secret. Its errors never contain the secret.
 func keyOf(secret string) ([]byte, error) {
 	encoded, standard := strings.CutPrefix(secret, secretPrefix)
 	if !standard {

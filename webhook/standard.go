@@ -1,7 +1,7 @@
 package webhook
 
-// SignStandard is the signature of Standard Webhooks, v1,<base64>. It covers a message's EventID, Timestamp and Body. Receivers
-// expect the id in the header Webhook-Id.
+// SignStandard returns the Standard Webhooks signature of a message, v1,<base64>. It covers EventID, Timestamp and
+// Body. Receivers expect the event id in the Webhook-Id header.
 func SignStandard(secret string, m Message) (string, error) {
 	key, err := keyOf(secret)
 	if err != nil {

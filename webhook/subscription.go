@@ -18,37 +18,37 @@ import (
 	"jetmesh/mesh"
 )
 
-// Config of a [Subscription]. Zero values mean the documented defaults.
+// Config configures a [Subscription]. Zero values mean the documented defaults.
 type Config struct {
-	Consumer string // whose events are delivered; default webhook
-	Name     string // of the subscription; default: the consumer
+	Consumer string // the consumer whose events are delivered; default "webhook"
+	Name     string // the subscription's name; default Consumer
 
-	Endpoint  Endpoint            // the default endpoint, and what the others have where they say nothing
-	Endpoints map[string]Endpoint // by key: 1 to 128 of A-Z a-z 0-9 _ - . An event goes to the one named like its type
+	Endpoint  Endpoint            // the default endpoint; Endpoints inherit their unset fields from it
+	Endpoints map[string]Endpoint // keys are 1 to 128 of A-Z a-z 0-9 _ - .; an event goes to the endpoint whose key is its type
 
-	// RefuseOverrides turns off the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled,
-	// which let a writer send events to any URL: an event that has one is a dead letter.
+	// RefuseOverrides rejects the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled, which let
+	// a writer send events to any URL. An event with one of these headers becomes a dead letter.
 	RefuseOverrides bool
 
-	Client     ClientConfig // of all endpoints; theirs are ConnectTimeout, AllowPrivateNetworks and AllowedHosts
-	MaxRetries int          // attempts for events that bring no number of their own; default 300, with the default Backoff about a day
+	Client     ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts
+	MaxRetries int          // attempt limit for events that set none; default 300, about a day with the default Backoff
 	Backoff    mesh.Backoff // see [mesh.Subscription]
 
-	// Mesh keeps the states of endpoints, so that a disabled endpoint stays disabled in all processes and after a restart. Without it each
-	// process keeps its own until it ends.
+	// Mesh stores the endpoints' states, so that a disabled endpoint stays disabled in all processes and after a
+	// restart. Without it, each process keeps the states in memory.
 	Mesh *mesh.Mesh
 	// Observe, if set, is called for each attempt by the goroutine that made it.
 	Observe func(*Attempt)
 	Metrics *Metrics // default: none
 	Logger  zerolog.Logger
 
-	shared *Client // of a [Sender]
+	shared *Client // set for a [Sender]: the client that all senders share
 }
 
 const (
-	defaultKey      = "default" // of the default endpoint
+	defaultKey      = "default" // the default endpoint's key
 	defaultConsumer = "webhook"
-	// A partner's outage takes hours, not the minutes that are enough for a handler of one's own.
+	// Much higher than for a Go handler, because a partner's outage lasts hours rather than minutes.
 	defaultMaxRetries = 300
 )
 
@@ -62,9 +62,9 @@ type handler struct {
 	transform func(context.Context, *mesh.Event) ([]byte, error) // may be nil
 	batcher   *batcher                                           // may be nil
 
-	mu        sync.Mutex
-	strange   map[string]*lane // of hosts that events name
-	strangers chan struct{}    // handlers that are busy with them
+	mu         sync.Mutex
+	adHocLanes map[string]*lane // by origin, for hosts that events name in webhook.endpoint
+	adHocSlots chan struct{}    // semaphore shared by those lanes
 }
 
 // route is an endpoint and its lane.
@@ -73,8 +73,8 @@ type route struct {
 	lane *lane
 }
 
-// Subscription delivers the events of a consumer to its endpoints, and owns the consumer: the receiver's response decides the event's status.
-// [mesh.Mesh.Run] reports all invalid settings at once.
+// Subscription delivers the events of a consumer to its endpoints, and owns the consumer: the receiver's response
+// decides the event's status. [mesh.Mesh.Run] reports all invalid settings at once.
 func Subscription(cfg Config) mesh.Subscription {
 	if cfg.Consumer == "" {
 		cfg.Consumer = defaultConsumer
@@ -88,8 +88,9 @@ func Subscription(cfg Config) mesh.Subscription {
 	if err != nil {
 		return s.Invalid(err)
 	}
-	// Each lane takes up to twice its concurrency of handlers, and more for moments; there are always some left for the others.
-	s.Concurrency = mostStrange + 64
+	// Each lane holds at most twice its concurrency in handlers, apart from brief waits. Size the pool so that full
+	// lanes always leave handlers for the others.
+	s.Concurrency = maxAdHocHandlers + 64
 	for _, r := range h.endpoints {
 		s.Concurrency += 2 * r.Concurrency
 	}
@@ -97,9 +98,9 @@ func Subscription(cfg Config) mesh.Subscription {
 	return s.AtEnd(h.close)
 }
 
-// Validate reports everything that is wrong with the settings, as [mesh.FieldError]s joined.
+// Validate checks the settings. The error joins a [mesh.FieldError] for each invalid one.
 func (cfg Config) Validate() error {
-	cfg.Metrics = nil // nothing is going to run
+	cfg.Metrics = nil // validation must not create series
 	_, err := newHandler(cfg)
 	return err
 }
@@ -109,16 +110,16 @@ func newHandler(cfg Config) (*handler, error) {
 		cfg.Logger = logging.Or(cfg.Logger, *cfg.Mesh.Logger())
 	}
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
-	h := &handler{cfg: cfg, endpoints: map[string]*route{}, strange: map[string]*lane{}, strangers: make(chan struct{}, mostStrange)}
+	h := &handler{cfg: cfg, endpoints: map[string]*route{}, adHocLanes: map[string]*lane{}, adHocSlots: make(chan struct{}, maxAdHocHandlers)}
 	if cfg.Metrics == nil {
-		h.cfg.Metrics = NewMetrics() // nobody looks at them
+		h.cfg.Metrics = NewMetrics() // never registered; avoids nil checks
 	}
 	if cfg.Mesh != nil {
 		states := NewStates(cfg.Mesh)
 		h.states = &states
 	}
-	var f faults
-	common := cfg.Endpoint.or(defaults)
+	var f fieldErrors
+	common := cfg.Endpoint.withDefaults(endpointDefaults)
 	h.add(&f, defaultKey, common)
 	for _, key := range slices.Sorted(maps.Keys(cfg.Endpoints)) {
 		f.prefix = "endpoints." + key + "."
@@ -126,15 +127,15 @@ func newHandler(cfg Config) (*handler, error) {
 			f.check(false, "key", "must be 1 to 128 of A-Z a-z 0-9 _ - and dots between them, and not default")
 			continue
 		}
-		h.add(&f, key, cfg.Endpoints[key].or(common))
+		h.add(&f, key, cfg.Endpoints[key].withDefaults(common))
 	}
 	if !cfg.RefuseOverrides {
-		meters{Metrics: h.cfg.Metrics, subscription: cfg.Name, endpoint: byEvents}.begin()
+		meters{Metrics: h.cfg.Metrics, subscription: cfg.Name, endpoint: adHocLabel}.initCounters()
 	}
 	return h, errors.Join(f.errs...)
 }
 
-func (h *handler) add(f *faults, key string, e Endpoint) {
+func (h *handler) add(f *fieldErrors, key string, e Endpoint) {
 	before := len(f.errs)
 	e.check(f)
 	client := h.cfg.Client
@@ -160,39 +161,41 @@ func (h *handler) add(f *faults, key string, e Endpoint) {
 		r.lane.meters.subscription, r.lane.meters.stateless = h.cfg.Metrics.labelOf(h.cfg.Name), true
 	}
 	r.lane.meters.setState(State{})
-	r.lane.meters.begin()
+	r.lane.meters.initCounters()
 	if e.URL != "" {
 		r.url, _ = url.Parse(e.URL)
-		r.hides = r.sensitive()
+		r.cachedSecrets = r.secretStrings()
 	}
 	h.endpoints[key] = r
 }
 
-// mostStrange is how many handlers are busy at once with hosts that events name, and half of it with one of them.
-const mostStrange = 64
+// maxAdHocHandlers limits the handlers that are busy with ad hoc hosts, those that events name in webhook.endpoint. One
+// host can take half of them.
+const maxAdHocHandlers = 64
 
-// foreign is the lane of a host that an event names. Nobody disables it, and it is forgotten when nothing runs there.
-func (h *handler) foreign(u *url.URL, e *Endpoint) *lane {
+// adHocLane returns the lane for a host that an event names in webhook.endpoint. Such a lane is never disabled. Idle
+// lanes are evicted once there are 1000.
+func (h *handler) adHocLane(u *url.URL, e *Endpoint) *lane {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	key := originOf(u)
-	if l := h.strange[key]; l != nil {
+	if l := h.adHocLanes[key]; l != nil {
 		return l
 	}
-	if len(h.strange) >= 1000 {
-		maps.DeleteFunc(h.strange, func(_ string, l *lane) bool { return len(l.queue) == 0 })
+	if len(h.adHocLanes) >= 1000 {
+		maps.DeleteFunc(h.adHocLanes, func(_ string, l *lane) bool { return len(l.queue) == 0 })
 	}
 	settings := *e
-	settings.Concurrency, settings.DisableAfter = min(e.Concurrency, mostStrange/4), -1
+	settings.Concurrency, settings.DisableAfter = min(e.Concurrency, maxAdHocHandlers/4), -1
 	l := newLane(h.cfg.Name, key, &settings, nil, h.cfg.Metrics, h.cfg.Logger)
-	l.shared, l.meters.endpoint = h.strangers, byEvents
-	h.strange[key] = l
+	l.shared, l.meters.endpoint = h.adHocSlots, adHocLabel
+	h.adHocLanes[key] = l
 	return l
 }
 
-// handle delivers one event, or says when to retry it.
+// handle delivers one event to the endpoint that it selects.
 func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
-	to, l, err := h.choose(&d.Event)
+	to, l, err := h.resolveDelivery(&d.Event)
 	if err != nil {
 		return err
 	}
@@ -200,19 +203,19 @@ func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 }
 
 func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *delivery, l *lane) error {
-	if to.unwanted {
+	if to.skippedByEvent {
 		d.Note("not sent: the event's header webhook.enabled is false")
 		return nil
 	}
 	if !*to.Enabled {
-		err := putOff(spread(lookDisabled), CodeDisabled, "endpoint %s is disabled in the settings: its events wait", to.key)
-		l.meters.waits(err)
+		err := postpone(jitter(disabledRecheckInterval), CodeDisabled, "endpoint %s is disabled in the settings: its events wait", to.key)
+		l.meters.countPostponed(err)
 		return err
 	}
 	if h.transform != nil {
 		body, err := h.transform(ctx, &d.Event)
 		if err != nil {
-			return h.untransformed(&d, err)
+			return h.transformFailed(&d, err)
 		}
 		if body == nil {
 			d.Note("not sent: the transformation returned null")
@@ -231,7 +234,7 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		a, err = send(&d.Event)
 	}
 	if err != nil {
-		l.meters.waits(err)
+		l.meters.countPostponed(err)
 		return err
 	}
 	if h.cfg.Observe != nil {
@@ -241,16 +244,17 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		d.Note(a.String())
 		return nil
 	}
-	l.noteRefusal(ctx, a)
-	if a.retryAfter > 0 { // never earlier than the backoff
+	l.recordRefusal(ctx, a)
+	if a.retryAfter > 0 { // Retry-After can lengthen the backoff, but not shorten it
 		return mesh.RetryAfter(max(a.retryAfter, h.cfg.Backoff.Delay(d.Attempt)), a.Err)
 	}
 	return a.Err
 }
 
-// untransformed logs a failed transformation as an attempt. It would fail again, unless it only ran out of time.
-func (h *handler) untransformed(d *mesh.Delivery[[]byte], cause error) error {
-	err := failure(CodeTransform, "the transformation failed: %.200s", cause)
+// transformFailed reports a failed transformation as an attempt. The error is permanent unless the transformation timed
+// out.
+func (h *handler) transformFailed(d *mesh.Delivery[[]byte], cause error) error {
+	err := newAttemptError(CodeTransform, "the transformation failed: %.200s", cause)
 	if !errors.Is(cause, context.DeadlineExceeded) {
 		err = mesh.Permanent(err)
 	}
@@ -260,7 +264,7 @@ func (h *handler) untransformed(d *mesh.Delivery[[]byte], cause error) error {
 	return err
 }
 
-// close releases unused connections and metrics.
+// close removes the subscription's metrics and closes its idle connections.
 func (h *handler) close() {
 	h.cfg.Metrics.forget(h.cfg.Name)
 	for _, r := range h.endpoints {

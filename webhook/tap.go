@@ -13,18 +13,19 @@ import (
 	"jetmesh/mesh"
 )
 
-// TapConfig is an endpoint that listens beside the owners of events. Zero values mean the documented defaults.
+// TapConfig configures a single endpoint, for [Tap], [Owner] and [NewSender]. Zero values mean the documented defaults.
 type TapConfig struct {
-	Name      string   // of the subscription; needed, and never another endpoint's
-	Consumers []string // whose events it is sent; default webhook
-	Types     []string // of which types: order.created, or order.* for all that begin so; default: all
+	Name      string   // the subscription's name; required, and unique among endpoints
+	Consumers []string // the consumers whose events are delivered; default "webhook"
+	Types     []string // event types, such as order.created or the prefix order.*; default all
 	Endpoint  Endpoint
-	Start     mesh.Start // where it begins when it is new; default: with the oldest event of the stream
+	Start     mesh.Start // where a new subscription starts; default: the stream's oldest event
 
-	Match   func(*mesh.Event) bool // chooses among the events of Types; default: all
+	Match   func(*mesh.Event) bool // an additional filter, applied after Types; default all
 	Ordered bool                   // see [mesh.Subscription]
-	Batch   int                    // events in one request at most, up to 100, see [BatchType]; default: each is a request of its own
-	// Transform returns the JSON that is sent in place of an event's payload, or nil to send nothing. An error makes a dead letter.
+	Batch   int                    // maximum events per request, up to 100, see [BatchType]; default 1
+	// Transform returns the JSON to send in place of an event's payload, or nil to skip the event. An error makes the
+	// event a dead letter.
 	Transform func(context.Context, *mesh.Event) ([]byte, error)
 
 	Client     ClientConfig // see [Config]
@@ -36,12 +37,12 @@ type TapConfig struct {
 	Logger     zerolog.Logger
 }
 
-// Tap delivers events to one endpoint more, whatever becomes of them elsewhere:
+// Tap delivers copies of events to an additional endpoint, independently of how their owner handles them:
 //
 //	m.Handle(webhook.Tap(cfg)...)
 //
-// The headers by which events choose and change their own endpoint do not count here. While the endpoint is disabled or unreachable its
-// events wait in the stream, as long as that keeps them; the outbox's Operator.Refill republishes missed events.
+// A tap ignores the webhook.* headers of events. While the endpoint is disabled or unreachable, its events wait in the
+// stream for as long as the stream retains them. The outbox's Operator.Refill republishes missed events.
 func Tap(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(false, nil)
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
@@ -49,14 +50,14 @@ func Tap(cfg TapConfig) []mesh.Subscription {
 			if !MatchesType(cfg.Types, d.Type) || cfg.Match != nil && !cfg.Match(&d.Event) {
 				return nil
 			}
-			return h.patiently(ctx, d)
+			return h.deliverWhenReady(ctx, d)
 		}))
 		s.MaxRetries = cmp.Or(cfg.MaxRetries, defaultMaxRetries)
 		return s
 	})
 }
 
-// handler makes the handler of the one endpoint.
+// handler returns a handler with cfg.Endpoint as its only endpoint.
 func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	h, err := newHandler(Config{
 		Name: cfg.Name, Endpoint: cfg.Endpoint, Client: cfg.Client, Backoff: cfg.Backoff, Mesh: cfg.Mesh, Observe: cfg.Observe, Metrics: cfg.Metrics, Logger: cfg.Logger,
@@ -68,7 +69,7 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	if cfg.Endpoint.URL == "" {
 		return nil, &mesh.FieldError{Field: "url", Reason: "is missing"}
 	}
-	if cfg.Batch < 0 || cfg.Batch > mostBatch {
+	if cfg.Batch < 0 || cfg.Batch > maxBatchSize {
 		return nil, &mesh.FieldError{Field: "batch", Reason: "must be 0 to 100"}
 	}
 	if cfg.Batch > 1 {
@@ -78,7 +79,8 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	return h, nil
 }
 
-// subscriptions makes one for each consumer, or one that reports err.
+// subscriptions builds one subscription per consumer. If err is not nil, it returns a single invalid subscription that
+// reports err.
 func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer string) mesh.Subscription) (list []mesh.Subscription) {
 	if len(cfg.Consumers) == 0 {
 		cfg.Consumers = []string{defaultConsumer}
@@ -96,7 +98,8 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 	return list
 }
 
-// MatchesType reports whether an event type is among types, in which order.* stands for all that begin so. No types match all.
+// MatchesType reports whether an event type matches one of types. A trailing * matches by prefix, as in order.*. An
+// empty list matches every type.
 func MatchesType(types []string, eventType string) bool {
 	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool {
 		begin, more := strings.CutSuffix(t, "*")
@@ -104,9 +107,10 @@ func MatchesType(types []string, eventType string) bool {
 	})
 }
 
-// patiently delivers an event when the endpoint takes it. Its handlers are the endpoint's alone, so they wait: a message that is given
-// back makes room for the next, which would have to wait as well.
-func (h *handler) patiently(ctx context.Context, d mesh.Delivery[[]byte]) error {
+// deliverWhenReady delivers an event, waiting in the handler while the endpoint cannot take it. Waiting blocks no other
+// endpoint, because this subscription has only one. A nak would just fetch the next message, which would have to wait
+// too.
+func (h *handler) deliverWhenReady(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	r := h.endpoints[defaultKey]
 	for {
 		err := h.deliver(ctx, d, &r.delivery, r.lane)
@@ -114,9 +118,9 @@ func (h *handler) patiently(ctx context.Context, d mesh.Delivery[[]byte]) error 
 		if !errors.As(err, &postponed) {
 			return err
 		}
-		wait := min(postponed.Delay, time.Minute) // an operator may end a pause
+		wait := min(postponed.Delay, time.Minute) // recheck regularly: an operator may end the pause early
 		if deadline, ok := ctx.Deadline(); ok {
-			wait = min(wait, time.Until(deadline)-time.Second) // a handler that outlives its time has failed
+			wait = min(wait, time.Until(deadline)-time.Second) // return before the handler times out, which would count as a failure
 		}
 		select {
 		case <-ctx.Done():

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// A RefusedError says why a request is never sent: its URL, an address or a header is not allowed. It holds no secret, and of an address
-// no more than that it is refused.
+// A RefusedError reports that a request was not sent because its URL, its address or a header is not allowed. It
+// contains no secrets, and does not reveal the refused address.
 type RefusedError struct{ Reason string }
 
 func (e *RefusedError) Error() string { return "webhook: refused: " + e.Reason }
@@ -40,8 +40,8 @@ func checkURL(u *url.URL) (host string, err error) {
 	return canonicalHost(u.Hostname())
 }
 
-// canonicalHost writes a host in the one form in which it is judged and looked up. Numbers that some resolvers take for an address, such
-// as 127.1 and 0x7f000001, are refused.
+// canonicalHost normalises a host for the address check and the DNS lookup. It refuses numeric forms that some
+// resolvers treat as IP addresses, such as 127.1 and 0x7f000001.
 func canonicalHost(host string) (string, error) {
 	if strings.ContainsFunc(host, func(r rune) bool { return r >= 0x80 }) {
 		ascii, err := idna.Lookup.ToASCII(host) // as net/http does
@@ -75,7 +75,7 @@ func canonicalHost(host string) (string, error) {
 	return host, nil
 }
 
-// originOf is scheme, host and port, in one form for all spellings. The URL was checked.
+// originOf returns the normalised scheme, host and port of a URL that has passed checkURL.
 func originOf(u *url.URL) string {
 	host, _ := canonicalHost(u.Hostname())
 	port := u.Port()
@@ -85,7 +85,7 @@ func originOf(u *url.URL) string {
 	return u.Scheme + "://" + net.JoinHostPort(host, strings.TrimLeft(port, "0"))
 }
 
-// shown is a URL as people may see it: many services put a secret into path or query.
-func shown(u *url.URL) string { return u.Scheme + "://" + u.Host + "/" + hidden }
+// redactURL reduces a URL to its scheme and host, because many services put a secret in the path or query.
+func redactURL(u *url.URL) string { return u.Scheme + "://" + u.Host + "/" + hidden }
 
 const hidden = "…"

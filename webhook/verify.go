@@ -21,8 +21,8 @@ var (
 	ErrTooLarge  = errors.New("webhook: the body is too large")
 )
 
-// Verify reads a request's body and returns it if one of the secrets signed the request within the last five minutes. It is
-// all that a receiver needs:
+// Verify reads a request's body and returns it if one of the secrets signed the request within the last five minutes.
+// It is all that a receiver needs:
 //
 //	http.HandleFunc("POST /hooks", func(w http.ResponseWriter, r *http.Request) {
 //		body, err := webhook.Verify(r, secret)
@@ -33,42 +33,42 @@ var (
 //		…
 //	})
 //
-// Within that time a request can be replayed by anyone who has seen it, and the mesh itself may deliver an
-// event twice: deduplicate by the header Webhook-Event-Id. Both [SchemeMesh] and [SchemeStandard] are
-// accepted. A proxy that changes method, path or query breaks a signature of the first.
+// Deduplicate by the Webhook-Event-Id header: anyone who has seen a request can replay it within those five minutes,
+// and the mesh itself may deliver an event twice. Verify accepts both [SchemeMesh] and [SchemeStandard]. A proxy that
+// changes the method, path or query breaks SchemeMesh signatures.
 func Verify(r *http.Request, secrets ...string) ([]byte, error) {
 	return Verifier{Secrets: secrets}.Verify(r)
 }
 
 // A Verifier checks the signatures of requests. The zero value of a setting means its default.
 type Verifier struct {
-	Secrets   []string      // of which one must have signed: the new and the old one, while a secret is replaced
-	Tolerance time.Duration // between the timestamp and this machine's time, either way; default 5m
-	MaxBody   int64         // in bytes; default 1 MiB, as much as an event has with the default max_payload of NATS
+	Secrets   []string      // any one must match; list both the new and the old secret during a rotation
+	Tolerance time.Duration // allowed difference between the timestamp and the local clock; default 5m
+	MaxBody   int64         // in bytes; default 1 MiB, the largest event with NATS's default max_payload
 }
 
 // Verify is [Verify] with these settings.
 func (v Verifier) Verify(r *http.Request) ([]byte, error) {
-	most := v.MaxBody
-	if most == 0 {
-		most = 1 << 20
+	limit := v.MaxBody
+	if limit == 0 {
+		limit = 1 << 20
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, most+1))
+	body, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
 	if err != nil {
 		return nil, fmt.Errorf("webhook: read the body: %w", err)
 	}
-	if int64(len(body)) > most {
+	if int64(len(body)) > limit {
 		return nil, ErrTooLarge
 	}
-	target := r.RequestURI // what was sent, whatever has been done to r.URL since
+	target := r.RequestURI // the target as sent; middleware may have rewritten r.URL
 	if !strings.HasPrefix(target, "/") {
 		target = r.URL.RequestURI()
 	}
 	return body, v.VerifyMessage(r.Method, target, r.Header.Get, body)
 }
 
-// VerifyMessage checks a request that came by other ways than net/http. The target is path and query as they were sent, and
-// header returns a header's value, or "".
+// VerifyMessage checks a request that was not received through net/http. target is the path and query exactly as sent.
+// header returns the value of a request header, or "" if it is missing.
 func (v Verifier) VerifyMessage(method, target string, header func(name string) string, body []byte) error {
 	id, sent, signatures := cmp.Or(header(HeaderEventID), header(headerStandardID)), header(HeaderTimestamp), header(HeaderSignature)
 	if id == "" || sent == "" || signatures == "" {
@@ -91,9 +91,9 @@ func (v Verifier) VerifyMessage(method, target string, header func(name string) 
 	if len(v.Secrets) == 0 {
 		return errNoSecret
 	}
-	// A request with both kinds of signature is judged by the one that also covers method and URL.
+	// If both kinds of signature are present, require the stronger one, which also covers method and URL.
 	standard := !strings.Contains(signatures, signaturePrefix)
-	right := false
+	matched := false
 	for _, secret := range v.Secrets {
 		key, err := keyOf(secret)
 		if err != nil {
@@ -107,16 +107,16 @@ func (v Verifier) VerifyMessage(method, target string, header func(name string) 
 			want = m.signStandard(key)
 		}
 		for signature := range strings.SplitSeq(signatures, " ") {
-			right = hmac.Equal([]byte(signature), []byte(want)) || right
+			matched = hmac.Equal([]byte(signature), []byte(want)) || matched
 		}
 	}
-	if !right {
+	if !matched {
 		return ErrSignature
 	}
 	return nil
 }
 
-// Status is the HTTP status with which to answer an error of Verify.
+// Status returns the HTTP status code to respond with for an error from Verify.
 func Status(err error) int {
 	switch {
 	case err == nil:
@@ -131,7 +131,8 @@ func Status(err error) int {
 	return http.StatusBadRequest
 }
 
-// Middleware lets only requests through that [Verifier.Verify] accepts; others are answered by [Status]. The body can be read as before.
+// Middleware passes on only the requests that [Verifier.Verify] accepts, and rejects the others with the code from
+// [Status]. The next handler can still read the body.
 func (v Verifier) Middleware(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := v.Verify(r)

@@ -1,5 +1,3 @@
-// Package catalog describes the event types that partners can receive. The admin API's list, the partner's guide and an AsyncAPI document
-// are made from it. It only describes: events are sent whether or not their type is listed.
 package catalog
 
 import (
@@ -21,17 +19,17 @@ import (
 type Type struct {
 	Name        string          `json:"name"`
 	Description string          `json:"description"`       // Markdown
-	Schema      json.RawMessage `json:"schema,omitempty"`  // JSON Schema of the payload, draft 7 unless it says otherwise, without outside references
+	Schema      json.RawMessage `json:"schema,omitempty"`  // JSON Schema of the payload, without external references; draft 7 by default
 	Example     json.RawMessage `json:"example,omitempty"` // a payload; it must match Schema
 	Deprecated  bool            `json:"deprecated,omitempty"`
 }
 
-// ErrNotFound says that the catalogue has no type of that name.
+// ErrNotFound means that the catalog has no type with that name.
 var ErrNotFound = errors.New("webhook: the catalogue has no such event type")
 
 const (
-	keyPrefix = "type."
-	mostBytes = 60 << 10
+	keyPrefix    = "type."
+	maxTypeBytes = 60 << 10
 )
 
 var typeName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
@@ -46,7 +44,7 @@ func (t Type) Validate() error {
 		return wrong("name", "must be an event type like order.created, not %.80q", t.Name)
 	case t.Description == "":
 		return wrong("description", "of %s is missing", t.Name)
-	case err != nil || len(data) > mostBytes:
+	case err != nil || len(data) > maxTypeBytes:
 		return wrong("schema", "and example of %s must be JSON of at most 60 KiB", t.Name)
 	case len(t.Schema) == 0:
 		return nil
@@ -54,9 +52,9 @@ func (t Type) Validate() error {
 	const id = "urn:jetmesh:schema"
 	compiler := jsonschema.NewCompiler()
 	compiler.DefaultDraft(jsonschema.Draft7)
-	compiler.UseLoader(jsonschema.SchemeURLLoader{}) // reads no file and no URL
+	compiler.UseLoader(jsonschema.SchemeURLLoader{}) // an empty loader, so that a $ref cannot read a file or a URL
 	var schema *jsonschema.Schema
-	err := compiler.AddResource(id, decoded(t.Schema))
+	err := compiler.AddResource(id, decodeValidJSON(t.Schema))
 	if err == nil {
 		schema, err = compiler.Compile(id)
 	}
@@ -64,33 +62,33 @@ func (t Type) Validate() error {
 		return wrong("schema", "of %s is not a self-contained JSON Schema: %.400s", t.Name, err)
 	}
 	if len(t.Example) > 0 {
-		if err := schema.Validate(decoded(t.Example)); err != nil {
+		if err := schema.Validate(decodeValidJSON(t.Example)); err != nil {
 			return wrong("example", "of %s does not match its schema: %.400s", t.Name, err)
 		}
 	}
 	return nil
 }
 
-// decoded reads JSON that is known to be valid.
-func decoded(data []byte) any {
+// decodeValidJSON decodes JSON that is already known to be valid.
+func decodeValidJSON(data []byte) any {
 	v, _ := jsonschema.UnmarshalJSON(bytes.NewReader(data))
 	return v
 }
 
-// A Catalog is kept in the KV bucket mesh-webhooks. Changes need a connection of the admin role.
+// A Catalog stores event types in the KV bucket mesh-webhooks. Changing it needs a connection with the admin role.
 type Catalog struct{ documents mesh.Documents }
 
-// New opens that of a mesh.
+// New returns the catalog of a mesh.
 func New(m *mesh.Mesh) Catalog {
 	return Catalog{mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}}
 }
 
-// Put adds a type, or replaces the one of its name.
+// Put adds a type, or replaces the type with the same name.
 func (c Catalog) Put(ctx context.Context, t Type) error {
 	if err := t.Validate(); err != nil {
 		return err
 	}
-	data, _ := json.Marshal(t) // Validate has done it
+	data, _ := json.Marshal(t) // Validate has already marshalled it
 	old, revision, _, err := c.documents.Get(ctx, keyPrefix+t.Name)
 	if err == nil && !bytes.Equal(old, data) {
 		_, err = c.documents.Put(ctx, keyPrefix+t.Name, data, revision, 0)
@@ -110,12 +108,12 @@ func (c Catalog) Remove(ctx context.Context, name string) (t Type, err error) {
 	if !found {
 		return t, ErrNotFound
 	}
-	_ = json.Unmarshal(data, &t) // a broken one must be removable too
+	_ = json.Unmarshal(data, &t) // ignore the error, so that a corrupt entry can be removed
 	_, err = c.documents.Put(ctx, keyPrefix+name, nil, revision, 0)
 	return t, err
 }
 
-// List returns all types by name.
+// List returns all types, sorted by name.
 func (c Catalog) List(ctx context.Context) (list []Type, err error) {
 	var broken error
 	err = c.documents.All(ctx, keyPrefix+">", func(key string, data []byte, _ uint64) {

@@ -9,20 +9,21 @@ import (
 
 type object = map[string]any
 
-// AsyncAPI describes the types as an AsyncAPI 3.0 document, for encoding/json. Its version changes whenever a type does.
+// AsyncAPI describes the types as an AsyncAPI 3.0 document, for encoding/json. Its version changes whenever a type
+// does.
 func AsyncAPI(types []Type) map[string]any {
 	messages := object{}
 	for _, t := range types {
-		message := object{"name": t.Name, "description": t.described(), "headers": headersOf(t.Name)}
+		message := object{"name": t.Name, "description": t.fullDescription(), "headers": headersOf(t.Name)}
 		if len(t.Schema) > 0 {
-			message["payload"] = rebased(decoded(t.Schema), "#/channels/webhook/messages/"+t.Name+"/payload")
+			message["payload"] = rebaseRefs(decodeValidJSON(t.Schema), "#/channels/webhook/messages/"+t.Name+"/payload")
 		}
 		if len(t.Example) > 0 {
 			message["examples"] = []object{{"payload": t.Example}}
 		}
 		messages[t.Name] = message
 	}
-	content, _ := json.Marshal(types) // they were validated
+	content, _ := json.Marshal(types) // cannot fail for validated types
 	return object{
 		"asyncapi": "3.0.0", "defaultContentType": "application/json",
 		"info":     object{"title": "Webhooks", "version": fmt.Sprintf("%.6x", sha256.Sum256(content))},
@@ -43,32 +44,32 @@ func headersOf(eventType string) object {
 	}}
 }
 
-// rebased makes a schema's references to itself point to its place in the document.
-func rebased(schema any, place string) any {
+// rebaseRefs rewrites a schema's local $refs so that they resolve when the schema is embedded at place.
+func rebaseRefs(schema any, place string) any {
 	switch v := schema.(type) {
 	case object:
 		for _, child := range v {
-			rebased(child, place)
+			rebaseRefs(child, place)
 		}
 		if ref, _ := v["$ref"].(string); ref == "#" || strings.HasPrefix(ref, "#/") {
 			v["$ref"] = place + ref[1:]
 		}
 	case []any:
 		for _, child := range v {
-			rebased(child, place)
+			rebaseRefs(child, place)
 		}
 	}
 	return schema
 }
 
-func (t Type) described() string {
+func (t Type) fullDescription() string {
 	if t.Deprecated {
 		return "**Deprecated.** " + t.Description
 	}
 	return t.Description
 }
 
-// Markdown is the section of the partner's guide that lists the types; empty if there are none.
+// Markdown renders the section of the partner guide that lists the types. It returns "" if there are none.
 func Markdown(types []Type) string {
 	if len(types) == 0 {
 		return ""
@@ -81,7 +82,7 @@ func Markdown(types []Type) string {
 	}
 	b.WriteString("\n## Event types\n")
 	for _, t := range types {
-		fmt.Fprintf(&b, "\n### `%s`\n\n%s\n", t.Name, strings.TrimSpace(t.described()))
+		fmt.Fprintf(&b, "\n### `%s`\n\n%s\n", t.Name, strings.TrimSpace(t.fullDescription()))
 		block("Example", t.Example)
 		block("Schema", t.Schema)
 	}

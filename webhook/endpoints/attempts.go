@@ -22,29 +22,29 @@ type Attempt struct {
 	EventType string        `json:"eventType"`
 	Number    int           `json:"attempt"`
 	StartedAt time.Time     `json:"startedAt"`
-	Connected time.Duration `json:"connectedNs,omitempty"` // until there was a connection
-	FirstByte time.Duration `json:"firstByteNs,omitempty"` // until the answer began
+	Connected time.Duration `json:"connectedNs,omitempty"` // time to get a connection
+	FirstByte time.Duration `json:"firstByteNs,omitempty"` // time to the first response byte
 	Duration  time.Duration `json:"durationNs"`
-	Status    int           `json:"status,omitempty"`   // 0: no answer
-	Answer    string        `json:"answer,omitempty"`   // its beginning, without secrets
-	Location  string        `json:"location,omitempty"` // of a redirect
+	Status    int           `json:"status,omitempty"`   // 0 if there was no response
+	Answer    string        `json:"answer,omitempty"`   // the start of the response body, without secrets
+	Location  string        `json:"location,omitempty"` // the redirect target
 	Succeeded bool          `json:"succeeded"`
 	ErrorCode string        `json:"errorCode,omitempty"`
 	Error     string        `json:"error,omitempty"`
 
-	Request *Request  `json:"request,omitempty"` // nil: none was made, or the first release made it
+	Request *Request  `json:"request,omitempty"` // nil if no request was made, or the first release stored the attempt
 	Halved  *[]string `json:"halved,omitempty"`  // see [webhook.Attempt.Halved]; a pointer keeps attempts comparable
 
-	Seq      uint64 `json:"-"` // in the stream
-	Endpoint string `json:"-"` // its id, in the result of a search
+	Seq      uint64 `json:"-"` // the entry's sequence in the log stream
+	Endpoint string `json:"-"` // the endpoint's id; set only in search results
 }
 
-// A Request is the logged part of an HTTP request; the body is the event's.
+// A Request is the logged part of an HTTP request. The body is not logged, because it comes from the event.
 type Request struct {
 	Headers map[string]string `json:"headers"` // see [webhook.Attempt.RequestHeaders]
 }
 
-// BatchID is the Webhook-Id of the request if that was a batch, else empty.
+// BatchID returns the batch's id if the request was a batch, and "" otherwise.
 func (a *Attempt) BatchID() string {
 	if a.Request == nil || !strings.HasPrefix(a.Request.Headers[webhook.HeaderEventID], webhook.BatchIDPrefix) {
 		return ""
@@ -52,7 +52,8 @@ func (a *Attempt) BatchID() string {
 	return a.Request.Headers[webhook.HeaderEventID]
 }
 
-// EventIDs are the events that the entry is about. A batch has an entry for each of its events, unless it was halved.
+// EventIDs returns the ids of the events that the entry covers. A batch normally has one entry per event; a batch that
+// was split has one entry for all of them.
 func (a *Attempt) EventIDs() []string {
 	if a.Halved != nil {
 		return *a.Halved
@@ -81,15 +82,16 @@ func AttemptOf(a *webhook.Attempt) Attempt {
 	return kept
 }
 
-// Attempts are the latest requests to each endpoint: 1000 of the last 7 days, in the stream MESH_WEBHOOK_ATTEMPTS. They are for people to
-// look at: some may be missing that were made while NATS was away. Failures are also kept in the failure records, which miss none.
+// Attempts is the delivery log: each endpoint's latest 1000 requests of the last 7 days, in the stream
+// MESH_WEBHOOK_ATTEMPTS. The log is best-effort, and may miss requests made during a NATS outage. The mesh's failure
+// records hold every failure.
 type Attempts struct{ Mesh *mesh.Mesh }
 
-// Note adds one. It does not wait for an ack.
-func (l Attempts) Note(endpoint string, a Attempt) { l.note(endpoint, a, false) }
+// Note appends an attempt to an endpoint's log. It does not wait for an ack.
+func (l Attempts) Note(endpoint string, a Attempt) { l.record(endpoint, a, false) }
 
-// note adds a failed one to the log of failures too, if there is such a log.
-func (l Attempts) note(endpoint string, a Attempt, logsFailures bool) {
+// record appends an attempt to the log. If logsFailures is set, it also appends a failed attempt to the failure log.
+func (l Attempts) record(endpoint string, a Attempt, logsFailures bool) {
 	data, err := json.Marshal(a)
 	if err == nil {
 		err = l.Mesh.Conn().Publish(l.Mesh.Names.AttemptSubject(endpoint), data)
@@ -102,7 +104,7 @@ func (l Attempts) note(endpoint string, a Attempt, logsFailures bool) {
 	}
 }
 
-// Forget deletes those of an endpoint that is no more. It needs the rights of the admin.
+// Forget deletes the logged attempts of a removed endpoint. It needs the admin role.
 func (l Attempts) Forget(ctx context.Context, endpoint string) error {
 	for _, failures := range []bool{false, true} {
 		log, err := l.open(ctx, endpoint, failures)
@@ -116,7 +118,8 @@ func (l Attempts) Forget(ctx context.Context, endpoint string) error {
 	return nil
 }
 
-// Of calls fn with those of an endpoint that were about some events, the oldest first. It gets a halved batch once for each of them.
+// Of calls fn with an endpoint's attempts for the given event ids, oldest first. It reports a split batch once for each
+// matching event.
 func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]bool, fn func(Attempt)) error {
 	attempts := streamread.Source{JS: l.Mesh.JetStream(), Stream: l.Mesh.Names.AttemptsStream(), Subject: l.Mesh.Names.AttemptSubject(endpoint)}
 	return attempts.All(ctx, func(msg *streamread.Message) bool {
@@ -134,7 +137,8 @@ func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]boo
 	})
 }
 
-// List reads those of an endpoint that were noted before the one with a Seq, newest first; 0: all.
+// List returns up to limit of an endpoint's attempts whose Seq is below before, newest first. If before is 0, it starts
+// at the newest.
 func (l Attempts) List(ctx context.Context, endpoint string, limit int, before uint64) ([]Attempt, error) {
 	list, _, err := l.Search(ctx, Query{Endpoint: endpoint}, limit, before)
 	return list, err

@@ -8,14 +8,15 @@ import (
 	"github.com/google/uuid"
 )
 
-// Create stores a new endpoint with an id of its own. The endpoint receives events published from now on. Invalid fields are
-// reported as joined [mesh.FieldError]s. There may be 20,000 endpoints, of which 200 have a durable.
+// Create stores a new endpoint under a generated id. The endpoint receives events published from now on. Invalid fields
+// are reported as joined [mesh.FieldError]s. The limit is 20,000 endpoints, of which at most 200 can have a durable.
 func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.CreateIf(ctx, e, by, func([]*Endpoint) error { return nil })
 }
 
-// CreateIf is [Registry.Create] with a limit of the caller's: an error from allow refuses the endpoint. No process can add or change
-// an endpoint between that check and the write. allow may be called several times, and must not modify the endpoints.
+// CreateIf is like [Registry.Create], but fails if allow returns an error for the existing endpoints. Use it to enforce
+// your own limits. No process can add or change an endpoint between that check and the write. allow may be called
+// several times, and must not modify the endpoints.
 func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow func(existing []*Endpoint) error) (Endpoint, error) {
 	e.DefaultScheme = e.Settings.Scheme == "" && schemeFor(e.Settings.Secrets) != ""
 	if err := e.complete(); err != nil {

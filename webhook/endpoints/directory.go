@@ -14,43 +14,44 @@ import (
 	"jetmesh/mesh"
 )
 
-// A directory is the bucket's endpoints in memory. Bringing it up to date costs one request if nothing has changed. Its endpoints are
-// replaced, never modified.
+// A directory is an in-memory cache of the endpoints in the bucket. A sync costs one request if nothing has changed.
+// Cached endpoints are replaced, never modified, so callers can share them.
 type directory struct {
 	documents mesh.Documents
-	changed   func(id string) // may be nil
+	changed   func(id string) // called after an endpoint was added, replaced or removed; may be nil
 
-	reading chan struct{} // holds a token during a sync, and guards the next three
-	created time.Time     // of the bucket
-	next    uint64        // the bucket was read below this sequence
-	began   time.Time     // of the latest sync that succeeded
+	syncLock      chan struct{} // a mutex that a context can interrupt; guards the next three fields
+	bucketCreated time.Time     // when the bucket was created, to detect a recreated bucket
+	nextSeq       uint64        // the first stream sequence not yet read
+	lastSyncStart time.Time     // when the latest successful sync began
 
 	mu     sync.RWMutex
 	byID   map[string]*Endpoint
 	queued map[audience][]*Endpoint
-	broken map[string]error // by id
+	broken map[string]error // decoding errors, by endpoint id
 }
 
-// An audience are the endpoints of one tenant, or of none, on one consumer.
+// An audience is the index key of queued endpoints: a consumer and a tenant, which may be empty.
 type audience struct{ consumer, tenant string }
 
-// staleAfter is well within the hour for which the bucket remembers a deletion.
+// staleAfter is the age at which the directory is reloaded in full. It is well below the hour for which the bucket
+// keeps delete markers.
 const staleAfter = 30 * time.Minute
 
 func newDirectory(d mesh.Documents) *directory {
-	return &directory{documents: d, reading: make(chan struct{}, 1), byID: map[string]*Endpoint{}, queued: map[audience][]*Endpoint{}, broken: map[string]error{}}
+	return &directory{documents: d, syncLock: make(chan struct{}, 1), byID: map[string]*Endpoint{}, queued: map[audience][]*Endpoint{}, broken: map[string]error{}}
 }
 
 // sync returns when the directory has every change that was stored before the call. Concurrent calls share a request.
 func (d *directory) sync(ctx context.Context) error {
 	called := time.Now()
 	select {
-	case d.reading <- struct{}{}:
-		defer func() { <-d.reading }()
+	case d.syncLock <- struct{}{}:
+		defer func() { <-d.syncLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if d.began.After(called) {
+	if d.lastSyncStart.After(called) {
 		return nil
 	}
 	if err := d.read(ctx); err != nil {
@@ -67,9 +68,9 @@ func (d *directory) read(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	info, from := *stream.CachedInfo(), d.next
+	info, from := *stream.CachedInfo(), d.nextSeq
 	var missing map[string]*Endpoint
-	if !info.Created.Equal(d.created) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.began) > staleAfter {
+	if !info.Created.Equal(d.bucketCreated) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.lastSyncStart) > staleAfter {
 		from, missing = 1, maps.Clone(d.byID)
 		for id := range d.broken {
 			missing[id] = nil
@@ -98,7 +99,7 @@ func (d *directory) read(ctx context.Context) error {
 	for id := range missing {
 		d.set(id, nil, nil)
 	}
-	d.created, d.next, d.began = info.Created, max(from, info.State.LastSeq+1), began
+	d.bucketCreated, d.nextSeq, d.lastSyncStart = info.Created, max(from, info.State.LastSeq+1), began
 	return nil
 }
 
@@ -139,7 +140,8 @@ func (d *directory) get(id string) *Endpoint {
 	return d.byID[id]
 }
 
-// all returns the endpoints in no order, and the error of a document that is none.
+// all returns the endpoints in no particular order. If any document could not be decoded, it also returns one such
+// error.
 func (d *directory) all() (list []*Endpoint, broken error) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -149,8 +151,8 @@ func (d *directory) all() (list []*Endpoint, broken error) {
 	return slices.AppendSeq(make([]*Endpoint, 0, len(d.byID)), maps.Values(d.byID)), broken
 }
 
-// wanting lists the queued endpoints whose filters an event passes.
-func (d *directory) wanting(event *mesh.Event) (list []*Endpoint) {
+// matching returns the queued endpoints whose filters accept an event.
+func (d *directory) matching(event *mesh.Event) (list []*Endpoint) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for _, tenant := range slices.Compact([]string{"", event.Headers[TenantHeader]}) {
@@ -163,8 +165,8 @@ func (d *directory) wanting(event *mesh.Event) (list []*Endpoint) {
 	return list
 }
 
-// Current is [Registry.List] for callers that ask often: it reads only the changes since the last call. The endpoints are shared, and must
-// not be modified.
+// Current is like [Registry.List], but cheaper for frequent callers: it reads only the changes since the last call. The
+// returned endpoints are shared, and must not be modified.
 func (r Registry) Current(ctx context.Context) ([]*Endpoint, error) {
 	if err := r.directory.sync(ctx); err != nil {
 		return nil, err

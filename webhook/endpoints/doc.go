@@ -1,14 +1,16 @@
-// Package endpoints delivers events to webhook endpoints that operators make, change and remove while the mesh runs.
+// Package endpoints delivers events to webhook endpoints that operators create, change and remove at run time.
 //
-// A [Registry] keeps them in the KV bucket mesh-webhooks, with their secrets, which only the roles webhook and admin may read. A [Runner]
-// follows it:
+// A [Registry] stores the endpoints and their secrets in the KV bucket mesh-webhooks, which only the webhook and admin
+// roles may read. A [Runner] watches the registry and delivers the events:
 //
 //	events of a consumer ─▶ router ─▶ one queue for each endpoint ─▶ request ─▶ Attempts
 //	                                      ▲ full: refilled from the outbox
 //
-// The router is one tap, webhook-router_<consumer>. It reads each event once and stores a copy in the [mesh.Queue] of every endpoint that wants it.
-// A queue is named hook_<id>, and so are the endpoint's failure records and dead letters.
+// The router is one tap per consumer, webhook-router_<consumer>. It reads each event once and stores a copy in the
+// [mesh.Queue] of every matching endpoint. The queue is named hook_<id>, and the endpoint's failure records and dead
+// letters use the same name.
 //
-// Two kinds of endpoint have a durable of that name instead, each on a mesh of its own: an owner ([webhook.Owner]), and every endpoint of
-// a mesh that lacks the stream MESH_HOOKS ([webhook.Tap]). [Registry.Move] turns such a tap into a queue.
+// Two kinds of endpoint have a durable with that name instead of a queue, and each runs on its own mesh: an owner
+// ([webhook.Owner]), and every endpoint of a mesh without the MESH_HOOKS stream ([webhook.Tap]). [Registry.Move]
+// switches such a tap to a queue.
 package endpoints

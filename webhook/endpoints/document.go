@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The first release ignores fields that it does not know, and would send one tenant the events of all. So an endpoint that needs a
-// later release is stored inside an envelope. To the first release that is an endpoint without URL and consumers: it neither runs nor
-// changes it, and it leaves its failures alone.
+// An envelope hides an endpoint from the first release, which ignores unknown fields and would, for example, send one
+// tenant the events of all tenants. Endpoints that use newer features are stored under V2. The first release sees an
+// endpoint without URL and consumers: it neither runs nor changes it, and leaves its failures alone.
 type envelope struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -15,7 +15,7 @@ type envelope struct {
 	V2        *fields   `json:"v2"`
 }
 
-// fields is an Endpoint without its methods.
+// fields is an Endpoint without its methods, so that MarshalJSON and UnmarshalJSON do not recurse.
 type fields Endpoint
 
 func (e *Endpoint) needsEnvelope() bool {
@@ -36,6 +36,6 @@ func (e *Endpoint) UnmarshalJSON(data []byte) error {
 		*fields
 		V2 *fields `json:"v2"`
 	}{(*fields)(e), (*fields)(e)})
-	e.setSecretSchemes() // earlier releases drop them when they save an endpoint
+	e.setSecretSchemes() // earlier releases drop the secrets' schemes when they save an endpoint
 	return err
 }

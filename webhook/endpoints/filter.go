@@ -9,12 +9,12 @@ import (
 	"jetmesh/webhook"
 )
 
-// TenantHeader is the header of an event that names the customer whom it is about.
+// TenantHeader is the event header that names the customer that the event belongs to.
 const TenantHeader = "tenant"
 
 var tenantName = regexp.MustCompile(`^[A-Za-z0-9_.:@-]{1,128}$`)
 
-// CheckTenant returns a [mesh.FieldError] for a text that cannot name a tenant.
+// CheckTenant returns a [mesh.FieldError] if name is not a valid tenant name.
 func CheckTenant(name string) error {
 	if !tenantName.MatchString(name) {
 		return &mesh.FieldError{Field: "tenant", Reason: "must be 1 to 128 of A-Z a-z 0-9 _ . : @ -"}
@@ -22,7 +22,7 @@ func CheckTenant(name string) error {
 	return nil
 }
 
-// Headers are those that an event must have, the tenant among them.
+// Headers returns the headers that an event must have to match the endpoint, including the tenant header.
 func (e *Endpoint) Headers() map[string]string {
 	if e.Tenant == "" {
 		return e.Match
@@ -43,5 +43,5 @@ func (e *Endpoint) Wants(event *mesh.Event) bool {
 	return (e.Tenant == "" || e.Tenant == event.Headers[TenantHeader]) && slices.Contains(e.Consumers, event.Consumer) && e.WantsType(event.Type)
 }
 
-// WantsType reports whether an event type passes them.
+// WantsType reports whether an event type passes the endpoint's type filter.
 func (e *Endpoint) WantsType(eventType string) bool { return webhook.MatchesType(e.Types, eventType) }

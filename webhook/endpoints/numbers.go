@@ -17,15 +17,16 @@ import (
 	"cel.dev/cel-go/interpreter"
 )
 
-// An exactNumber is a double that remembers how the payload wrote it. Operations return plain doubles, so only a number that is
-// passed through keeps its text.
+// An exactNumber is a double that keeps its original JSON text. Operations return plain doubles, so only a number that
+// is passed through unchanged keeps its text.
 type exactNumber struct {
 	types.Double
 	text json.Number
 }
 
-// withNumbers converts the numbers of a decoded payload. Whole numbers stay whole: ids beyond 2^53 must not be rounded.
-func withNumbers(v any) any {
+// convertNumbers replaces the json.Numbers in a decoded payload. Integers become int64 or uint64, so that ids above
+// 2^53 are not rounded; other numbers become exactNumbers.
+func convertNumbers(v any) any {
 	switch v := v.(type) {
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
@@ -38,46 +39,47 @@ func withNumbers(v any) any {
 		return exactNumber{types.Double(f), v}
 	case []any:
 		for i := range v {
-			v[i] = withNumbers(v[i])
+			v[i] = convertNumbers(v[i])
 		}
 	case map[string]any:
 		for key := range v {
-			v[key] = withNumbers(v[key])
+			v[key] = convertNumbers(v[key])
 		}
 	}
 	return v
 }
 
-// plainFunction calls plain. No expression can spell its name.
-const plainFunction = "@plain"
+// unwrapFunction is the CEL name of unwrapNumbers. The @ keeps user expressions from calling it.
+const unwrapFunction = "@plain"
 
-// plain replaces the exact numbers in a value by doubles.
-func plain(v ref.Val) ref.Val {
+// unwrapNumbers replaces the exactNumbers in a value with plain doubles.
+func unwrapNumbers(v ref.Val) ref.Val {
 	switch v := v.(type) {
 	case exactNumber:
 		return v.Double
 	case *types.Optional:
 		if v.HasValue() {
-			return types.OptionalOf(plain(v.GetValue()))
+			return types.OptionalOf(unwrapNumbers(v.GetValue()))
 		}
 	case traits.Mapper:
 		entries := map[ref.Val]ref.Val{}
 		for it := v.Iterator(); it.HasNext() == types.True; {
 			key := it.Next()
-			entries[key] = plain(v.Get(key))
+			entries[key] = unwrapNumbers(v.Get(key))
 		}
 		return types.NewRefValMap(types.DefaultTypeAdapter, entries)
 	case traits.Lister:
 		var elements []ref.Val
 		for it := v.Iterator(); it.HasNext() == types.True; {
-			elements = append(elements, plain(it.Next()))
+			elements = append(elements, unwrapNumbers(it.Next()))
 		}
 		return types.NewRefValList(types.DefaultTypeAdapter, elements)
 	}
 	return v
 }
 
-// unwrapOperands applies plainFunction wherever CEL recognises a double by its Go type: in comparisons and keys.
+// unwrapOperands inserts a call of unwrapFunction wherever CEL recognises a double by its Go type: in comparisons,
+// indexes and map keys.
 func unwrapOperands(tree *ast.AST) {
 	factory, nextID := ast.NewExprFactory(), ast.MaxID(tree)
 	unwrap := func(e ast.Expr) ast.Expr {
@@ -85,7 +87,7 @@ func unwrapOperands(tree *ast.AST) {
 			return e
 		}
 		nextID++
-		return factory.NewCall(nextID, plainFunction, e)
+		return factory.NewCall(nextID, unwrapFunction, e)
 	}
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() == ast.MapKind {
@@ -97,7 +99,7 @@ func unwrapOperands(tree *ast.AST) {
 			e.SetKindCase(factory.NewMap(e.ID(), entries))
 			return
 		}
-		call := e.AsCall() // without a name for other kinds
+		call := e.AsCall() // other kinds of expression yield a call with an empty name
 		args, from := slices.Clone(call.Args()), 0
 		switch call.FunctionName() {
 		case operators.Index, operators.OptIndex:
@@ -116,22 +118,23 @@ func unwrapOperands(tree *ast.AST) {
 	}))
 }
 
-// arithmetic holds the operators. Each returns nil if it does not apply to its left operand.
+// arithmetic maps CEL's arithmetic operators to their implementations. Each returns nil if its left operand does not
+// support the operator.
 var arithmetic = map[string]func(a, b ref.Val) ref.Val{
-	operators.Add:      method(traits.Adder.Add),
-	operators.Subtract: method(traits.Subtractor.Subtract),
-	operators.Multiply: method(traits.Multiplier.Multiply),
-	operators.Divide:   method(traits.Divider.Divide),
+	operators.Add:      asOperator(traits.Adder.Add),
+	operators.Subtract: asOperator(traits.Subtractor.Subtract),
+	operators.Multiply: asOperator(traits.Multiplier.Multiply),
+	operators.Divide:   asOperator(traits.Divider.Divide),
 	operators.Modulo: func(a, b ref.Val) ref.Val {
 		x, first := a.(types.Double)
 		if y, second := b.(types.Double); first && second {
 			return types.Double(math.Mod(float64(x), float64(y)))
 		}
-		return method(traits.Modder.Modulo)(a, b)
+		return asOperator(traits.Modder.Modulo)(a, b)
 	},
 }
 
-func method[T any](operator func(T, ref.Val) ref.Val) func(a, b ref.Val) ref.Val {
+func asOperator[T any](operator func(T, ref.Val) ref.Val) func(a, b ref.Val) ref.Val {
 	return func(a, b ref.Val) ref.Val {
 		if receiver, ok := a.(T); ok {
 			return operator(receiver, b)
@@ -140,12 +143,13 @@ func method[T any](operator func(T, ref.Val) ref.Val) func(a, b ref.Val) ref.Val
 	}
 }
 
-// numbers is a CEL library that lets arithmetic mix int, uint and double: JSON has one kind of number, and 10 follows 10.5.
-type numbers struct{}
+// mixedArithmetic is a CEL library that lets arithmetic mix int, uint and double. JSON has only one number type, so a
+// field may be 10.5 in one event and 10 in the next.
+type mixedArithmetic struct{}
 
-func (numbers) CompileOptions() []cel.EnvOption {
+func (mixedArithmetic) CompileOptions() []cel.EnvOption {
 	anything := cel.TypeParamType("T")
-	options := []cel.EnvOption{cel.Function(plainFunction, cel.Overload(plainFunction, []*cel.Type{anything}, anything, cel.UnaryBinding(plain)))}
+	options := []cel.EnvOption{cel.Function(unwrapFunction, cel.Overload(unwrapFunction, []*cel.Type{anything}, anything, cel.UnaryBinding(unwrapNumbers)))}
 	kinds := []*cel.Type{cel.IntType, cel.UintType, cel.DoubleType}
 	for operator := range arithmetic {
 		for _, a := range kinds {
@@ -154,7 +158,7 @@ func (numbers) CompileOptions() []cel.EnvOption {
 				if a == cel.DoubleType || b == cel.DoubleType {
 					result = cel.DoubleType
 				}
-				if a != b || a == cel.DoubleType && operator == operators.Modulo { // CEL declares the others
+				if a != b || a == cel.DoubleType && operator == operators.Modulo { // CEL already declares the other overloads
 					options = append(options, cel.Function(operator, cel.Overload(fmt.Sprint(a, operator, b), []*cel.Type{a, b}, result)))
 				}
 			}
@@ -163,7 +167,7 @@ func (numbers) CompileOptions() []cel.EnvOption {
 	return options
 }
 
-func (numbers) ProgramOptions() []cel.ProgramOption {
+func (mixedArithmetic) ProgramOptions() []cel.ProgramOption {
 	return []cel.ProgramOption{cel.CustomDecoratorV2(func(step interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 		call, ok := step.(interpreter.InterpretableCall)
 		if !ok || arithmetic[call.Function()] == nil {
@@ -171,7 +175,7 @@ func (numbers) ProgramOptions() []cel.ProgramOption {
 		}
 		operator := arithmetic[call.Function()]
 		return interpreter.NewCall(call.ID(), call.Function(), call.OverloadID(), call.Args(), func(args ...ref.Val) ref.Val {
-			result := operator(alike(args[0], args[1]))
+			result := operator(toCommonType(args[0], args[1]))
 			if err, failed := result.(*types.Err); result == nil || failed && err.Error() == "no such overload" {
 				return types.NewErr("cannot be applied to %s and %s", args[0].Type().TypeName(), args[1].Type().TypeName())
 			}
@@ -180,15 +184,15 @@ func (numbers) ProgramOptions() []cel.ProgramOption {
 	})}
 }
 
-// alike converts two numbers to one type. Other operands are returned as they are.
-func alike(a, b ref.Val) (ref.Val, ref.Val) {
+// toCommonType converts two numbers to the same type. It returns other operands unchanged.
+func toCommonType(a, b ref.Val) (ref.Val, ref.Val) {
 	isNumber := func(v ref.Val) bool {
 		return v.Type() == types.IntType || v.Type() == types.UintType || v.Type() == types.DoubleType
 	}
 	if !isNumber(a) || !isNumber(b) {
 		return a, b
 	}
-	if a, b = plain(a), plain(b); a.Type() == b.Type() {
+	if a, b = unwrapNumbers(a), unwrapNumbers(b); a.Type() == b.Type() {
 		return a, b
 	}
 	if a.Type() != types.DoubleType && b.Type() != types.DoubleType {
@@ -201,9 +205,10 @@ func alike(a, b ref.Val) (ref.Val, ref.Val) {
 	return a.ConvertToType(types.DoubleType), b.ConvertToType(types.DoubleType)
 }
 
-// divisionWarning names the first division that drops its remainder if the payload has whole numbers, or is empty.
+// divisionWarning returns a warning about the first division that would truncate if the payload holds integers, or ""
+// if there is none.
 func divisionWarning(expression string) string {
-	_, checked, err := check(expression)
+	_, checked, err := parseAndCheck(expression)
 	if err != nil {
 		return ""
 	}
@@ -211,7 +216,7 @@ func divisionWarning(expression string) string {
 	for _, division := range ast.MatchDescendants(ast.NavigateAST(tree), ast.FunctionMatcher(operators.Divide)) {
 		if !slices.ContainsFunc(division.AsCall().Args(), func(e ast.Expr) bool { return tree.GetType(e.ID()).Kind() == types.DoubleKind }) {
 			return fmt.Sprintf("transform, %s: / drops the remainder of whole numbers, so 490 / 100 is 4. For 4.9, divide by 100.0 or by double(…)",
-				place(tree.SourceInfo().GetStartLocation(division.ID())))
+				formatLocation(tree.SourceInfo().GetStartLocation(division.ID())))
 		}
 	}
 	return ""

@@ -13,18 +13,19 @@ import (
 	"jetmesh/mesh"
 )
 
-// Place makes the server keep an endpoint's events while no process runs it. It needs the admin role, and may be repeated.
+// Place creates the endpoint's durable or queue, so that NATS keeps its events even while no process runs it. It is
+// idempotent, and needs the admin role.
 func (r Registry) Place(ctx context.Context, e *Endpoint) error {
 	m, name := r.documents.Mesh, SubscriptionOf(e.ID)
 	var subs []mesh.Subscription
 	for _, consumer := range e.Consumers {
 		if e.Queued() {
-			subs = append(subs, router(consumer, e.routedSince(), notRun))
+			subs = append(subs, router(consumer, e.routerStart(), noopHandler))
 		}
 		if !e.HasDurable() {
 			continue
 		}
-		s := mesh.OnRaw(consumer, mesh.AnyType, notRun)
+		s := mesh.OnRaw(consumer, mesh.AnyType, noopHandler)
 		s.Name, s.Ordered = name, e.Ordered
 		if !e.Owner {
 			s.Start.Since = e.CreatedAt
@@ -44,13 +45,14 @@ func (e *Endpoint) Queued() bool { return !e.QueuedAt.IsZero() }
 // HasDurable reports whether the endpoint needs a durable of its own.
 func (e *Endpoint) HasDurable() bool { return !e.Queued() || e.Draining }
 
-// routedSince is where a router begins that is made for this endpoint: early enough for others that are made at the same time.
-func (e *Endpoint) routedSince() time.Time { return e.QueuedAt.Add(-2 * moveAhead) }
+// routerStart returns the start time of a router that is created for this endpoint. It is early enough to cover other
+// endpoints that are created concurrently.
+func (e *Endpoint) routerStart() time.Time { return e.QueuedAt.Add(-2 * moveDelay) }
 
-const mostEndpoints, mostDurables = 20_000, 200
+const maxEndpoints, maxDurables = 20_000, 200
 
-// admit checks the limits, and reports whether a new endpoint gets a queue. While it can have a durable, it gets a queue only once some
-// process has shown that it can deliver one.
+// admit checks the limits on endpoints, and reports whether a new endpoint gets a queue rather than a durable. Below
+// maxDurables, it gets a queue only if some process has announced that it delivers queues.
 func (r Registry) admit(ctx context.Context, e *Endpoint, allow func([]*Endpoint) error) (queued bool, err error) {
 	m := r.documents.Mesh
 	if err := r.directory.sync(ctx); err != nil {
@@ -60,34 +62,36 @@ func (r Registry) admit(ctx context.Context, e *Endpoint, allow func([]*Endpoint
 	if err := allow(all); err != nil {
 		return false, err
 	}
-	if len(all) >= mostEndpoints {
-		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, mostEndpoints)}
+	if len(all) >= maxEndpoints {
+		return false, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would add endpoint number %d, but the limit is %d: remove an endpoint", len(all)+1, maxEndpoints)}
 	}
-	full := len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= mostDurables
+	full := len(slices.DeleteFunc(all, (*Endpoint).Queued)) >= maxDurables
 	_, served, err := hookqueue.Of(m).Runners(ctx)
 	if err == nil && !e.Owner && (served || full) {
 		queued, err = hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues())
 	}
 	if err == nil && full && !queued {
 		err = &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("would exceed the limit of %d endpoints with a durable of their own: "+
-			"remove one, or run `jetmesh topology apply --webhook-queues`, after which only owners need a durable", mostDurables)}
+			"remove one, or run `jetmesh topology apply --webhook-queues`, after which only owners need a durable", maxDurables)}
 	}
 	return queued, err
 }
 
-// moveAhead is longer than a write to the bucket may take, so every router knows of a move before it takes effect.
-const moveAhead = 5 * time.Second
+// moveDelay is how long after Move the queue takes over. It exceeds the timeout of a bucket write, so that every router
+// learns of the move before it takes effect.
+const moveDelay = 5 * time.Second
 
-// Move gives an endpoint that is a tap a queue, which takes over in a few seconds. The tap goes on until [Registry.EndMove], and delivers
-// the events from before. The error is [mesh.ErrConflict] if the endpoint has changed since it was read.
+// Move switches an endpoint from a tap to a queue, which takes over after a few seconds. The tap keeps delivering the
+// earlier events until [Registry.EndMove]. The error is [mesh.ErrConflict] if the endpoint has changed since it was
+// read.
 func (r Registry) Move(ctx context.Context, e Endpoint) error {
 	if e.Owner || e.Queued() {
 		return nil
 	}
-	if _, err := r.documents.Mesh.Events(ctx); err != nil { // sets the clock
+	if _, err := r.documents.Mesh.Events(ctx); err != nil { // synchronises Mesh.Now with the server
 		return err
 	}
-	e.QueuedAt, e.Draining = r.documents.Mesh.Now().Add(moveAhead).UTC(), true
+	e.QueuedAt, e.Draining = r.documents.Mesh.Now().Add(moveDelay).UTC(), true
 	if _, err := r.store(ctx, e, e.Revision); err != nil {
 		return err
 	}
@@ -104,9 +108,9 @@ func (r Registry) EndMove(ctx context.Context, e Endpoint, tap *mesh.Durable) er
 	return err
 }
 
-func notRun(context.Context, mesh.Delivery[[]byte]) error { return nil }
+func noopHandler(context.Context, mesh.Delivery[[]byte]) error { return nil }
 
-// checkUnowned refuses an owner whose consumer has another one.
+// checkUnowned returns an error if another subscription already owns the endpoint's consumer.
 func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
 	owner, err := r.documents.Mesh.Engine(sibling.Only).ClaimedBy(ctx, e.Consumers[0])
 	if err != nil || owner == "" || owner == SubscriptionOf(e.ID) {
@@ -119,7 +123,8 @@ func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
 	return &mesh.FieldError{Field: "owner", Reason: fmt.Sprintf("%s is handled by subscription %s already: %s", e.Consumers[0], owner, remedy)}
 }
 
-// claim gives a new owner its consumer. Of two that are created at once, the loser is removed again.
+// claim makes a new owner endpoint the owner of its consumer. If that fails, for example because a concurrent Create
+// won, it removes the endpoint again.
 func (r Registry) claim(ctx context.Context, e *Endpoint) error {
 	err := r.Place(ctx, e)
 	if err == nil {

@@ -15,20 +15,21 @@ import (
 	"jetmesh/webhook"
 )
 
-// ErrNotFound: there is no such endpoint.
+// ErrNotFound means that the endpoint does not exist.
 var ErrNotFound = errors.New("webhook: there is no such endpoint")
 
 const keyPrefix = "endpoint."
 
-// A Registry keeps endpoints in the KV bucket mesh-webhooks, one document each. Methods are safe for concurrent use; changes are
-// compare-and-set, and of two at once one gets [mesh.ErrConflict]. To change needs a connection of the admin role.
+// A Registry stores endpoints in the KV bucket mesh-webhooks, one document each. It is safe for concurrent use. Changes
+// use compare-and-set, so one of two concurrent changes fails with [mesh.ErrConflict]. They need a connection with the
+// admin role.
 type Registry struct {
 	documents mesh.Documents
 	directory *directory
 	set       *kv.Set
 }
 
-// NewRegistry makes it on a mesh, on a connection of the webhook or the admin role.
+// NewRegistry returns the registry of a mesh, whose connection must have the webhook or the admin role.
 func NewRegistry(m *mesh.Mesh) Registry {
 	documents := mesh.Documents{Mesh: m, Bucket: m.Names.WebhooksBucket()}
 	return Registry{documents, newDirectory(documents), kv.OpenSet(m.JetStream(), documents.Bucket, keyPrefix+"*")}
@@ -46,7 +47,7 @@ func (r Registry) List(ctx context.Context) ([]Endpoint, error) {
 
 func decode(key string, data []byte, revision uint64) (Endpoint, error) {
 	e := Endpoint{Revision: revision}
-	if json.Unmarshal(data, &e) != nil || keyPrefix+e.ID != key { // the error may hold a secret
+	if json.Unmarshal(data, &e) != nil || keyPrefix+e.ID != key { // do not wrap the error: it may quote a secret
 		return e, fmt.Errorf("webhook: key %s in the endpoint bucket does not hold an endpoint: delete the key", key)
 	}
 	return e, nil
@@ -55,7 +56,7 @@ func decode(key string, data []byte, revision uint64) (Endpoint, error) {
 // Get reads an endpoint, or returns [ErrNotFound].
 func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 	if parsed, err := uuid.Parse(id); err != nil || parsed.String() != id {
-		return Endpoint{}, fmt.Errorf("%w: %.80q", ErrNotFound, id) // and no key
+		return Endpoint{}, fmt.Errorf("%w: %.80q", ErrNotFound, id) // the id may not even be a valid KV key
 	}
 	data, revision, found, err := r.documents.Get(ctx, keyPrefix+id)
 	if err != nil {
@@ -67,11 +68,11 @@ func (r Registry) Get(ctx context.Context, id string) (Endpoint, error) {
 	return decode(keyPrefix+id, data, revision)
 }
 
-// Update puts an endpoint in the place of the one of its id, at the revision that was read, 0 for whatever there is. Fields
-// masked as by [Endpoint.Shown] keep their stored values, and so do the secrets if none are given.
+// Update replaces the endpoint with e's id, if it is still at e.Revision; 0 means any revision. Fields masked by
+// [Endpoint.Shown] keep their stored values, and so do the secrets if none are given.
 func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.change(ctx, e.ID, e.Revision, by, func(old *Endpoint) error {
-		e.keepHidden(old)
+		e.restoreMasked(old)
 		for field, changed := range map[string]bool{"owner": e.Owner && !old.Owner, "ordered": e.Ordered && !old.Ordered, "tenant": e.Tenant != "" && e.Tenant != old.Tenant} {
 			if changed {
 				return &mesh.FieldError{Field: field, Reason: "cannot be changed: make another endpoint"}
@@ -91,10 +92,11 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 	})
 }
 
-// mostSecrets that sign at once.
-const mostSecrets = 10
+// maxSecrets limits how many secrets of an endpoint can be active at once.
+const maxSecrets = 10
 
-// Rotate gives an endpoint a new secret. Requests are signed with the ones before too, until keep has passed.
+// Rotate gives an endpoint a new secret. The previous secrets also keep signing requests, for at most the duration
+// keep.
 func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Duration, revision uint64, by string) (Endpoint, error) {
 	return r.change(ctx, id, revision, by, func(e *Endpoint) error {
 		now := r.documents.Mesh.Now().UTC()
@@ -107,7 +109,7 @@ func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Durat
 				secrets = append(secrets, s)
 			}
 		}
-		if len(secrets) > mostSecrets {
+		if len(secrets) > maxSecrets {
 			return &mesh.FieldError{Field: "secret", Reason: fmt.Sprintf("would be the %dth active secret: wait until an older secret has expired", len(secrets))}
 		}
 		e.Settings.Secrets = secrets
@@ -115,10 +117,10 @@ func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Durat
 	})
 }
 
-// Remove deletes an endpoint at the revision that was read, 0 for any revision, and returns the deleted endpoint. Its tap is the caller's to
-// remove, when no process runs it any more.
+// Remove deletes an endpoint if it is still at revision, where 0 means any, and returns it. The caller must remove the
+// endpoint's tap once no process runs it.
 func (r Registry) Remove(ctx context.Context, id string, revision uint64) (Endpoint, error) {
-	old, err := r.at(ctx, id, revision)
+	old, err := r.getAtRevision(ctx, id, revision)
 	if err != nil {
 		return Endpoint{}, err
 	}
@@ -126,8 +128,8 @@ func (r Registry) Remove(ctx context.Context, id string, revision uint64) (Endpo
 	return old, err
 }
 
-// at reads an endpoint that is still at a revision, or at any if that is 0.
-func (r Registry) at(ctx context.Context, id string, revision uint64) (Endpoint, error) {
+// getAtRevision reads an endpoint. It returns mesh.ErrConflict if revision is not 0 and is not the current one.
+func (r Registry) getAtRevision(ctx context.Context, id string, revision uint64) (Endpoint, error) {
 	e, err := r.Get(ctx, id)
 	if err == nil && revision != 0 && revision != e.Revision {
 		err = mesh.ErrConflict
@@ -136,7 +138,7 @@ func (r Registry) at(ctx context.Context, id string, revision uint64) (Endpoint,
 }
 
 func (r Registry) change(ctx context.Context, id string, revision uint64, by string, fn func(*Endpoint) error) (Endpoint, error) {
-	e, err := r.at(ctx, id, revision)
+	e, err := r.getAtRevision(ctx, id, revision)
 	if err != nil {
 		return Endpoint{}, err
 	}
@@ -152,15 +154,15 @@ func (r Registry) put(ctx context.Context, e Endpoint, revision uint64, by strin
 	return r.store(ctx, e, revision)
 }
 
-// mostDocument leaves room for further secrets below the bucket's limit of 64 KiB.
-const mostDocument = 60 << 10
+// maxDocumentBytes stays below the bucket's limit of 64 KiB, to leave room for secret rotations.
+const maxDocumentBytes = 60 << 10
 
 func encode(e Endpoint) ([]byte, error) {
 	data, err := json.Marshal(e)
 	if err != nil {
 		return nil, fmt.Errorf("webhook: encode endpoint %s: %w", e.ID, err)
 	}
-	if len(data) > mostDocument {
+	if len(data) > maxDocumentBytes {
 		return nil, &mesh.FieldError{Field: "headers", Reason: "with certificates, filters and the transformation take more than 60 KiB: shorten them"}
 	}
 	return data, nil

@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// RouterOf is the name of the tap that copies a consumer's events to the queues of endpoints.
+// RouterOf returns the name of the router, the tap that copies a consumer's events to the endpoints' queues.
 func RouterOf(consumer string) string {
 	name := "webhook-router_" + consumer
 	if len(name) > 64 {
@@ -21,22 +21,24 @@ func RouterOf(consumer string) string {
 	return name
 }
 
-// IsRouter reports whether a subscription is one.
+// IsRouter reports whether a subscription is a router; see [RouterOf].
 func IsRouter(s *mesh.SubscriptionState) bool {
 	return s.Kind == mesh.KindTap && len(s.Consumers) == 1 && s.Name == RouterOf(s.Consumers[0])
 }
 
-// router is ordered, so that every queue has the events of an aggregate in the order of the stream.
+// router returns the router subscription of a consumer. It is ordered, so that every queue gets an aggregate's events
+// in stream order.
 func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscription {
 	s := mesh.Tap(RouterOf(consumer), mesh.OnRaw(consumer, mesh.AnyType, route))
 	s.Title, s.Start.Since, s.Ordered, s.Concurrency, s.AckWait = "Copies events to webhook endpoints", since, true, 64, 10*time.Second
 	return s
 }
 
-// route copies an event to every queue that wants it. After a fault it runs again, and the stream drops the copies that it has.
+// route copies an event to the queue of every matching endpoint. After an error the event is routed again, and the
+// stream deduplicates the copies.
 func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
-	if err := r.registry.directory.sync(ctx); err != nil { // an endpoint that was made before the event must get it
-		return r.routeLater(err)
+	if err := r.registry.directory.sync(ctx); err != nil { // an endpoint created before the event must get it
+		return r.postponeRouting(err)
 	}
 	since, until := d.PublishedAt(), d.PublishedAt()
 	refilled := since.IsZero()
@@ -45,21 +47,22 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	}
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)
-	for _, e := range r.registry.directory.wanting(&d.Event) {
+	for _, e := range r.registry.directory.matching(&d.Event) {
 		if refilled && since.After(e.CreatedAt.Add(-writerSkew)) || !since.Before(e.QueuedAt) {
 			copying.Go(func() error { return r.writer.Write(ctx, SubscriptionOf(e.ID), d.Event, since, until) })
 		}
 	}
-	return r.routeLater(copying.Wait())
+	return r.postponeRouting(copying.Wait())
 }
 
-// routeLater spends no attempt: a dead letter of the router would be missing at every endpoint.
-func (r *Runner) routeLater(err error) error {
+// postponeRouting turns an error into a postponement, which uses up no attempt. If the router dead-lettered an event,
+// every endpoint would miss it.
+func (r *Runner) postponeRouting(err error) error {
 	if err == nil {
 		return nil
 	}
 	if r.cfg.Conn.IsConnected() {
-		r.rarely.Do(func() { r.log.Warn().Err(err).Msg("events cannot be copied to webhook queues, trying again") })
+		r.logLimiter.Do(func() { r.log.Warn().Err(err).Msg("events cannot be copied to webhook queues, trying again") })
 	}
 	return mesh.Postpone(time.Second, err)
 }
@@ -67,7 +70,8 @@ func (r *Runner) routeLater(err error) error {
 // writerSkew is how far a writer's clock may be behind the server's.
 const writerSkew = 2 * time.Second
 
-// writtenAt prefers the time in a generated id, since a writer may date an event back.
+// writtenAt returns when an event was written. It prefers the timestamp in a UUIDv7 id, because a writer may backdate
+// Event.Time.
 func writtenAt(e *mesh.Event) time.Time {
 	if id, err := uuid.Parse(e.ID); err == nil && id.Version() == 7 {
 		return time.Unix(id.Time().UnixTime())

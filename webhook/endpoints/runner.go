@@ -23,42 +23,43 @@ import (
 	"jetmesh/webhook"
 )
 
-// RunnerConfig of a [Runner].
+// RunnerConfig configures a [Runner].
 type RunnerConfig struct {
-	Conn   *nats.Conn           // of the webhook role
-	Mesh   mesh.Config          // of the meshes that it makes
-	Client webhook.ClientConfig // what endpoints may reach, and how: no endpoint says otherwise
+	Conn   *nats.Conn           // needs the webhook role
+	Mesh   mesh.Config          // settings for the meshes that the runner creates
+	Client webhook.ClientConfig // network restrictions for all endpoints; an endpoint cannot override them
 
 	Metrics *webhook.Metrics // default: none
 }
 
-// A Runner delivers events to the endpoints of a [Registry]. Several processes may: they share the events of each.
+// A Runner delivers events to the endpoints of a [Registry]. Runners in several processes share each endpoint's events.
 type Runner struct {
-	cfg      RunnerConfig
-	m        *mesh.Mesh
-	log      zerolog.Logger
-	registry Registry
-	client   *webhook.Client // of all queues
-	queues   *hookqueue.Runner
-	writer   *hookqueue.Writer
-	budget   *sibling.Budget // of all endpoints with a durable
-	rarely   rate.Sometimes  // logs a fault that every event meets
+	cfg        RunnerConfig
+	m          *mesh.Mesh
+	log        zerolog.Logger
+	registry   Registry
+	client     *webhook.Client // shared by all queues
+	queues     *hookqueue.Runner
+	writer     *hookqueue.Writer
+	budget     *sibling.Budget // memory shared by all endpoints with a durable
+	logLimiter rate.Sometimes  // rate-limits errors that would be logged for every event
 
-	hasQueues, logsFailures atomic.Bool // the optional streams can be used
+	hasQueues, logsFailures atomic.Bool // whether the optional queue and failure streams are usable
 
 	mu      sync.Mutex
-	running map[string]*mesh.Mesh    // by subscription
-	states  map[string]webhook.State // by the endpoint's id
-	senders map[string]sender        // likewise
+	running map[string]*mesh.Mesh    // by subscription name
+	states  map[string]webhook.State // by endpoint id
+	senders map[string]sender        // by endpoint id
 }
 
 const (
-	lookAgain     = 30 * time.Second      // at all endpoints, if nobody told of a change
-	restartAfter  = 10 * time.Second      // an endpoint that could not run
-	gatherChanges = 20 * time.Millisecond // a look goes through all endpoints, so changes share one
+	refreshInterval = 30 * time.Second      // rereads the endpoints even if no change was announced
+	restartDelay    = 10 * time.Second      // wait after an endpoint failed to run
+	changeDebounce  = 20 * time.Millisecond // batches changes, because each refresh visits all endpoints
 )
 
-// durableMemory is for the messages that endpoints with a durable hold. The garbage collector needs as much again.
+// durableMemory limits the bytes of messages buffered by all endpoints with a durable. Garbage collection roughly
+// doubles the actual use.
 const durableMemory = 64 << 20
 
 // NewRunner validates the settings and returns a runner. It starts nothing and never closes the connection.
@@ -73,97 +74,98 @@ func NewRunner(cfg RunnerConfig) (*Runner, error) {
 	}
 	cfg.Mesh.Instance = m.Instance()
 	if cfg.Metrics == nil {
-		cfg.Metrics = webhook.NewMetrics() // nobody looks at them
+		cfg.Metrics = webhook.NewMetrics() // never registered; avoids nil checks
 	}
 	r := &Runner{
-		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: hookqueue.NewWriter(m), rarely: rate.Sometimes{Interval: time.Minute},
+		cfg: cfg, m: m, log: *m.Logger(), registry: NewRegistry(m), client: client, writer: hookqueue.NewWriter(m), logLimiter: rate.Sometimes{Interval: time.Minute},
 		budget: &sibling.Budget{Bytes: durableMemory}, running: map[string]*mesh.Mesh{}, states: map[string]webhook.State{}, senders: map[string]sender{},
 	}
 	r.queues = hookqueue.NewRunner(m, cfg.Mesh.DrainTimeout, r.handlerOf)
 	r.registry.directory.changed = func(id string) {
 		if r.registry.directory.get(id) == nil {
-			cfg.Metrics.SetDisabled(SubscriptionOf(id), false) // drops its series
+			cfg.Metrics.SetDisabled(SubscriptionOf(id), false) // removes the endpoint's series
 		}
 		r.queues.Wake(SubscriptionOf(id))
 	}
 	return r, nil
 }
 
-// Meshes are those that work now, for [mesh.CollectorOf].
+// Meshes returns the meshes that are currently running, for [mesh.CollectorOf].
 func (r *Runner) Meshes() []*mesh.Mesh {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return append([]*mesh.Mesh{r.m}, slices.Collect(maps.Values(r.running))...)
 }
 
-// A plan is a subscription that is to run: an endpoint with a durable, or a router.
+// A plan describes a subscription that should run: an endpoint with a durable, or a router.
 type plan struct {
-	revision uint64 // it is restarted when this changes
+	revision uint64 // a change restarts the subscription
 	make     func() ([]mesh.Subscription, error)
 }
 
-// work is a plan that runs.
-type work struct {
+// A runningPlan is the handle of a plan's goroutine.
+type runningPlan struct {
 	revision uint64
 	cancel   context.CancelFunc
 	ended    chan struct{}
 }
 
-// Run delivers until ctx ends, then lets requests end, as [mesh.Mesh.Run] does. It follows endpoints that are made, changed, enabled, disabled and
-// removed meanwhile. It waits out NATS outages; when the connection was closed permanently, it returns [nats.ErrConnectionClosed].
+// Run delivers events until ctx ends, then drains running requests as [mesh.Mesh.Run] does. It picks up endpoints that
+// are created, changed, enabled, disabled or removed while it runs. It keeps running through NATS outages, and returns
+// [nats.ErrConnectionClosed] if the connection is closed permanently.
 func (r *Runner) Run(ctx context.Context) error {
 	ctx, stop := r.m.Engine(sibling.Only).UntilClosed(ctx)
 	defer stop()
 	changed := make(chan struct{}, 1)
-	tell := func() {
+	notify := func() {
 		select {
 		case changed <- struct{}{}:
 		default:
 		}
 	}
 	var all sync.WaitGroup
-	all.Go(func() { r.registry.documents.Watch(ctx, keyPrefix+"*", tell) })
+	all.Go(func() { r.registry.documents.Watch(ctx, keyPrefix+"*", notify) })
 	var statesRead atomic.Bool
-	shown := map[string]bool{} // guarded by r.mu
+	exported := map[string]bool{} // guarded by r.mu
 	all.Go(func() {
 		webhook.NewStates(r.m).Follow(ctx, func(k webhook.Known) {
 			if id, ok := IDOf(k.Subscription); ok {
 				switched := k.Disabled != r.disabled(id)
-				r.takeState(id, k.State)
+				r.updateState(id, k.State)
 				if switched {
-					tell()
-				} else { // an outage changes many states, and no plan
-					r.showState(shown, id)
+					notify()
+				} else { // an outage changes many states but no plans, so skip the refresh
+					r.exportState(exported, id)
 				}
 			}
-		}, sync.OnceFunc(func() { statesRead.Store(true); tell() }))
+		}, sync.OnceFunc(func() { statesRead.Store(true); notify() }))
 	})
 	startQueues := sync.OnceFunc(func() {
 		all.Go(func() { r.runQueues(ctx) })
 		all.Go(func() { r.writer.Run(ctx) })
 	})
-	works := map[string]*work{}
+	active := map[string]*runningPlan{}
 	for ctx.Err() == nil {
-		next := lookAgain
-		if err := r.look(ctx); err != nil && ctx.Err() == nil {
+		next := refreshInterval
+		if err := r.refresh(ctx); err != nil && ctx.Err() == nil {
 			logging.Retry(r.log, err).Msg("cannot read webhook endpoints; known endpoints keep running")
-			next = restartAfter
+			next = restartDelay
 		} else if statesRead.Load() {
 			if r.hasQueues.Load() {
 				startQueues()
 			}
-			r.showStates(shown)
-			r.follow(ctx, &all, works, r.plans(), tell)
+			r.exportStates(exported)
+			r.reconcile(ctx, &all, active, r.plans(), notify)
 		}
 		select {
 		case <-ctx.Done():
 		case <-changed:
-			time.Sleep(gatherChanges)
+			time.Sleep(changeDebounce)
 		case <-time.After(next):
 		}
 	}
 	all.Wait()
-	for id := range shown {
+	for id := range exported {
 		r.cfg.Metrics.SetDisabled(SubscriptionOf(id), false)
 	}
 	if r.cfg.Conn.IsClosed() {
@@ -172,9 +174,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	return nil
 }
 
-// look reads the endpoints, and finds the optional streams when they appear.
-func (r *Runner) look(ctx context.Context) error {
-	if _, err := r.m.Events(ctx); err != nil { // sets the clock
+// refresh syncs the endpoints, and checks whether the optional streams have been created.
+func (r *Runner) refresh(ctx context.Context) error {
+	if _, err := r.m.Events(ctx); err != nil { // synchronises Mesh.Now with the server
 		return err
 	}
 	for stream, found := range map[string]*atomic.Bool{hookstream.Of(r.m.Names).Queues(): &r.hasQueues, hookstream.Of(r.m.Names).Failures(): &r.logsFailures} {
@@ -190,34 +192,35 @@ func (r *Runner) look(ctx context.Context) error {
 	return r.registry.directory.sync(ctx)
 }
 
-// showStates puts into the metrics the states that no running subscription reports. shown are the ids that have some there.
-func (r *Runner) showStates(shown map[string]bool) {
+// exportStates sets the state metrics of endpoints that have no running subscription to do it. exported holds the ids
+// that currently have such metrics.
+func (r *Runner) exportStates(exported map[string]bool) {
 	r.mu.Lock()
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(shown)), maps.Keys(r.states))
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(exported)), maps.Keys(r.states))
 	r.mu.Unlock()
 	for _, id := range ids {
-		r.showState(shown, id)
+		r.exportState(exported, id)
 	}
 }
 
-func (r *Runner) showState(shown map[string]bool, id string) {
+func (r *Runner) exportState(exported map[string]bool, id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e, st := r.registry.directory.get(id), r.states[id]
 	if e != nil && (st.Disabled || e.Queued() && (!st.FailingSince.IsZero() || st.PausedUntil.After(r.m.Now()))) {
 		r.cfg.Metrics.SetState(SubscriptionOf(id), st)
-		shown[id] = true
-	} else if shown[id] {
+		exported[id] = true
+	} else if exported[id] {
 		r.cfg.Metrics.SetState(SubscriptionOf(id), webhook.State{})
-		delete(shown, id)
+		delete(exported, id)
 	}
 }
 
-// plans are the subscriptions that should run, by name.
+// plans returns the subscriptions that should run, by name.
 func (r *Runner) plans() map[string]plan {
 	list, broken := r.registry.directory.all()
 	if broken != nil {
-		r.rarely.Do(func() { r.log.Warn().Err(broken).Msg("cannot read webhook endpoints; known endpoints keep running") })
+		r.logLimiter.Do(func() { r.log.Warn().Err(broken).Msg("cannot read webhook endpoints; known endpoints keep running") })
 	}
 	plans, routed := map[string]plan{}, map[string]time.Time{}
 	for _, e := range list {
@@ -225,13 +228,13 @@ func (r *Runner) plans() map[string]plan {
 			plans[SubscriptionOf(e.ID)] = plan{e.Revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
 		}
 		for _, consumer := range e.Consumers {
-			if since, known := routed[consumer]; e.Queued() && (!known || e.routedSince().Before(since)) {
-				routed[consumer] = e.routedSince()
+			if since, known := routed[consumer]; e.Queued() && (!known || e.routerStart().Before(since)) {
+				routed[consumer] = e.routerStart()
 			}
 		}
 	}
 	if len(routed) > 0 && !r.hasQueues.Load() {
-		r.rarely.Do(func() {
+		r.logLimiter.Do(func() {
 			r.log.Error().Str("stream", hookstream.Of(r.m.Names).Queues()).Msg("webhook endpoints need a stream that is missing or denied, their events wait")
 		})
 		return plans
@@ -248,7 +251,7 @@ func (r *Runner) disabled(id string) bool {
 	return r.states[id].Disabled
 }
 
-// subscriptionsOf are those of an endpoint with a durable.
+// subscriptionsOf builds the subscriptions of an endpoint that has a durable.
 func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	cfg, err := r.configOf(e)
 	if err != nil {
@@ -267,13 +270,13 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	return subs, nil
 }
 
-// follow ends the works that are not planned any more, or not as they are, and starts the missing ones. A work that ends calls tell, and
-// its successor is started then.
-func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[string]*work, plans map[string]plan, tell func()) {
-	for name, w := range works {
+// reconcile stops the running plans that were removed or changed, and starts the missing ones. A plan calls notify when
+// it has stopped, so that the next reconcile starts its replacement.
+func (r *Runner) reconcile(ctx context.Context, all *sync.WaitGroup, active map[string]*runningPlan, plans map[string]plan, notify func()) {
+	for name, w := range active {
 		select {
 		case <-w.ended:
-			delete(works, name)
+			delete(active, name)
 			continue
 		default:
 		}
@@ -282,25 +285,25 @@ func (r *Runner) follow(ctx context.Context, all *sync.WaitGroup, works map[stri
 		}
 	}
 	for name, p := range plans {
-		if works[name] != nil {
+		if active[name] != nil {
 			continue
 		}
 		running, cancel := context.WithCancel(ctx)
-		w := &work{revision: p.revision, cancel: cancel, ended: make(chan struct{})}
-		works[name] = w
+		w := &runningPlan{revision: p.revision, cancel: cancel, ended: make(chan struct{})}
+		active[name] = w
 		all.Go(func() {
-			defer tell()
+			defer notify()
 			defer close(w.ended)
 			defer cancel()
 			if err := r.run(running, name, p); err != nil && running.Err() == nil {
 				r.log.Error().Err(err).Str("endpoint", strings.TrimPrefix(name, subscriptionPrefix)).Msg("webhook endpoint failed to run, restarting it")
-				retry.Sleep(running, restartAfter)
+				retry.Sleep(running, restartDelay)
 			}
 		})
 	}
 }
 
-// run runs a plan on a mesh of its own, so that it starts and stops alone.
+// run runs a plan on its own mesh, so that it can start and stop independently.
 func (r *Runner) run(ctx context.Context, name string, p plan) error {
 	m, err := mesh.New(r.cfg.Conn, r.cfg.Mesh)
 	if err != nil {

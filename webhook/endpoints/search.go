@@ -13,13 +13,13 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// A Query chooses attempts; all fields that are set must match.
+// A Query selects attempts. All fields that are set must match.
 type Query struct {
-	Endpoint          string               // its id
-	Among             func(id string) bool // chooses endpoints
-	Succeeded, Failed bool                 // Failed searches the log of failures, which reaches further back
+	Endpoint          string               // an endpoint's id
+	Among             func(id string) bool // a filter on endpoint ids
+	Succeeded, Failed bool                 // Failed searches the failure log, which reaches further back
 	Status            int
-	EventID, Type     string // EventID may be that of a batch
+	EventID, Type     string // EventID may also be a batch id
 	From, To          time.Time
 }
 
@@ -29,7 +29,8 @@ func (q *Query) matches(a *Attempt) bool {
 		!a.StartedAt.Before(q.From) && (q.To.IsZero() || a.StartedAt.Before(q.To))
 }
 
-// open returns an endpoint's part of the log of failures, or of all attempts if that is not asked for or not there.
+// open returns an endpoint's part of the failure log, if failures is set and that stream exists. Otherwise it returns
+// its part of the log of all attempts.
 func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log streamread.Source, err error) {
 	n := l.Mesh.Names
 	log = streamread.Source{JS: l.Mesh.JetStream(), Stream: n.AttemptsStream(), Subject: n.AttemptSubject(endpoint)}
@@ -45,11 +46,13 @@ func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log
 	return log, err
 }
 
-// A search through all endpoints reads backwards in windows of about searchWindow attempts, and begins none after searchTime.
-const searchWindow, searchTime = 4000, 2 * time.Second
+// A search across all endpoints reads backwards in windows of about searchWindow attempts. It starts no new window
+// after searchTimeout.
+const searchWindow, searchTimeout = 4000, 2 * time.Second
 
-// Search returns up to limit attempts that were logged before a Seq (0: the end), newest first. next is where to go on, and 0 at the
-// beginning of the log. A page of a search through all endpoints may be short or empty though more follow.
+// Search returns up to limit matching attempts whose Seq is below before, newest first; 0 starts at the newest. Pass
+// next as before to get the next page; next is 0 when the log is exhausted. A search across all endpoints may return a
+// short or empty page even though more results follow.
 func (l Attempts) Search(ctx context.Context, q Query, limit int, before uint64) (page []Attempt, next uint64, err error) {
 	log, err := l.open(ctx, cmp.Or(q.Endpoint, "*"), q.Failed)
 	if err != nil {
@@ -65,7 +68,7 @@ func (l Attempts) Search(ctx context.Context, q Query, limit int, before uint64)
 	}
 	page = []Attempt{}
 	for began := time.Now(); before > first; {
-		if time.Since(began) > searchTime {
+		if time.Since(began) > searchTimeout {
 			return page, before, nil
 		}
 		from, seen := before-min(window, before-first), 0
@@ -92,14 +95,14 @@ func (l Attempts) Search(ctx context.Context, q Query, limit int, before uint64)
 	return page, 0, nil
 }
 
-// Stats sum up the attempts that the log holds of one endpoint: at most the latest 1000.
+// Stats summarises one endpoint's logged attempts, at most the latest 1000.
 type Stats struct {
 	Attempts, Succeeded int
-	Since               time.Time // of the oldest
+	Since               time.Time // the start of the oldest attempt
 	P50, P95, P99       time.Duration
 }
 
-// Stats reads them.
+// Stats computes an endpoint's statistics from its delivery log.
 func (l Attempts) Stats(ctx context.Context, endpoint string) (s Stats, err error) {
 	list, err := l.List(ctx, endpoint, 1000, 0)
 	if err != nil || len(list) == 0 {

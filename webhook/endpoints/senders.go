@@ -9,36 +9,36 @@ import (
 	"jetmesh/webhook"
 )
 
-// A sender exists while an endpoint's queue has events, and for a moment afterwards.
+// A sender is a cached webhook.Sender with the endpoint that it was built from. It is discarded once it is idle.
 type sender struct {
 	*webhook.Sender
-	of *Endpoint
+	endpoint *Endpoint
 }
 
-// configOf says how an endpoint is sent its events, by a queue or by a durable.
+// configOf returns an endpoint's delivery settings, which are the same for a queue and for a durable.
 func (r *Runner) configOf(e *Endpoint) (webhook.TapConfig, error) {
 	transform, err := compile(e.Transform)
 	return webhook.TapConfig{
-		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Endpoint: restricted(e.Settings, r.cfg.Client), MaxRetries: e.MaxRetries,
+		Name: SubscriptionOf(e.ID), Consumers: e.Consumers, Endpoint: withHostRestrictions(e.Settings, r.cfg.Client), MaxRetries: e.MaxRetries,
 		Ordered: e.Ordered, Batch: e.Batch, Transform: transform, Client: r.cfg.Client, Mesh: r.m, Metrics: r.cfg.Metrics, Logger: r.log,
-		Observe: func(a *webhook.Attempt) { Attempts{r.m}.note(e.ID, AttemptOf(a), r.logsFailures.Load()) },
+		Observe: func(a *webhook.Attempt) { Attempts{r.m}.record(e.ID, AttemptOf(a), r.logsFailures.Load()) },
 	}, err
 }
 
-// handlerOf is the handler of a queue, or nil while its events must wait.
+// handlerOf returns the handler for a queue, or nil if its events must wait.
 func (r *Runner) handlerOf(queue string) *hookqueue.Handler {
 	id, _ := IDOf(queue)
 	e := r.registry.directory.get(id)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if e == nil || r.states[id].Disabled || e.Ordered && e.Draining { // the durable has the older events
+	if e == nil || r.states[id].Disabled || e.Ordered && e.Draining { // ordered: the durable must deliver the older events first
 		return nil
 	}
-	if r.senders[id].of != e {
+	if r.senders[id].endpoint != e {
 		r.dropLocked(id)
 		s, err := r.newSender(e, r.states[id])
 		if err != nil {
-			r.rarely.Do(func() {
+			r.logLimiter.Do(func() {
 				r.log.Error().Err(err).Str("endpoint", id).Msg("a webhook endpoint has invalid settings, its events wait")
 			})
 			return nil
@@ -62,7 +62,8 @@ func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, erro
 		if e.Wants(&d.Event) {
 			return send(ctx, d)
 		}
-		// An operator's refill is not filtered. But the router may also know a newer filter than this process.
+		// The event does not match. Either an operator's refill queued it without filtering, or the router has seen a
+		// newer filter than this process. Sync to find out.
 		if err := r.registry.directory.sync(ctx); err != nil {
 			return mesh.Postpone(time.Second, err)
 		}
@@ -75,8 +76,9 @@ func (r *Runner) newSender(e *Endpoint, st webhook.State) (*webhook.Sender, erro
 	return s, nil
 }
 
-// takeState passes a changed state on. After an operator's enable the endpoint starts afresh, with a closed circuit breaker.
-func (r *Runner) takeState(id string, st webhook.State) {
+// updateState passes a changed state to the endpoint's sender. If the endpoint was enabled or disabled, it discards the
+// sender instead, which resets the circuit breaker.
+func (r *Runner) updateState(id string, st webhook.State) {
 	defer r.queues.Wake(SubscriptionOf(id))
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +99,7 @@ func (r *Runner) dropLocked(id string) {
 	}
 }
 
-// dropSenders drops the idle ones, or all.
+// dropSenders discards the idle senders, or every sender if all is set.
 func (r *Runner) dropSenders(all bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

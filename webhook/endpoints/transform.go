@@ -22,102 +22,103 @@ import (
 	"jetmesh/mesh"
 )
 
-// Bounds against mistakes. CEL counts a step after it has run, so they would not hold against malice: only operators write transformations.
+// These limits catch mistakes, not attacks: CEL charges a step only after it has run. That suffices because only
+// operators write transformations.
 const (
-	mostExpression = 4096    // characters
-	mostCost       = 100_000 // CEL's count of steps
-	mostResult     = 1 << 20 // bytes
-	transformTime  = time.Second
+	maxExpressionChars = 4096
+	maxCost            = 100_000 // in CEL cost units
+	maxResultBytes     = 1 << 20
+	transformTimeout   = time.Second
 )
 
 var celEnv = sync.OnceValues(func() (*cel.Env, error) {
 	return cel.NewEnv(
-		cel.Lib(numbers{}),
+		cel.Lib(mixedArithmetic{}),
 		cel.Variable("event", cel.MapType(cel.StringType, cel.DynType)), cel.Variable("data", cel.DynType),
-		cel.OptionalTypes(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(mostExpression), cel.ParserRecursionLimit(32),
+		cel.OptionalTypes(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxExpressionChars), cel.ParserRecursionLimit(32),
 		cel.ASTValidators(cel.ValidateComprehensionNestingLimit(3)),
 	)
 })
 
-// sizeCost charges a call by the size of its operands. CEL does so only where it knows their types beforehand, and those of a payload it
-// does not know: a string could be doubled again and again at a cost of 1.
+// sizeCost charges a call by the size of its operands. CEL does that only if it knows their types at compile time,
+// which it does not for a payload. Without sizeCost, each doubling of a string would cost only 1.
 type sizeCost struct{}
 
 func (sizeCost) CallCost(function, _ string, args []ref.Val, _ ref.Val) *uint64 {
 	if function == "matches" || function == "size" {
 		return nil
 	}
-	if function == plainFunction {
-		return new(uint64(0)) // the call that takes its result pays
+	if function == unwrapFunction {
+		return new(uint64(0)) // the call that uses the result is charged instead
 	}
 	cost := uint64(1)
 	for _, arg := range args {
-		if _, accumulator := arg.(traits.MutableLister); !accumulator { // of map() and filter(), to which only the other operand is added
-			cost += weigh(arg, mostCost)
+		if _, accumulator := arg.(traits.MutableLister); !accumulator { // map() and filter() only append to their accumulator
+			cost += valueCost(arg, maxCost)
 		}
 	}
 	return &cost
 }
 
-// weigh counts the elements of a value, and its text by 32 bytes, until the count exceeds most.
-func weigh(v ref.Val, most uint64) (n uint64) {
+// valueCost returns the size of a value: 1 per element, and 1 per 32 bytes of text. It stops counting above limit.
+func valueCost(v ref.Val, limit uint64) (n uint64) {
 	switch v := v.(type) {
 	case types.String:
 		return uint64(len(v)) / 32
 	case types.Bytes:
 		return uint64(len(v)) / 32
 	case *types.Optional:
-		return weigh(v.GetValue(), most)
+		return valueCost(v.GetValue(), limit)
 	case traits.Iterable:
-		for it := v.Iterator(); n <= most && it.HasNext() == types.True; {
+		for it := v.Iterator(); n <= limit && it.HasNext() == types.True; {
 			element := it.Next()
 			if m, ok := v.(traits.Mapper); ok {
 				element = m.Get(element)
 			}
-			n += 1 + weigh(element, most-n)
+			n += 1 + valueCost(element, limit-n)
 		}
 	}
 	return n
 }
 
-// compile returns nil for an empty expression.
+// compile turns a CEL expression into a TapConfig.Transform function. It returns nil for an empty expression.
 func compile(expression string) (func(context.Context, *mesh.Event) ([]byte, error), error) {
 	if expression == "" {
 		return nil, nil
 	}
-	env, checked, err := check(expression)
+	env, checked, err := parseAndCheck(expression)
 	if err != nil {
 		return nil, err
 	}
-	program, err := env.Program(checked, cel.CostTracking(sizeCost{}), cel.CostLimit(mostCost), cel.InterruptCheckFrequency(100))
+	program, err := env.Program(checked, cel.CostTracking(sizeCost{}), cel.CostLimit(maxCost), cel.InterruptCheckFrequency(100))
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context, e *mesh.Event) ([]byte, error) {
-		ctx, cancel := context.WithTimeout(ctx, transformTime)
+		ctx, cancel := context.WithTimeout(ctx, transformTimeout)
 		defer cancel()
 		value, _, err := program.ContextEval(ctx, variablesOf(e))
 		if err != nil {
-			return nil, errors.Join(ctx.Err(), located(checked.NativeRep(), err))
+			return nil, errors.Join(ctx.Err(), withLocation(checked.NativeRep(), err))
 		}
 		if value == types.NullValue {
 			return nil, nil
 		}
-		room := mostResult
+		room := maxResultBytes
 		result, err := fromCEL(value, &room)
 		if err != nil {
 			return nil, err
 		}
 		body, err := json.Marshal(result)
-		if len(body) > mostResult {
+		if len(body) > maxResultBytes {
 			return nil, errLargeResult
 		}
 		return body, err
 	}, nil
 }
 
-// check parses an expression and checks its types.
-func check(expression string) (*cel.Env, *cel.Ast, error) {
+// parseAndCheck parses an expression and checks its types.
+func parseAndCheck(expression string) (*cel.Env, *cel.Ast, error) {
 	env, err := celEnv()
 	if err != nil {
 		return nil, nil, err
@@ -129,17 +130,17 @@ func check(expression string) (*cel.Env, *cel.Ast, error) {
 	}
 	if issues.Err() != nil {
 		first := issues.Errors()[0]
-		return nil, nil, fmt.Errorf("%s: %s", place(first.Location), first.Message)
+		return nil, nil, fmt.Errorf("%s: %s", formatLocation(first.Location), first.Message)
 	}
 	return env, tree, nil
 }
 
-func place(l common.Location) string {
+func formatLocation(l common.Location) string {
 	return fmt.Sprintf("line %d, column %d", l.Line(), l.Column()+1)
 }
 
-// located adds the place of an evaluation error, and the operator or function there.
-func located(tree *ast.AST, err error) error {
+// withLocation adds the line and column to an evaluation error, and the operator or function that failed.
+func withLocation(tree *ast.AST, err error) error {
 	failed, ok := errors.AsType[*types.Err](err)
 	if !ok {
 		return err
@@ -148,7 +149,7 @@ func located(tree *ast.AST, err error) error {
 	if at.Line() < 1 {
 		return err
 	}
-	where := place(at)
+	where := formatLocation(at)
 	for _, call := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.CallKind)) {
 		if call.ID() != failed.NodeID() {
 			continue
@@ -163,22 +164,24 @@ func located(tree *ast.AST, err error) error {
 	return fmt.Errorf("%s: %w", where, err)
 }
 
-// variablesOf holds no more of an event than a request would. data is the payload's bytes if it is not JSON.
+// variablesOf returns the CEL variables for an event. They expose no more than a webhook request would. If the payload
+// is not JSON, data holds its bytes.
 func variablesOf(e *mesh.Event) map[string]any {
 	var data any = e.Payload
 	if json.Valid(e.Payload) {
 		decoder := json.NewDecoder(bytes.NewReader(e.Payload))
 		decoder.UseNumber()
-		_ = decoder.Decode(&data) // it is valid
+		_ = decoder.Decode(&data) // cannot fail: the JSON is valid
 	}
-	return map[string]any{"data": withNumbers(data), "event": map[string]any{
+	return map[string]any{"data": convertNumbers(data), "event": map[string]any{
 		"id": e.ID, "type": e.Type, "aggregateType": e.AggregateType, "aggregateId": e.AggregateID, "time": e.Time, "tenant": e.Headers[TenantHeader],
 	}}
 }
 
 var errLargeResult = errors.New("the result is larger than 1 MiB")
 
-// fromCEL returns a value for encoding/json. It counts down room as it goes: a small value may refer to the payload many times.
+// fromCEL converts a CEL value for encoding/json. It subtracts the output size from room as it goes and fails early,
+// because a small value may refer to the payload many times.
 func fromCEL(v ref.Val, room *int) (_ any, err error) {
 	if *room -= 2; *room < 0 {
 		return nil, errLargeResult

@@ -1,2 +1,3 @@
-// Package fiberhook lets a Fiber application receive webhooks. It is a package of its own, so that nobody else needs Fiber.
+// Package fiberhook verifies webhooks in a Fiber application. It is a separate package so that other users of package
+// webhook do not depend on Fiber.
 package fiberhook

@@ -6,8 +6,8 @@ import (
 	"jetmesh/webhook"
 )
 
-// Verify is a handler that lets only requests through that v accepts; others end with a [fiber.Error] of [webhook.Status]. How large
-// a body may be, the application's BodyLimit says, and v.MaxBody does not count.
+// Verify returns middleware that passes on only the requests that v accepts. It rejects the others with a [fiber.Error]
+// whose code comes from [webhook.Status]. The application's BodyLimit bounds the body; v.MaxBody is ignored.
 func Verify(v webhook.Verifier) fiber.Handler {
 	return func(c *fiber.Ctx) error {
 		header := func(name string) string { return c.Get(name) }
