@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// LeaveOutEmpty removes the empty values that a [Client] sends for unset parameters, which the server refuses. Every client needs
-// it:
+// LeaveOutEmpty removes the empty values that a [Client] sends for unset parameters, because the server rejects them.
+// Install it in every client:
 //
 //	api.NewClient(url, api.WithRequestEditorFn(api.LeaveOutEmpty))
 func LeaveOutEmpty(_ context.Context, r *http.Request) error {

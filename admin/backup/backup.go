@@ -15,25 +15,25 @@ import (
 	"jetmesh/outbox"
 )
 
-// Config of a [Backup].
+// Config configures a [Backup].
 type Config struct {
 	DB     DB
 	Schema outbox.Schema
-	Mesh   *mesh.Mesh // on a connection of the admin role
-	Key    string     // 32 random bytes in base64, by which secrets are encrypted; default: none, and secrets are not copied
+	Mesh   *mesh.Mesh // its connection needs the admin role
+	Key    string     // encrypts secrets: 32 random bytes in base64; if empty, secrets are not backed up
 	Logger zerolog.Logger
 }
 
-// A Backup copies documents to Postgres and restores them. Methods are safe for concurrent use if the DB is. The copying methods do
-// nothing on a nil Backup.
+// A Backup copies documents to Postgres and restores them. It is safe for concurrent use if the DB is. Save and Revoke
+// do nothing on a nil Backup.
 type Backup struct {
-	cfg  Config
-	key  *key
-	bad  atomic.Bool // Postgres took no copy the last time
-	told sync.Once   // that another key was in use
+	cfg          Config
+	key          *key
+	dbFailing    atomic.Bool // the last sync failed in Postgres, so Save does not try
+	rekeyWarning sync.Once   // warns once about copies encrypted with another key
 }
 
-// New returns a [mesh.FieldError] for an invalid key. It starts nothing.
+// New returns a Backup, or a [mesh.FieldError] if the key is invalid. It starts no goroutine.
 func New(cfg Config) (*Backup, error) {
 	k, err := parseKey(cfg.Key)
 	if err != nil {
@@ -43,27 +43,27 @@ func New(cfg Config) (*Backup, error) {
 }
 
 const (
-	saveTimeout = 2 * time.Second
-	every       = 10 * time.Minute // between comparisons, if no document changes
-	again       = 10 * time.Second // after a fault
-	settle      = time.Second      // in which further documents may change
-	restFactor  = 20               // comparisons take 5 % of the time at most
+	saveTimeout     = 2 * time.Second
+	compareInterval = 10 * time.Minute // between syncs when no document changes
+	retryInterval   = 10 * time.Second // after a failed sync
+	changeDebounce  = time.Second      // minimum time between syncs, to batch changes
+	idleFactor      = 20               // idle 20 times as long as a sync took, so syncing takes at most 5% of the time
 )
 
-// Save copies one document, during the request that changed it. It returns no error: after a failure [Backup.Run] copies the
-// document later.
+// Save copies one document to Postgres. Call it in the request that changed the document. It returns no error, because
+// [Backup.Run] copies the document later if Save fails.
 func (b *Backup) Save(ctx context.Context, k *Kind, id string) {
-	if b == nil || b.bad.Load() {
+	if b == nil || b.dbFailing.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	if err := b.copy(ctx, k, k.prefix+id); err != nil {
+	if err := b.copyKey(ctx, k, k.prefix+id); err != nil {
 		b.cfg.Logger.Debug().Err(err).Msg("cannot copy a document to Postgres; retrying later")
 	}
 }
 
-// Revoke stores the document of a token that is being revoked, before NATS has it.
+// Revoke stores a revoked token's document in Postgres. Call it before writing the revocation to NATS.
 func (b *Backup) Revoke(ctx context.Context, id string, document []byte) error {
 	if b == nil {
 		return nil
@@ -74,13 +74,14 @@ func (b *Backup) Revoke(ctx context.Context, id string, document []byte) error {
 	if err != nil {
 		return err
 	}
-	return b.store(ctx, r)
+	return b.upsert(ctx, r)
 }
 
-// Run compares the copies with NATS at the start, after any change, and periodically, until ctx ends. It waits out server outages.
+// Run keeps the copies in sync with NATS until ctx ends. It syncs at the start, after every change, and periodically,
+// and keeps running through outages of either server.
 func (b *Backup) Run(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
-	tell := func() {
+	notify := func() {
 		select {
 		case changed <- struct{}{}:
 		default:
@@ -92,29 +93,29 @@ func (b *Backup) Run(ctx context.Context) error {
 		documents := k.documents(b.cfg.Mesh)
 		source := streamread.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: true}
 		following.Go(func() {
-			source.Follow(ctx, streamread.Follower{Begin: tell, Take: func(*streamread.Message) { tell() }})
+			source.Follow(ctx, streamread.Follower{Begin: notify, Take: func(*streamread.Message) { notify() }})
 		})
 	}
 	lost := 0
 	for ctx.Err() == nil {
-		began, wait := time.Now(), every
-		n, err := b.compareAll(ctx)
+		began, wait := time.Now(), compareInterval
+		n, err := b.syncAll(ctx)
 		if err != nil {
-			wait = again
+			wait = retryInterval
 		} else {
 			if n > 0 && lost == 0 {
 				b.cfg.Logger.Warn().Int("documents", n).Msg("NATS has lost tokens, rules or webhook endpoints: run jetmesh topology restore")
 			}
 			lost = n
 		}
-		pause(ctx, nil, max(settle, restFactor*time.Since(began)))
-		pause(ctx, changed, wait)
+		sleepUntilChange(ctx, nil, max(changeDebounce, idleFactor*time.Since(began)))
+		sleepUntilChange(ctx, changed, wait)
 	}
 	return nil
 }
 
-// pause ends early when something has changed.
-func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) {
+// sleepUntilChange waits for d, or until changed receives or ctx ends.
+func sleepUntilChange(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -124,11 +125,12 @@ func pause(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	}
 }
 
-// compareAll says once that Postgres takes no copies, until it does again. Faults of NATS others tell.
-func (b *Backup) compareAll(ctx context.Context) (lost int, err error) {
+// syncAll syncs every kind, and returns how many documents NATS has lost. It logs a Postgres outage once. It logs NATS
+// errors only at debug level, because other components report them.
+func (b *Backup) syncAll(ctx context.Context) (lost int, err error) {
 	var errs []error
 	for _, k := range kinds {
-		n, err := b.compare(ctx, k)
+		n, err := b.syncKind(ctx, k)
 		lost += n
 		errs = append(errs, err)
 	}
@@ -137,7 +139,7 @@ func (b *Backup) compareAll(ctx context.Context) (lost int, err error) {
 	if ctx.Err() != nil {
 		return lost, err
 	}
-	if was := b.bad.Swap(bad); bad && !was {
+	if was := b.dbFailing.Swap(bad); bad && !was {
 		logging.Retry(b.cfg.Logger, err).Msg("cannot copy tokens, rules and webhook endpoints to Postgres; retrying")
 	} else if err != nil {
 		b.cfg.Logger.Debug().Err(err).Msg("compare the copies in Postgres with NATS")

@@ -12,19 +12,19 @@ import (
 	"jetmesh/mesh"
 )
 
-// A difference is that between a bucket and its copies, by keys.
+// A difference lists the keys on which a bucket and its copies in Postgres disagree.
 type difference struct {
-	store   int64    // when the bucket's stream was made
-	last    uint64   // its latest revision
-	setBack bool     // the stream had later ones
-	rekeyed bool     // a copy that is there was encrypted with another key
-	stale   []string // their copy is missing or older
-	revoked []string // tokens that are revoked in their copy alone
-	deleted []string
-	lost    []string
+	streamID     int64    // see streamIDOf
+	lastRevision uint64   // the stream's last sequence
+	rolledBack   bool     // a copy has a later revision than the stream
+	rekeyed      bool     // a copy was encrypted with another key
+	stale        []string // keys whose copy is missing or out of date
+	revoked      []string // tokens that are revoked in Postgres but not in NATS
+	deleted      []string // keys that were deleted in NATS but still have a copy
+	lost         []string // keys that have a copy and vanished from NATS without being deleted
 }
 
-// stream is a bucket's, with its state.
+// stream opens the stream behind a kind's bucket, with fresh stream info.
 func (b *Backup) stream(ctx context.Context, k *Kind) (jetstream.Stream, error) {
 	name := k.documents(b.cfg.Mesh).Stream()
 	s, err := b.cfg.Mesh.JetStream().Stream(ctx, name)
@@ -37,11 +37,11 @@ func (b *Backup) stream(ctx context.Context, k *Kind) (jetstream.Stream, error) 
 	return s, nil
 }
 
-// storeOf identifies a stream by its creation time, to detect a recreated stream.
-func storeOf(s jetstream.Stream) int64 { return s.CachedInfo().Created.UnixNano() }
+// streamIDOf identifies a stream by its creation time, to detect a recreated stream.
+func streamIDOf(s jetstream.Stream) int64 { return s.CachedInfo().Created.UnixNano() }
 
-// look compares a kind. It changes nothing.
-func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
+// diff compares a kind's documents in NATS with their copies. It changes nothing.
+func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
 	copies, err := b.rows(ctx, k) // read first, so that the bucket's listing is no older than the copies
 	if err != nil {
 		return nil, err
@@ -50,7 +50,7 @@ func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &difference{store: storeOf(s), last: s.CachedInfo().State.LastSeq}
+	d := &difference{streamID: streamIDOf(s), lastRevision: s.CachedInfo().State.LastSeq}
 	documents, seen := k.documents(b.cfg.Mesh), map[string]bool{}
 	source := streamread.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: k != Token}
 	err = source.All(ctx, func(m *streamread.Message) bool {
@@ -68,7 +68,7 @@ func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
 		}
 		otherKey := c != nil && c.sealedBy != nil && b.key != nil && *c.sealedBy != b.key.fingerprint
 		d.rekeyed = d.rekeyed || otherKey && *c.sealedBy != ""
-		if c == nil || c.store != d.store || c.revision != m.Seq || otherKey {
+		if c == nil || c.streamID != d.streamID || c.revision != m.Seq || otherKey {
 			d.stale = append(d.stale, key)
 		}
 		return true
@@ -77,10 +77,10 @@ func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
 		return nil, fmt.Errorf("backup: read bucket %s: %w", documents.Bucket, err)
 	}
 	for key, c := range copies {
-		d.setBack = d.setBack || c.store == d.store && c.revision > d.last
+		d.rolledBack = d.rolledBack || c.streamID == d.streamID && c.revision > d.lastRevision
 		switch {
 		case seen[key]:
-		case c.store == d.store && c.revision > 0 && c.revision <= d.last: // long ago: nothing in the bucket says so any more
+		case c.streamID == d.streamID && c.revision > 0 && c.revision <= d.lastRevision: // deleted so long ago that the delete marker has expired
 			d.deleted = append(d.deleted, key)
 		default:
 			d.lost = append(d.lost, key)
@@ -90,43 +90,43 @@ func (b *Backup) look(ctx context.Context, k *Kind) (*difference, error) {
 	return d, nil
 }
 
-// compare brings the copies of a kind up to date, and returns how many documents the bucket has lost.
-func (b *Backup) compare(ctx context.Context, k *Kind) (lost int, err error) {
-	d, err := b.look(ctx, k)
+// syncKind brings a kind's copies up to date, and returns how many documents the bucket has lost.
+func (b *Backup) syncKind(ctx context.Context, k *Kind) (lost int, err error) {
+	d, err := b.diff(ctx, k)
 	if err != nil {
 		return 0, err
 	}
 	if d.rekeyed {
-		b.told.Do(func() {
+		b.rekeyWarning.Do(func() {
 			b.cfg.Logger.Warn().Msg("replaced secrets in Postgres that were encrypted with another backup key: give all admin servers the same key")
 		})
 	}
-	if d.setBack {
-		if err := b.setBack(ctx, k, d.store, d.last); err != nil {
+	if d.rolledBack {
+		if err := b.resetRevisions(ctx, k, d.streamID, d.lastRevision); err != nil {
 			return 0, err
 		}
 	}
 	for _, key := range d.revoked {
-		if err := b.revokeAgain(ctx, key); err != nil {
+		if err := b.applyRevocation(ctx, key); err != nil {
 			return 0, err
 		}
 	}
-	var errs []error // one document keeps no other from its copy
+	var errs []error // one bad document must not stop the others from being copied
 	for _, key := range d.stale {
-		if err := b.copy(ctx, k, key); errors.Is(err, errDatabase) || ctx.Err() != nil {
+		if err := b.copyKey(ctx, k, key); errors.Is(err, errDatabase) || ctx.Err() != nil {
 			return 0, err
 		} else if err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if len(d.deleted) > 0 {
-		errs = append(errs, b.forget(ctx, k, d.deleted))
+		errs = append(errs, b.deleteCopies(ctx, k, d.deleted))
 	}
 	return len(d.lost), errors.Join(errs...)
 }
 
-// copy backs up a key's current value.
-func (b *Backup) copy(ctx context.Context, k *Kind, key string) error {
+// copyKey backs up a key's current value, or deletes its copy if the key was deleted.
+func (b *Backup) copyKey(ctx context.Context, k *Kind, key string) error {
 	s, err := b.stream(ctx, k)
 	if err != nil {
 		return err
@@ -140,17 +140,18 @@ func (b *Backup) copy(ctx context.Context, k *Kind, key string) error {
 		return fmt.Errorf("backup: read bucket %s: %w", documents.Bucket, err)
 	}
 	if (&streamread.Message{Header: msg.Header}).Deleted() {
-		return b.forget(ctx, k, []string{key})
+		return b.deleteCopies(ctx, k, []string{key})
 	}
-	r, err := b.newRow(k, key, msg.Data, storeOf(s), msg.Sequence)
+	r, err := b.newRow(k, key, msg.Data, streamIDOf(s), msg.Sequence)
 	if err != nil {
 		return err
 	}
-	return b.store(ctx, r)
+	return b.upsert(ctx, r)
 }
 
-// revokeAgain revokes in NATS a token that is revoked in its copy: NATS was away when it was, or was set back.
-func (b *Backup) revokeAgain(ctx context.Context, key string) error {
+// applyRevocation revokes a token in NATS that is revoked only in Postgres. That happens if NATS was down during the
+// revocation, or was restored to an earlier state.
+func (b *Backup) applyRevocation(ctx context.Context, key string) error {
 	r, err := b.row(ctx, Token, key)
 	if err != nil || r == nil {
 		return err

@@ -1,13 +1,14 @@
-// Package backup keeps a copy in Postgres of the configuration that only NATS holds: tokens of the admin API, notification rules,
-// and webhook endpoints with their secrets. After the loss of a NATS store they are restored from the copy.
+// Package backup copies to Postgres the configuration that only NATS holds: admin API tokens, notification rules, and
+// webhook endpoints with their secrets. If NATS loses its storage, they are restored from the copies.
 //
 //	admin API, token commands ─▶ NATS bucket ─▶ [Backup.Run] ─▶ table admin_backup ─▶ [Backup.Restore] ─▶ NATS bucket
 //	              └──────────── [Backup.Save] ────────────────────────▲
 //
-// NATS stays the truth. Each copy names the store and the revision that it was taken from. So a document that is missing tells whether it was
-// deleted (its store is still there) or lost (the store is another one, or was set back). The one exception is a revoked token: the
-// revocation is written to the copy first, and a token that is revoked there is revoked in NATS, too.
+// NATS remains the source of truth. Each copy records the stream and the revision that it was taken from. That shows
+// whether a document missing from NATS was deleted (the stream is the same) or lost (the stream was recreated or rolled
+// back). Token revocations are the one exception: they are written to Postgres first, and a token that is revoked there
+// is also revoked in NATS.
 //
-// Documents that hold secrets are encrypted whole by AES-256-GCM. Only the fields that the admin API shows are also stored in clear
-// text.
+// A document that holds secrets is encrypted as a whole with AES-256-GCM. Only the fields that the admin API shows are
+// also stored in clear text.
 package backup

@@ -15,16 +15,16 @@ import (
 // A key encrypts documents.
 type key struct {
 	aead        cipher.AEAD
-	fingerprint string // says which key it is, and nothing about it: a key is random
+	fingerprint string // identifies the key; a hash of random bytes reveals nothing
 }
 
-// parseKey returns nil for no key.
+// parseKey decodes a base64 key. It returns nil if text is empty.
 func parseKey(text string) (*key, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return nil, nil
 	}
 	secret, err := base64.StdEncoding.DecodeString(text)
-	if err != nil || len(secret) != 32 { // the error would show a part of it
+	if err != nil || len(secret) != 32 { // do not wrap err: it could reveal part of the key
 		return nil, &mesh.FieldError{Field: "backupKey", Reason: "must be 32 random bytes in base64: `openssl rand -base64 32` makes a key"}
 	}
 	block, err := aes.NewCipher(secret)
@@ -39,17 +39,17 @@ func parseKey(text string) (*key, error) {
 	return &key{aead, hex.EncodeToString(sum[:8])}, nil
 }
 
-// place binds a ciphertext to its row, so that it cannot be decrypted in another row.
-func place(bucket, key string) []byte { return []byte(bucket + " " + key) }
+// associatedData binds a ciphertext to its row, so that it cannot be decrypted in another row.
+func associatedData(bucket, key string) []byte { return []byte(bucket + " " + key) }
 
 func (k *key) seal(bucket, key string, data []byte) []byte {
-	return k.aead.Seal(nil, nil, data, place(bucket, key))
+	return k.aead.Seal(nil, nil, data, associatedData(bucket, key))
 }
 
 var (
 	errNoKey    = errors.New("the copy is encrypted, and there is no key: give the admin server's key by --backup-key or JETMESH_BACKUP_KEY")
 	errOtherKey = errors.New("the copy is encrypted with another key: give the admin server's key by --backup-key or JETMESH_BACKUP_KEY")
-	errSpoilt   = errors.New("its encrypted copy was changed and cannot be read")
+	errCorrupt  = errors.New("its encrypted copy was changed and cannot be read")
 )
 
 // open decrypts a row's document.
@@ -60,9 +60,9 @@ func (k *key) open(r *row) ([]byte, error) {
 	case *r.sealedBy != k.fingerprint:
 		return nil, errOtherKey
 	}
-	data, err := k.aead.Open(nil, nil, r.sealed, place(r.bucket, r.key))
+	data, err := k.aead.Open(nil, nil, r.sealed, associatedData(r.bucket, r.key))
 	if err != nil {
-		return nil, errSpoilt
+		return nil, errCorrupt
 	}
 	return data, nil
 }

@@ -11,16 +11,17 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// A Kind of documents.
+// A Kind is a type of document that is backed up.
 type Kind struct {
 	name   string
 	bucket func(mesh.Names) string
-	prefix string // of its keys
-	// strip returns a document's name for people, and the document without its secrets: nil if it holds none.
+	prefix string // the prefix of this kind's keys in the bucket
+	// strip returns a document's display name, and the document without its secrets. without is nil if the document has
+	// no secrets.
 	strip func(data []byte) (name string, without any, err error)
 }
 
-// The kinds that are copied. The id of a [State] is that of its endpoint in the bucket: subscription.endpoint.
+// The kinds that are backed up. The id of a [State] has the form subscription.endpoint.
 var (
 	Token    = &Kind{"token", mesh.Names.AdminBucket, "token.", stripToken}
 	Rule     = &Kind{"rule", mesh.Names.RulesBucket, "rule.", stripRule}
@@ -32,7 +33,7 @@ var kinds = []*Kind{Token, Rule, Endpoint, State}
 
 func (k *Kind) String() string { return k.name }
 
-// documents are those of the kind, and others in their bucket.
+// documents returns the kind's bucket, which may also hold documents of other kinds.
 func (k *Kind) documents(m *mesh.Mesh) mesh.Documents {
 	return mesh.Documents{Mesh: m, Bucket: k.bucket(m.Names)}
 }
@@ -42,16 +43,17 @@ func (k *Kind) id(key string) string { return strings.TrimPrefix(key, k.prefix) 
 func stripToken(data []byte) (string, any, error) {
 	var token struct{ Name string }
 	err := json.Unmarshal(data, &token)
-	return token.Name, nil, err // it has a hash, which tells nothing
+	return token.Name, nil, err // only the token's hash is stored, and it is no secret
 }
 
-// isRevoked looks into a token's document.
+// isRevoked reports whether a token's document marks it as revoked.
 func isRevoked(data []byte) bool {
 	var token struct{ RevokedAt string }
 	return json.Unmarshal(data, &token) == nil && token.RevokedAt != ""
 }
 
-// Chats put their secret into the path of the URL. Without it the rule can send nothing.
+// stripRule masks the receivers' URLs, because chat services put a secret in the path. A rule cannot send without them,
+// so the stripped rule is disabled.
 func stripRule(data []byte) (string, any, error) {
 	var r notify.Rule
 	if err := json.Unmarshal(data, &r); err != nil {

@@ -10,7 +10,8 @@ import (
 
 var errNoBackup = errors.New("backup: there is no copy in Postgres")
 
-// Document returns the copy of a document without its secrets, or nil if there is none. It serves reads while NATS is unreachable.
+// Document returns the copy of a document without its secrets, or nil if there is none. It serves reads while NATS is
+// unreachable.
 func (b *Backup) Document(ctx context.Context, k *Kind, id string) ([]byte, error) {
 	if b == nil {
 		return nil, errNoBackup
@@ -39,28 +40,29 @@ func (b *Backup) Documents(ctx context.Context, k *Kind) (map[string][]byte, err
 	return documents, err
 }
 
-// maxHeld bounds the audit entries that wait in Postgres.
-const maxHeld = 10_000
+// maxHeldAuditEntries limits the audit entries that wait in Postgres during a NATS outage.
+const maxHeldAuditEntries = 10_000
 
-// HoldAudit keeps an audit entry, as JSON, that NATS cannot store now. The audit stream's name stands in for a bucket, so that
-// comparisons and restores pass over it.
+// HoldAudit stores a JSON audit entry in Postgres while NATS cannot take it. The row's bucket is the name of the audit
+// stream, so syncs and restores ignore it.
 func (b *Backup) HoldAudit(ctx context.Context, id string, entry []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
 	tag, err := b.cfg.DB.Exec(ctx, b.cfg.Schema.SQL(`
 		insert into {{schema}}.admin_backup (bucket, key, document, store, revision)
 		select $1::text, $2::text, $3::json, 0, 0 where (select count(*) from {{schema}}.admin_backup where bucket = $1) < $4`),
-		b.cfg.Mesh.Names.AuditStream(), id, string(entry), maxHeld)
+		b.cfg.Mesh.Names.AuditStream(), id, string(entry), maxHeldAuditEntries)
 	if err != nil {
 		return fmt.Errorf("backup: hold an audit entry: %w", err)
 	}
 	if tag.RowsAffected() == 0 {
-		return fmt.Errorf("backup: %d audit entries are already waiting", maxHeld)
+		return fmt.Errorf("backup: %d audit entries are already waiting", maxHeldAuditEntries)
 	}
 	return nil
 }
 
-// ReleaseAudit passes the held entries to write, the oldest first, and deletes each after it. Several servers may pass on one entry.
+// ReleaseAudit passes the held entries to write, oldest first, and deletes each one once it is written. If several
+// servers call it at once, an entry may be written more than once.
 func (b *Backup) ReleaseAudit(ctx context.Context, write func(entry []byte) error) error {
 	reading, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()

@@ -17,19 +17,20 @@ type Restored struct {
 	Kind    *Kind
 	ID      string
 	Name    string
-	Partial bool  // it is disabled, since its secrets were not copied
-	Err     error // why it did not come back
+	Partial bool  // restored disabled, because its secrets were not available
+	Err     error // why it could not be restored
 }
 
-// withoutSecrets is why an endpoint is disabled.
-const withoutSecrets = "restored without its secrets: give URL, headers and secret again, then enable it"
+// reasonNoSecrets is the reason stored with an endpoint that is restored disabled.
+const reasonNoSecrets = "restored without its secrets: give URL, headers and secret again, then enable it"
 
-// Restore restores the documents that NATS has lost, and calls tell for each. Documents that exist or were deleted in NATS are left
-// alone, so Restore can be repeated. A document that cannot be decrypted is restored, without its secrets, only if partial is set.
-func (b *Backup) Restore(ctx context.Context, partial bool, tell func(Restored)) error {
+// Restore restores the documents that NATS has lost, and calls report for each. It leaves alone documents that exist or
+// were deleted in NATS, so it is safe to repeat. A document that cannot be decrypted is restored, without its secrets,
+// only if partial is set.
+func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored)) error {
 	lost := map[*Kind][]string{}
 	for _, k := range kinds {
-		d, err := b.look(ctx, k)
+		d, err := b.diff(ctx, k)
 		if err != nil {
 			return err
 		}
@@ -37,41 +38,41 @@ func (b *Backup) Restore(ctx context.Context, partial bool, tell func(Restored))
 	}
 	for _, k := range kinds {
 		for _, key := range lost[k] {
-			d, err := b.open(ctx, k, key, partial)
+			d, err := b.loadCopy(ctx, k, key, partial)
 			if err != nil {
 				return err
 			}
-			together := []*document{d}
+			together := []*pendingRestore{d}
 			if k == Endpoint && d.data != nil {
 				state, err := b.stateOf(ctx, d, lost[State])
 				if err != nil {
 					return err
 				}
-				together = []*document{state, d}
+				together = []*pendingRestore{state, d}
 			}
 			stored, err := b.put(ctx, together)
 			if err != nil {
 				return err
 			}
 			if stored || d.Err != nil {
-				tell(d.Restored)
+				report(d.Restored)
 			}
 		}
 	}
 	return nil
 }
 
-// A document is about to come back.
-type document struct {
+// A pendingRestore is a document that is about to be written back to NATS.
+type pendingRestore struct {
 	Restored
 	key  string
-	row  *row   // nil: it has no copy
-	data []byte // nil: there is nothing to bring back
+	row  *row   // nil if the document has no copy
+	data []byte // nil if there is nothing to restore
 }
 
-// open reads a copy and decrypts it.
-func (b *Backup) open(ctx context.Context, k *Kind, key string, partial bool) (*document, error) {
-	d := &document{Restored: Restored{Kind: k, ID: k.id(key)}, key: key}
+// loadCopy reads a copy and decrypts it.
+func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, partial bool) (*pendingRestore, error) {
+	d := &pendingRestore{Restored: Restored{Kind: k, ID: k.id(key)}, key: key}
 	r, err := b.row(ctx, k, key)
 	if err != nil || r == nil {
 		return d, err
@@ -92,13 +93,14 @@ func (b *Backup) open(ctx context.Context, k *Kind, key string, partial bool) (*
 	return d, nil
 }
 
-// stateOf is the state of an endpoint that is about to come back: without its secrets it is disabled.
-func (b *Backup) stateOf(ctx context.Context, endpoint *document, lost []string) (*document, error) {
+// stateOf returns the state to restore together with an endpoint. If the endpoint lacks its secrets, the state disables
+// it.
+func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, lost []string) (*pendingRestore, error) {
 	key := State.prefix + endpoints.SubscriptionOf(endpoint.ID) + "." + endpoints.StateKey
-	state := &document{Restored: Restored{Kind: State}, key: key}
+	state := &pendingRestore{Restored: Restored{Kind: State}, key: key}
 	if slices.Contains(lost, key) {
 		var err error
-		if state, err = b.open(ctx, State, key, false); err != nil {
+		if state, err = b.loadCopy(ctx, State, key, false); err != nil {
 			return nil, err
 		}
 	}
@@ -106,13 +108,14 @@ func (b *Backup) stateOf(ctx context.Context, endpoint *document, lost []string)
 		return state, nil
 	}
 	var err error
-	state.data, err = json.Marshal(webhook.State{Disabled: true, Reason: withoutSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC()})
+	state.data, err = json.Marshal(webhook.State{Disabled: true, Reason: reasonNoSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC()})
 	return state, err
 }
 
-// put stores documents where nothing stands, and reports whether it has stored the last one. They come right behind each other: an endpoint
-// must not run before its state is there, and admin servers remove a state that has no endpoint.
-func (b *Backup) put(ctx context.Context, together []*document) (stored bool, err error) {
+// put writes the documents whose keys do not exist, and reports whether it wrote the last one. It writes them back to
+// back, because an endpoint must not run before its state exists, and admin servers remove a state that has no
+// endpoint.
+func (b *Backup) put(ctx context.Context, together []*pendingRestore) (stored bool, err error) {
 	revisions := make([]uint64, len(together))
 	for i, d := range together {
 		if d.data == nil {
@@ -131,7 +134,7 @@ func (b *Backup) put(ctx context.Context, together []*document) (stored bool, er
 		if err != nil {
 			return false, err
 		}
-		if err := b.stands(ctx, d.row, storeOf(s), revisions[i]); err != nil {
+		if err := b.recordRevision(ctx, d.row, streamIDOf(s), revisions[i]); err != nil {
 			return false, err
 		}
 	}

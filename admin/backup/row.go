@@ -22,16 +22,16 @@ type row struct {
 	bucket, key string
 	document    []byte
 	sealed      []byte
-	sealedBy    *string // nil: the document holds no secret; "": there was no key
-	store       int64
+	sealedBy    *string // the key's fingerprint; nil if the document has no secret; "" if no key was set
+	streamID    int64
 	revision    uint64
-	revoked     bool // the document says so
+	revoked     bool // the document is a revoked token
 }
 
-// errDatabase is in every error of a statement.
+// errDatabase is wrapped by every Postgres error, to tell it from NATS errors.
 var errDatabase = errors.New("backup")
 
-// statementTimeout bounds a statement, also on a connection that hangs.
+// statementTimeout bounds each statement, even if the connection hangs.
 const statementTimeout = 10 * time.Second
 
 func (b *Backup) exec(ctx context.Context, statement string, args ...any) error {
@@ -43,14 +43,14 @@ func (b *Backup) exec(ctx context.Context, statement string, args ...any) error 
 	return nil
 }
 
-// rows are the copies of a kind, without their contents, by key.
+// rows returns the metadata of all copies of a kind, by key.
 func (b *Backup) rows(ctx context.Context, k *Kind) (map[string]*row, error) {
 	return b.query(ctx, k, `
 		select bucket, key, null::json, null::bytea, sealed_by, store, revision, document->>'revokedAt' is not null
 		from {{schema}}.admin_backup where bucket = $1 and starts_with(key, $2)`, k.prefix)
 }
 
-// row is one copy, nil if there is none.
+// row returns one copy, or nil if there is none.
 func (b *Backup) row(ctx context.Context, k *Kind, key string) (*row, error) {
 	found, err := b.query(ctx, k, `
 		select bucket, key, document, sealed, sealed_by, store, revision, document->>'revokedAt' is not null
@@ -67,7 +67,7 @@ func (b *Backup) query(ctx context.Context, k *Kind, query, arg string) (map[str
 	}
 	byKey := map[string]*row{}
 	r := new(row)
-	_, err = pgx.ForEachRow(found, []any{&r.bucket, &r.key, &r.document, &r.sealed, &r.sealedBy, &r.store, &r.revision, &r.revoked}, func() error {
+	_, err = pgx.ForEachRow(found, []any{&r.bucket, &r.key, &r.document, &r.sealed, &r.sealedBy, &r.streamID, &r.revision, &r.revoked}, func() error {
 		one := *r
 		byKey[r.key] = &one
 		return nil
@@ -78,12 +78,12 @@ func (b *Backup) query(ctx context.Context, k *Kind, query, arg string) (map[str
 	return byKey, nil
 }
 
-// newRow makes the copy of a document.
+// newRow builds the row for a document, encrypting it if it holds secrets.
 func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision uint64) (*row, error) {
-	r := &row{bucket: k.documents(b.cfg.Mesh).Bucket, key: key, document: data, store: store, revision: revision}
+	r := &row{bucket: k.documents(b.cfg.Mesh).Bucket, key: key, document: data, streamID: store, revision: revision}
 	_, without, err := k.strip(data)
 	if err != nil {
-		return nil, fmt.Errorf("backup: the value of %s in bucket %s is not a valid %s", key, r.bucket, k) // the error may hold a secret
+		return nil, fmt.Errorf("backup: the value of %s in bucket %s is not a valid %s", key, r.bucket, k) // do not wrap err: it may quote a secret
 	}
 	if without == nil {
 		return r, nil
@@ -98,28 +98,29 @@ func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision 
 	return r, nil
 }
 
-// store writes a copy unless a newer one is there. A token that is revoked stays so.
-func (b *Backup) store(ctx context.Context, r *row) error {
+// upsert writes a copy unless a newer one is stored. It never undoes a token's revocation.
+func (b *Backup) upsert(ctx context.Context, r *row) error {
 	return b.exec(ctx, `
 		insert into {{schema}}.admin_backup as b (bucket, key, document, sealed, sealed_by, store, revision) values ($1, $2, $3, $4, $5, $6, $7)
 		on conflict (bucket, key) do update
 		set document = excluded.document, sealed = excluded.sealed, sealed_by = excluded.sealed_by, store = excluded.store, revision = excluded.revision, saved_at = now()
 		where (b.document->>'revokedAt' is null or excluded.document->>'revokedAt' is not null)
 			and (b.store <> excluded.store or b.revision < excluded.revision or b.revision = excluded.revision and excluded.sealed is not null)`,
-		r.bucket, r.key, string(r.document), r.sealed, r.sealedBy, r.store, int64(r.revision))
+		r.bucket, r.key, string(r.document), r.sealed, r.sealedBy, r.streamID, int64(r.revision))
 }
 
-// forget deletes the copies of documents that were deleted.
-func (b *Backup) forget(ctx context.Context, k *Kind, keys []string) error {
+// deleteCopies deletes the copies of the given keys.
+func (b *Backup) deleteCopies(ctx context.Context, k *Kind, keys []string) error {
 	return b.exec(ctx, `delete from {{schema}}.admin_backup where bucket = $1 and key = any($2)`, k.documents(b.cfg.Mesh).Bucket, keys)
 }
 
-// setBack notes that a store was set back to an earlier state: later revisions never were.
-func (b *Backup) setBack(ctx context.Context, k *Kind, store int64, last uint64) error {
+// resetRevisions handles a stream that was rolled back to an earlier state. It zeroes the revision of every later copy,
+// so that the document counts as lost, not deleted, when the stream reuses that revision.
+func (b *Backup) resetRevisions(ctx context.Context, k *Kind, store int64, last uint64) error {
 	return b.exec(ctx, `update {{schema}}.admin_backup set revision = 0 where bucket = $1 and store = $2 and revision > $3`, k.documents(b.cfg.Mesh).Bucket, store, int64(last))
 }
 
-// stands notes where a document stands that came back.
-func (b *Backup) stands(ctx context.Context, r *row, store int64, revision uint64) error {
+// recordRevision updates a copy with the stream and revision of the restored document.
+func (b *Backup) recordRevision(ctx context.Context, r *row, store int64, revision uint64) error {
 	return b.exec(ctx, `update {{schema}}.admin_backup set store = $3, revision = $4 where bucket = $1 and key = $2`, r.bucket, r.key, store, int64(revision))
 }

@@ -5,20 +5,20 @@ import (
 	"iter"
 )
 
-const audit = "audit"
+const auditPath = "audit"
 
-// ListAudit returns a page of the audit log, the newest first.
+// ListAudit returns a page of the audit log, newest first.
 func (c *Client) ListAudit(ctx context.Context, p ...ListAuditParams) (AuditPage, error) {
-	return get[AuditPage](ctx, c, p, audit)
+	return get[AuditPage](ctx, c, p, auditPath)
 }
 
-// Audit goes through all pages of [Client.ListAudit]. Limit is the size of a page.
+// Audit iterates over all pages of [Client.ListAudit]. Limit sets the page size.
 func (c *Client) Audit(ctx context.Context, p ...ListAuditParams) iter.Seq2[AuditEntry, error] {
-	return pages[AuditEntry](ctx, c, p, audit)
+	return pages[AuditEntry](ctx, c, p, auditPath)
 }
 
-// Trace tells the whole life of one id, in order of time: an event's, a command's or a saga's, an idempotency key, an
-// aggregate's id or a trace's.
+// Trace returns the full history of an id in time order. The id may be that of an event, a command, a saga, an
+// aggregate or a trace, or an idempotency key.
 func (c *Client) Trace(ctx context.Context, id string) (Trace, error) {
 	return get[Trace](ctx, c, nil, "trace", id)
 }

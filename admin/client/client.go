@@ -13,12 +13,12 @@ import (
 // Config holds the admin API's address and the caller's token.
 type Config struct {
 	URL       string            // http or https, without a password; required
-	Token     string            // as `jetmesh token create` prints it; none if the server asks for none
-	Timeout   time.Duration     // of a call with its repetitions; default 30s
-	Transport http.RoundTripper // default: HTTP with the proxy of the environment
+	Token     string            // as printed by `jetmesh token create`; empty if the server needs none
+	Timeout   time.Duration     // for one call, including its retries; default 30s
+	Transport http.RoundTripper // default: a transport that uses the proxy environment variables
 }
 
-// Client asks the admin API. It is safe for concurrent use.
+// A Client calls the admin API. It is safe for concurrent use.
 type Client struct {
 	url, token string
 	timeout    time.Duration
@@ -30,13 +30,13 @@ func New(cfg Config) (*Client, error) {
 	base, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https":
-		return nil, invalid("URL", "must look like http://127.0.0.1:8080")
+		return nil, invalidArgument("URL", "must look like http://127.0.0.1:8080")
 	case base.User != nil || base.RawQuery != "" || base.Fragment != "":
-		return nil, invalid("URL", "must have neither a user nor a query: the token identifies the caller")
+		return nil, invalidArgument("URL", "must have neither a user nor a query: the token identifies the caller")
 	case strings.ContainsFunc(cfg.Token, func(c rune) bool { return c <= ' ' || c > '~' }):
-		return nil, invalid("Token", "holds characters that no token has: give exactly the token that jetmesh token create printed")
+		return nil, invalidArgument("Token", "holds characters that no token has: give exactly the token that jetmesh token create printed")
 	case cfg.Timeout < 0:
-		return nil, invalid("Timeout", "must not be negative")
+		return nil, invalidArgument("Timeout", "must not be negative")
 	}
 	c := &Client{url: base.String(), token: cfg.Token, timeout: cmp.Or(cfg.Timeout, 30*time.Second)}
 	if c.http.Transport = cfg.Transport; cfg.Transport == nil {
@@ -47,19 +47,19 @@ func New(cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Close ends idle connections.
+// Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// A Response is an answer as it came.
+// A Response is the raw HTTP response to a call. See [WithResponse].
 type Response struct {
 	Status int
-	Header http.Header // its ETag is the IfMatch of a later request
+	Header http.Header // pass its ETag as the IfMatch of a later call
 	Body   []byte      // JSON
 }
 
 type responseKey struct{}
 
-// WithResponse returns a context for a call whose answer is wanted as it came, too: the call stores it in to.
+// WithResponse returns a context that makes a call store its raw response in to, for example to read the ETag:
 //
 //	var r client.Response
 //	rule, err := c.GetNotificationRule(client.WithResponse(ctx, &r), id)
@@ -77,7 +77,8 @@ func post[T any](ctx context.Context, c *Client, body, params any, path ...strin
 	return call[T](ctx, c, http.MethodPost, body, params, path)
 }
 
-// call does an operation. path holds the segments after the API's base path; params is one struct of parameters, or a slice of them.
+// call performs one API operation. path holds the segments after the API's base path. params is a parameter struct, or
+// a slice of them.
 func call[T any](ctx context.Context, c *Client, method string, body, params any, path []string) (value T, err error) {
 	r, err := c.request(method, body, params, path)
 	if err != nil {
@@ -91,10 +92,10 @@ func call[T any](ctx context.Context, c *Client, method string, body, params any
 		*to = answer
 	}
 	if answer.Status < 200 || answer.Status > 299 {
-		return value, c.refusal(answer)
+		return value, c.problemError(answer)
 	}
 	if json.Unmarshal(answer.Body, &value) != nil {
-		return value, c.foreign(answer)
+		return value, c.foreignError(answer)
 	}
 	return value, nil
 }

@@ -12,31 +12,31 @@ import (
 	"strings"
 )
 
-// Codes of problems that a program may act on. [Problem].Code has them all.
+// Error codes that a program may want to handle. [Problem].Code documents all codes.
 const (
-	CodeInvalid         = "invalid_request" // Errors names the fields
+	CodeInvalid         = "invalid_request" // Problem.Errors names the invalid fields
 	CodeUnauthenticated = "unauthenticated"
 	CodeDenied          = "permission_denied"
 	CodeNotFound        = "not_found"
-	CodeTransition      = "illegal_transition" // CurrentStatus says how it stands
+	CodeTransition      = "illegal_transition" // Problem.CurrentStatus holds the record's status
 	CodeConflict        = "conflict"
-	CodePrecondition    = "precondition_failed" // it has another ETag than IfMatch
+	CodePrecondition    = "precondition_failed" // the record's ETag does not match IfMatch
 	CodeKeyReused       = "idempotency_key_reused"
 	CodeKeyInUse        = "idempotency_key_in_use"
 	CodeUnavailable     = "unavailable"
 	CodeTimeout         = "timeout"
-	CodeInterrupted     = "interrupted" // of this package: the caller's context has ended
+	CodeInterrupted     = "interrupted" // set by this package when the caller's context ends
 )
 
-// ErrForeign is the cause of an error when something else than the admin API has answered.
+// ErrForeign is the cause of an [Error] when the response did not come from the admin API.
 var ErrForeign = errors.New("not the admin API")
 
-// An Error is why a call was not done.
+// An Error describes why a call failed. Check its Code to handle specific failures:
 //
 //	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == client.CodeNotFound {
 type Error struct {
-	Problem       // as the API said it: Code, Status, Errors by field, RequestId
-	Err     error // the cause if the API did not answer, else nil
+	Problem       // as returned by the API: Code, Status, Errors by field, RequestId
+	Err     error // the underlying error if the API did not respond, otherwise nil
 }
 
 // Error returns the problem with its invalid fields, code and request id.
@@ -59,13 +59,13 @@ func (e *Error) Error() string {
 // Unwrap returns Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-func failed(code, title, detail string, cause error) *Error {
+func newError(code, title, detail string, cause error) *Error {
 	return &Error{Problem{Type: "about:blank", Code: code, Title: title, Detail: detail}, cause}
 }
 
-// invalid is the error for a bad argument to this package.
-func invalid(field, detail string) *Error {
-	e := failed(CodeInvalid, "Invalid", field+" "+detail, nil)
+// invalidArgument returns the error for an argument that is rejected before any request is sent.
+func invalidArgument(field, detail string) *Error {
+	e := newError(CodeInvalid, "Invalid", field+" "+detail, nil)
 	e.Errors = append(e.Errors, struct {
 		Detail string `json:"detail"`
 		Field  string `json:"field"`
@@ -73,33 +73,33 @@ func invalid(field, detail string) *Error {
 	return e
 }
 
-// noAnswer says why the API did not answer. asking is the request's context, within the caller's.
-func (c *Client) noAnswer(caller, asking context.Context, err error) error {
+// transportError explains why there was no response. request is the call's context, derived from caller.
+func (c *Client) transportError(caller, request context.Context, err error) error {
 	if caller.Err() != nil {
-		return failed(CodeInterrupted, "Interrupted", "interrupted while waiting for "+c.url, caller.Err())
+		return newError(CodeInterrupted, "Interrupted", "interrupted while waiting for "+c.url, caller.Err())
 	}
-	if timeout := net.Error(nil); asking.Err() != nil || errors.As(err, &timeout) && timeout.Timeout() {
-		return failed(CodeTimeout, "No answer in time", fmt.Sprintf("%s did not answer within %s", c.url, c.timeout), err)
+	if timeout := net.Error(nil); request.Err() != nil || errors.As(err, &timeout) && timeout.Timeout() {
+		return newError(CodeTimeout, "No answer in time", fmt.Sprintf("%s did not answer within %s", c.url, c.timeout), err)
 	}
 	if wrapped := (*url.Error)(nil); errors.As(err, &wrapped) {
-		err = wrapped.Err // the address is said already
+		err = wrapped.Err // drop the URL: the message already has it
 	}
-	return failed(CodeUnavailable, "Not reachable", fmt.Sprintf("%s cannot be reached: %v", c.url, err), err)
+	return newError(CodeUnavailable, "Not reachable", fmt.Sprintf("%s cannot be reached: %v", c.url, err), err)
 }
 
-func (c *Client) refusal(answer Response) error {
+func (c *Client) problemError(answer Response) error {
 	e := &Error{}
 	if json.Unmarshal(answer.Body, &e.Problem) != nil || e.Code == "" {
-		return c.foreign(answer)
+		return c.foreignError(answer)
 	}
 	e.Status = cmp.Or(e.Status, answer.Status)
 	return e
 }
 
-func (c *Client) foreign(answer Response) error {
-	e := failed("", "Not the admin API", fmt.Sprintf("%s answers %d %s with %q, which is not an admin API response", c.url, answer.Status, http.StatusText(answer.Status), answer.Header.Get("Content-Type")), ErrForeign)
+func (c *Client) foreignError(answer Response) error {
+	e := newError("", "Not the admin API", fmt.Sprintf("%s answers %d %s with %q, which is not an admin API response", c.url, answer.Status, http.StatusText(answer.Status), answer.Header.Get("Content-Type")), ErrForeign)
 	e.Status = answer.Status
-	if again(answer, nil) { // a proxy before it
+	if shouldRetry(answer, nil) { // probably from a proxy in front of the API
 		e.Code = CodeUnavailable
 	}
 	return e

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// ExportEvents streams all events that match. The caller closes the reader. [Config].Timeout bounds only the wait for the first
-// byte. An error while reading means that the export is incomplete.
+// ExportEvents streams all events that match. The caller closes the reader. [Config].Timeout bounds only the wait for
+// the first byte. An error while reading means that the export is incomplete.
 func (c *Client) ExportEvents(ctx context.Context, p ...ExportEventsParams) (io.ReadCloser, error) {
-	return c.stream(ctx, p, events, "export")
+	return c.stream(ctx, p, eventsPath, "export")
 }
 
 // ExportFailureGroups streams the groups of [Client.ListFailureGroups]. See [Client.ExportEvents].
@@ -26,7 +26,7 @@ func (c *Client) ExportDeadLetters(ctx context.Context, p ...ExportDeadLettersPa
 
 // ExportAudit streams all audit entries that match. See [Client.ExportEvents].
 func (c *Client) ExportAudit(ctx context.Context, p ...ExportAuditParams) (io.ReadCloser, error) {
-	return c.stream(ctx, p, audit, "export")
+	return c.stream(ctx, p, auditPath, "export")
 }
 
 func (c *Client) stream(ctx context.Context, params any, path ...string) (_ io.ReadCloser, err error) {
@@ -34,37 +34,37 @@ func (c *Client) stream(ctx context.Context, params any, path ...string) (_ io.R
 	if err != nil {
 		return nil, err
 	}
-	asking, cancel := context.WithCancel(ctx)
+	callCtx, cancel := context.WithCancel(ctx)
 	defer time.AfterFunc(c.timeout, cancel).Stop()
 	defer func() {
 		if err != nil {
 			cancel()
 		}
 	}()
-	req, err := http.NewRequestWithContext(asking, r.method, r.url, nil)
+	req, err := http.NewRequestWithContext(callCtx, r.method, r.url, nil)
 	if err != nil {
-		return nil, c.noAnswer(ctx, asking, err)
+		return nil, c.transportError(ctx, callCtx, err)
 	}
 	req.Header = r.header
 	req.Header.Set("Accept", "text/csv, application/jsonl, application/problem+json")
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, c.noAnswer(ctx, asking, err)
+		return nil, c.transportError(ctx, callCtx, err)
 	}
-	if resp.StatusCode == http.StatusOK && !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") { // a proxy's login page
-		return streamed{resp.Body, cancel}, nil
+	if resp.StatusCode == http.StatusOK && !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") { // HTML would be a proxy's login page
+		return exportBody{resp.Body, cancel}, nil
 	}
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // a cut problem counts as a foreign answer
-	return nil, c.refusal(Response{Status: resp.StatusCode, Header: resp.Header, Body: body})
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20)) // a truncated body is reported as ErrForeign
+	return nil, c.problemError(Response{Status: resp.StatusCode, Header: resp.Header, Body: body})
 }
 
-type streamed struct {
+type exportBody struct {
 	io.ReadCloser
 	cancel context.CancelFunc
 }
 
-func (s streamed) Close() error {
+func (s exportBody) Close() error {
 	defer s.cancel()
 	return s.ReadCloser.Close()
 }

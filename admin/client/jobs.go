@@ -9,39 +9,39 @@ import (
 )
 
 const (
-	jobs     = "jobs"
-	lookEach = time.Second // at a job that has run for a while
+	jobsPath        = "jobs"
+	maxPollInterval = time.Second // Wait backs off to this interval
 )
 
-// ListJobs returns a page of the latest jobs, the newest first.
+// ListJobs returns a page of the latest jobs, newest first.
 func (c *Client) ListJobs(ctx context.Context, p ...ListJobsParams) (JobPage, error) {
-	return get[JobPage](ctx, c, p, jobs)
+	return get[JobPage](ctx, c, p, jobsPath)
 }
 
-// Jobs goes through all pages of [Client.ListJobs]. Limit is the size of a page.
+// Jobs iterates over all pages of [Client.ListJobs]. Limit sets the page size.
 func (c *Client) Jobs(ctx context.Context, p ...ListJobsParams) iter.Seq2[Job, error] {
-	return pages[Job](ctx, c, p, jobs)
+	return pages[Job](ctx, c, p, jobsPath)
 }
 
 // GetJob returns a job with its progress and its refused records.
 func (c *Client) GetJob(ctx context.Context, id string) (Job, error) {
-	return get[Job](ctx, c, nil, jobs, id)
+	return get[Job](ctx, c, nil, jobsPath, id)
 }
 
 // ListFailedAgain returns a page of the events or commands that failed after a job replayed them.
 func (c *Client) ListFailedAgain(ctx context.Context, id string, p ...ListFailedAgainParams) (FailedAgainPage, error) {
-	return get[FailedAgainPage](ctx, c, p, jobs, id, "failed-again")
+	return get[FailedAgainPage](ctx, c, p, jobsPath, id, "failed-again")
 }
 
 // CancelJob ends a job after its current step. Finished work is not undone.
 func (c *Client) CancelJob(ctx context.Context, id string, a Action, p ...CancelJobParams) (Job, error) {
-	return post[Job](ctx, c, a, p, jobs, id, "cancel")
+	return post[Job](ctx, c, a, p, jobsPath, id, "cancel")
 }
 
-// Wait returns a job that has ended: replayed, refused in part, or cancelled. Meanwhile it tells progress, if not nil, how
-// far the job is. A paused job is waited for, too. A job goes on when ctx ends.
+// Wait polls a job until it has finished or was cancelled, and returns it. It keeps waiting while the job is paused. If
+// progress is not nil, Wait calls it after each poll. Cancelling ctx ends the wait, but not the job.
 func (c *Client) Wait(ctx context.Context, id string, progress func(Job)) (Job, error) {
-	for b := retry.Start(50*time.Millisecond, lookEach); ; {
+	for b := retry.Start(50*time.Millisecond, maxPollInterval); ; {
 		job, err := c.GetJob(ctx, id)
 		if err != nil {
 			return job, err
@@ -53,25 +53,25 @@ func (c *Client) Wait(ctx context.Context, id string, progress func(Job)) (Job, 
 			return job, nil
 		}
 		if b.Wait(ctx); ctx.Err() != nil {
-			return job, failed(CodeInterrupted, "Interrupted", "interrupted; the job goes on", ctx.Err())
+			return job, newError(CodeInterrupted, "Interrupted", "interrupted; the job goes on", ctx.Err())
 		}
 	}
 }
 
 // PauseJob pauses a job after its current step, until [Client.ResumeJob].
 func (c *Client) PauseJob(ctx context.Context, id string, a Action, p ...PauseJobParams) (Job, error) {
-	return post[Job](ctx, c, a, p, jobs, id, "pause")
+	return post[Job](ctx, c, a, p, jobsPath, id, "pause")
 }
 
-// ResumeJob lets a paused job go on.
+// ResumeJob resumes a paused job.
 func (c *Client) ResumeJob(ctx context.Context, id string, a Action, p ...ResumeJobParams) (Job, error) {
-	return post[Job](ctx, c, a, p, jobs, id, "resume")
+	return post[Job](ctx, c, a, p, jobsPath, id, "resume")
 }
 
-// batch starts a job. It refuses a dry run.
-func batch(ctx context.Context, c *Client, b any, dryRun bool, params any, path ...string) (Job, error) {
+// startBatch starts a batch job. It rejects a dry run, which would return no job.
+func startBatch(ctx context.Context, c *Client, b any, dryRun bool, params any, path ...string) (Job, error) {
 	if dryRun {
-		return Job{}, invalid("DryRun", "starts no job: call the Preview method")
+		return Job{}, invalidArgument("DryRun", "starts no job: call the Preview method")
 	}
 	return post[Job](ctx, c, b, params, path...)
 }

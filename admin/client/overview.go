@@ -2,13 +2,13 @@ package client
 
 import "context"
 
-// GetOverview returns the current problems that the token may see, the worst first. It also works while Postgres or NATS is
+// GetOverview returns the current problems that the token may see, worst first. It also works while Postgres or NATS is
 // unreachable.
 func (c *Client) GetOverview(ctx context.Context) (Overview, error) {
 	return get[Overview](ctx, c, nil, "overview")
 }
 
-// ListRates returns the subscriptions' counts for each minute of the last hours, the oldest first.
+// ListRates returns the subscriptions' counts for each minute of the last hours, oldest first.
 func (c *Client) ListRates(ctx context.Context, p ...ListRatesParams) (RateList, error) {
 	return get[RateList](ctx, c, p, "rates")
 }
@@ -18,7 +18,8 @@ func (c *Client) GetCharts(ctx context.Context, p ...GetChartsParams) (Charts, e
 	return get[Charts](ctx, c, p, "charts")
 }
 
-// GetDoctorReport runs the checks of jetmesh doctor on the server. While Running is true, the findings are those of the previous run.
+// GetDoctorReport runs the checks of jetmesh doctor on the server. While Running is true, the findings are those of the
+// previous run.
 func (c *Client) GetDoctorReport(ctx context.Context) (DoctorReport, error) {
 	return get[DoctorReport](ctx, c, nil, "doctor")
 }

@@ -11,7 +11,8 @@ type page[T any] struct {
 	NextCursor string `json:"nextCursor"`
 }
 
-// pages goes through a list, from the cursor of the parameters if they have one. It ends with the first error.
+// pages iterates over all items of a paginated list, starting at the cursor in params if there is one. It stops at the
+// first error.
 func pages[T any](ctx context.Context, c *Client, params any, path ...string) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		var next struct {
@@ -20,7 +21,7 @@ func pages[T any](ctx context.Context, c *Client, params any, path ...string) it
 		for {
 			p, err := get[page[T]](ctx, c, []any{params, next}, path...)
 			if err == nil && p.NextCursor != "" && p.NextCursor == next.Cursor {
-				err = failed("", "No end", "the server's list does not advance", ErrForeign)
+				err = newError("", "No end", "the server's list does not advance", ErrForeign)
 			}
 			if err != nil {
 				yield(*new(T), err)

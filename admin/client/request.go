@@ -12,9 +12,9 @@ import (
 	"jetmesh/admin/internal/rawjson"
 )
 
-const root = "/api/v1/admin/outbox"
+const basePath = "/api/v1/admin/outbox"
 
-// A request can be sent several times.
+// A request is a prepared HTTP request that can be resent.
 type request struct {
 	method, url string
 	header      http.Header
@@ -22,15 +22,15 @@ type request struct {
 }
 
 func (c *Client) request(method string, body, params any, path []string) (r request, err error) {
-	r = request{method: method, url: strings.TrimSuffix(c.url, "/") + root, header: http.Header{}}
+	r = request{method: method, url: strings.TrimSuffix(c.url, "/") + basePath, header: http.Header{}}
 	for _, part := range path {
-		if part == "" || part == "." || part == ".." { // would be another path
-			return r, invalid("id", fmt.Sprintf("must not be %q", part))
+		if part == "" || part == "." || part == ".." { // these would change the path
+			return r, invalidArgument("id", fmt.Sprintf("must not be %q", part))
 		}
 		r.url += "/" + url.PathEscape(part)
 	}
 	query := url.Values{}
-	if put(params, query, r.header); len(query) > 0 {
+	if encodeParams(params, query, r.header); len(query) > 0 {
 		r.url += "?" + query.Encode()
 	}
 	r.header.Set("Accept", "application/json, application/problem+json")
@@ -38,26 +38,27 @@ func (c *Client) request(method string, body, params any, path []string) (r requ
 	if c.token != "" {
 		r.header.Set("Authorization", "Bearer "+c.token)
 	}
-	if method != http.MethodGet && r.header.Get(headerKey) == "" {
-		r.header.Set(headerKey, rand.Text())
+	if method != http.MethodGet && r.header.Get(headerIdempotencyKey) == "" {
+		r.header.Set(headerIdempotencyKey, rand.Text())
 	}
 	if body != nil {
 		r.header.Set("Content-Type", "application/json")
 		if r.body, err = rawjson.Marshal(body); err != nil {
-			return r, invalid("body", err.Error())
+			return r, invalidArgument("body", err.Error())
 		}
 	}
 	return r, nil
 }
 
-const headerKey = "Idempotency-Key"
+const headerIdempotencyKey = "Idempotency-Key"
 
-// put encodes the parameters that are set: fields with a form tag into the query, fields with only a json tag into headers.
-func put(params any, query url.Values, header http.Header) {
+// encodeParams encodes the parameters that are set: fields with a form tag into the query, fields with only a json tag
+// into headers.
+func encodeParams(params any, query url.Values, header http.Header) {
 	v := reflect.ValueOf(params)
 	if v.Kind() == reflect.Slice {
 		for i := range v.Len() {
-			put(v.Index(i).Interface(), query, header)
+			encodeParams(v.Index(i).Interface(), query, header)
 		}
 	}
 	if v.Kind() != reflect.Struct {
@@ -68,20 +69,20 @@ func put(params any, query url.Values, header http.Header) {
 			continue
 		}
 		if name, _, _ := strings.Cut(field.Tag.Get("form"), ","); name != "" {
-			query[name] = texts(value)
+			query[name] = paramValues(value)
 		} else {
 			name, _, _ = strings.Cut(field.Tag.Get("json"), ",")
-			header[http.CanonicalHeaderKey(name)] = texts(value)
+			header[http.CanonicalHeaderKey(name)] = paramValues(value)
 		}
 	}
 }
 
-// texts are the values of a parameter, which may have several.
-func texts(v reflect.Value) (all []string) {
+// paramValues formats a parameter as strings: one for a scalar, one per element for a slice.
+func paramValues(v reflect.Value) (all []string) {
 	v = reflect.Indirect(v)
 	if v.Kind() == reflect.Slice {
 		for i := range v.Len() {
-			all = append(all, texts(v.Index(i))...)
+			all = append(all, paramValues(v.Index(i))...)
 		}
 		return all
 	}

@@ -2,26 +2,26 @@ package client
 
 import "context"
 
-const subscriptions = "subscriptions"
+const subscriptionsPath = "subscriptions"
 
 // ListSubscriptions returns every subscription that the server knows.
 func (c *Client) ListSubscriptions(ctx context.Context) (SubscriptionList, error) {
-	return get[SubscriptionList](ctx, c, nil, subscriptions)
+	return get[SubscriptionList](ctx, c, nil, subscriptionsPath)
 }
 
 // GetSubscription returns a subscription.
 func (c *Client) GetSubscription(ctx context.Context, name string) (Subscription, error) {
-	return get[Subscription](ctx, c, nil, subscriptions, name)
+	return get[Subscription](ctx, c, nil, subscriptionsPath, name)
 }
 
-// PauseSubscription stops the deliveries of a subscription until a time, for all its processes.
+// PauseSubscription stops a subscription's deliveries in all processes until the given time.
 func (c *Client) PauseSubscription(ctx context.Context, name string, a PauseAction, p ...PauseSubscriptionParams) (Subscription, error) {
-	return post[Subscription](ctx, c, a, p, subscriptions, name, "pause")
+	return post[Subscription](ctx, c, a, p, subscriptionsPath, name, "pause")
 }
 
-// ResumeSubscription lets a paused subscription go on.
+// ResumeSubscription resumes a paused subscription.
 func (c *Client) ResumeSubscription(ctx context.Context, name string, a Action, p ...ResumeSubscriptionParams) (Subscription, error) {
-	return post[Subscription](ctx, c, a, p, subscriptions, name, "resume")
+	return post[Subscription](ctx, c, a, p, subscriptionsPath, name, "resume")
 }
 
 // ListRelays returns the outbox's relay, with its lease and backlog.

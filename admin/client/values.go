@@ -2,8 +2,8 @@ package client
 
 import "encoding/json"
 
-// Values are a filter's alternatives for one field. A single value is encoded as a JSON string, which servers of the first release
-// accept.
+// Values lists the accepted values of one filter field. A single value is encoded as a JSON string, which servers of
+// the first release also accept.
 type Values []string
 
 // MarshalJSON encodes a single value as a string, and several as an array.
@@ -14,7 +14,7 @@ func (v Values) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]string(v))
 }
 
-// UnmarshalJSON takes a string or an array of them.
+// UnmarshalJSON accepts a string or an array of strings.
 func (v *Values) UnmarshalJSON(data []byte) error {
 	if len(data) > 0 && data[0] == '"' {
 		*v = make(Values, 1)
