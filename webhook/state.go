@@ -16,30 +16,31 @@ import (
 
 // A State is an endpoint's runtime state, as opposed to its settings. The processes of a mesh share it.
 type State struct {
-	Disabled     bool      `json:"disabled,omitempty"` // its events wait
-	Reason       string    `json:"reason,omitempty"`   // why it was disabled, or enabled again
-	WorkedAt     time.Time `json:"workedAt,omitzero"`  // its latest success after failures that were stored
+	Disabled     bool      `json:"disabled,omitempty"` // events for a disabled endpoint wait
+	Reason       string    `json:"reason,omitempty"`   // why the endpoint was disabled or enabled
+	WorkedAt     time.Time `json:"workedAt,omitzero"`  // the latest success that ended a stored run of failures
 	ChangedBy    string    `json:"changedBy,omitempty"`
-	ChangedAt    time.Time `json:"changedAt,omitzero"`    // when it was disabled or enabled
-	FailingSince time.Time `json:"failingSince,omitzero"` // nothing but failures since then; zero: it works
-	PausedUntil  time.Time `json:"pausedUntil,omitzero"`  // the receiver asked by Retry-After for no requests until then
+	ChangedAt    time.Time `json:"changedAt,omitzero"`    // when the endpoint was disabled or enabled
+	FailingSince time.Time `json:"failingSince,omitzero"` // every request has failed since then; zero if the endpoint is healthy
+	PausedUntil  time.Time `json:"pausedUntil,omitzero"`  // end of the pause that the receiver asked for with Retry-After
 	ByTenant     bool      `json:"byTenant,omitempty"`    // ChangedBy is the endpoint's tenant
 
 	// FailedFor is how long requests have failed between FailingSince and CountedAt. Time without requests is left out.
 	FailedFor time.Duration `json:"failedForNs,omitempty"`
-	CountedAt time.Time     `json:"countedAt,omitzero"` // zero: FailingSince
+	CountedAt time.Time     `json:"countedAt,omitzero"` // zero means FailingSince
 }
 
 func (st *State) disabledByOperator() bool {
 	return st.Disabled && !st.ByTenant && st.ChangedBy != ChangedBySelf
 }
 
-// failsSince reports whether failures are known that no later success ended. One may have been missed: NATS was away when it was to be stored.
+// failsSince reports whether the stored run of failures began at or after worked, the caller's latest success. An older
+// run is outdated: NATS was unreachable when the success should have been stored.
 func (st *State) failsSince(worked time.Time) bool {
 	return !st.FailingSince.IsZero() && !st.FailingSince.Before(worked)
 }
 
-// succeed notes a success after failures, and reports whether there were any.
+// succeed records a success that ends a run of failures, and reports whether there was such a run.
 func (st *State) succeed(at time.Time) bool {
 	if st.FailingSince.IsZero() {
 		return false
@@ -48,9 +49,9 @@ func (st *State) succeed(at time.Time) bool {
 	return true
 }
 
-// fail notes that a process has met nothing but failures since its latest success, and reports whether that was
-// not known. Another process's success meanwhile counts, and so does an operator's enabling the endpoint. Nothing
-// is recorded for a disabled endpoint, since that would notify operators again.
+// fail records that all requests of a process have failed from since on, and reports whether the state changed. The run
+// of failures starts no earlier than another process's success, or the time when an operator enabled the endpoint.
+// Nothing is recorded for a disabled endpoint, since that would notify operators again.
 func (st *State) fail(since, worked time.Time) bool {
 	if st.Disabled || st.failsSince(worked) {
 		return false
@@ -64,21 +65,23 @@ func (st *State) fail(since, worked time.Time) bool {
 	return true
 }
 
-// ChangedBySelf is who disables endpoints that fail.
+// ChangedBySelf is the value of [State].ChangedBy for an endpoint that was disabled automatically after failures.
 const ChangedBySelf = "jetmesh"
 
-// States are kept in the KV bucket mesh-floors, under endpoint.<subscription>.<endpoint>. Reads ask the leader, writes are
-// compare-and-set. Methods are safe for concurrent use.
+// States stores the states of endpoints in the KV bucket mesh-floors, under endpoint.<subscription>.<endpoint>. Reads
+// go to the stream's leader, and writes are compare-and-set. Its methods are safe for concurrent use.
 type States struct{ m *mesh.Mesh }
 
-// NewStates needs a mesh on a connection that handles events, or the admin's.
+// NewStates returns the state store of a mesh. The mesh's connection needs a role that handles events, or the admin
+// role.
 func NewStates(m *mesh.Mesh) States { return States{m} }
 
 func stateKey(subscription, endpoint string) string {
 	return "endpoint." + subscription + "." + endpoint
 }
 
-// Get reads the state of an endpoint; the zero State means that the endpoint has always worked. The default endpoint is called default.
+// Get reads the state of an endpoint. The zero State means that the endpoint has never failed. The default endpoint is
+// named "default".
 func (s States) Get(ctx context.Context, subscription, endpoint string) (State, error) {
 	st, _, err := s.get(ctx, subscription, endpoint)
 	return st, err
@@ -98,12 +101,12 @@ func (s States) get(ctx context.Context, subscription, endpoint string) (st Stat
 	return st, revision, nil
 }
 
-// Enable lets an endpoint take events again, and Disable keeps them back. by is who says so.
+// Enable resumes deliveries to an endpoint. by names the operator who requests it.
 func (s States) Enable(ctx context.Context, subscription, endpoint, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Reason: reason, ChangedBy: by})
 }
 
-// Disable is the opposite of [States.Enable].
+// Disable stops deliveries to an endpoint. Its events wait until [States.Enable] is called.
 func (s States) Disable(ctx context.Context, subscription, endpoint, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Disabled: true, Reason: reason, ChangedBy: by})
 }
@@ -127,7 +130,7 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 	})
 }
 
-// change stores the state as fn changes it, unless fn returns false. It retries after a conflict.
+// change applies fn to the state and stores the result, unless fn returns false. It retries after a conflict.
 func (s States) change(ctx context.Context, subscription, endpoint string, fn func(*State) bool) (State, error) {
 	for range 10 {
 		st, revision, err := s.get(ctx, subscription, endpoint)
@@ -148,7 +151,7 @@ func (s States) change(ctx context.Context, subscription, endpoint string, fn fu
 	return State{}, fmt.Errorf("webhook: store the state of endpoint %s: %w", endpoint, mesh.ErrConflict)
 }
 
-// A Known is an endpoint that has a state.
+// A Known is an endpoint together with its stored state.
 type Known struct {
 	Subscription, Endpoint string
 	State
@@ -170,14 +173,14 @@ func (s States) All(ctx context.Context) ([]Known, error) {
 	return list, errors.Join(err, broken)
 }
 
-// Watch calls fn when it begins to look, and then whenever the state of an endpoint changes, until ctx ends. It needs the same
-// connection as [States.All].
+// Watch calls fn once it has read the states, and then whenever a state changes, until ctx ends. It needs the same role
+// as [States.All].
 func (s States) Watch(ctx context.Context, fn func()) error {
 	return s.documents().Watch(ctx, "endpoint.>", fn)
 }
 
-// Follow calls take with every state and every later change, until ctx ends; a state that was removed comes as the zero State. It calls
-// current whenever it has read all. It needs the same connection as [States.All].
+// Follow calls take with every state and every later change, until ctx ends. A removed state arrives as the zero State.
+// Follow calls current whenever it has caught up. It needs the same role as [States.All].
 func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 	bucket := s.bucket()
 	known, stale := map[string]bool{}, map[string]bool{}
@@ -195,12 +198,12 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 			if known[key] = true; msg.Deleted() {
 				delete(known, key)
 			} else if json.Unmarshal(msg.Data, &st) != nil {
-				st = State{Disabled: true} // All and Get report it
+				st = State{Disabled: true} // treat an unreadable state as disabled; All and Get report the error
 			}
 			tell(key, st)
 		},
 		Current: func(streamread.Moment) {
-			for key := range stale { // lost with the bucket
+			for key := range stale { // these states vanished when the bucket was recreated
 				delete(known, key)
 				tell(key, State{})
 			}
@@ -210,7 +213,7 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 	})
 }
 
-// Forget removes the state of an endpoint that is no more.
+// Forget removes the state of a deleted endpoint.
 func (s States) Forget(ctx context.Context, subscription, endpoint string) error {
 	_, revision, err := s.get(ctx, subscription, endpoint)
 	if err != nil || revision == 0 {
@@ -218,7 +221,7 @@ func (s States) Forget(ctx context.Context, subscription, endpoint string) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	// Not by Put(nil): a marker that ends by itself is more than this bucket allows.
+	// Documents.Put would give the delete marker a TTL, which this bucket does not allow.
 	marker := s.bucket().Message(stateKey(subscription, endpoint), nil, revision)
 	if _, err = s.m.JetStream().PublishMsg(ctx, marker); err != nil {
 		return fmt.Errorf("webhook: remove the state of endpoint %s: %w", endpoint, err)

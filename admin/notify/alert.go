@@ -12,25 +12,25 @@ import (
 const (
 	AlertBegan   = "began"
 	AlertWorse   = "worse"   // the count has doubled, or there is a new cause
-	AlertWaiting = "waiting" // it got worse, has stopped growing, and still needs a person
+	AlertWaiting = "waiting" // the incident has stopped growing, but still needs an operator
 	AlertOver    = "over"
 	AlertTest    = "test"
 )
 
 // An Alert is a message for people about an incident. Its JSON is the body of webhooks in the format alert.
 type Alert struct {
-	ID         string    `json:"id"`       // the same at each attempt to send it
-	Incident   string    `json:"incident"` // the same in all alerts of a rule about one consumer, saga, endpoint or relay
+	ID         string    `json:"id"`       // stays the same when sending is retried
+	Incident   string    `json:"incident"` // shared by all alerts of a rule about one consumer, saga, endpoint or relay
 	State      string    `json:"state"`
 	Source     string    `json:"source"`
-	Rule       string    `json:"rule"` // its name
-	Mesh       string    `json:"mesh"` // its prefix
+	Rule       string    `json:"rule"` // the rule's name
+	Mesh       string    `json:"mesh"` // the mesh's prefix
 	Title      string    `json:"title"`
 	Count      int       `json:"count"`
 	Since      time.Time `json:"since"`
 	At         time.Time `json:"at"`
 	Causes     []Cause   `json:"causes,omitempty"`     // at most 5: new ones first, then the largest
-	MoreCauses int       `json:"moreCauses,omitempty"` // that are not listed
+	MoreCauses int       `json:"moreCauses,omitempty"` // number of causes left out of Causes
 	Advice     string    `json:"advice"`
 }
 
@@ -40,10 +40,10 @@ type Cause struct {
 	Count  int       `json:"count"`
 	Since  time.Time `json:"since"`
 	Sample string    `json:"sample,omitempty"`
-	Link   string    `json:"link,omitempty"` // to the group's page in the console; a path without Config.ConsoleURL
+	Link   string    `json:"link,omitempty"` // the group's page in the console; only a path if Config.ConsoleURL is empty
 }
 
-// Text is the alert as plain text.
+// Text returns the alert as plain text.
 func (a *Alert) Text() string {
 	parts := []string{a.Title}
 	for _, c := range a.Causes {
@@ -78,7 +78,8 @@ func (a *Alert) signature() string {
 	return fmt.Sprintf("Rule %q in mesh %q, as of %s.", a.Rule, a.Mesh, moment(a.At))
 }
 
-// alertOf words a single notification for people: one from [Notifier.Notify], or one that an older server queued.
+// alertOf converts a single notification to an alert for people. Such notifications come from [Notifier.Notify], or
+// were queued by an older server.
 func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	cause := Cause{
 		Text: brief(cmp.Or(about.ErrorMessage, about.ErrorCode, about.Source)), Count: 1, Since: about.At,
@@ -93,7 +94,7 @@ func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 
 func moment(t time.Time) string { return t.UTC().Format("2 Jan 2006 15:04 UTC") }
 
-// counted is "1 event" or "5,000 events".
+// counted formats a count with its noun: "1 event", "5,000 events".
 func counted(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun

@@ -17,12 +17,12 @@ const testTimeout = 5 * time.Second
 
 // A TestResult is the outcome of a test at one receiver.
 type TestResult struct {
-	Receiver Receiver // as it may be shown
-	Err      error    // nil: it was sent
+	Receiver Receiver // with its secrets masked
+	Err      error    // nil if the message was sent
 }
 
-// Test sends a test message to every receiver of a rule, enabled or not, at once and with one attempt each. A notifier without
-// a mail server leaves the mail to one that has one.
+// Test sends a test message to all receivers of a rule concurrently, with one attempt each, even if the rule is
+// disabled. A notifier without a mail server queues the mail for another notifier.
 func (n *Notifier) Test(ctx context.Context, r Rule) []TestResult {
 	ctx, cancel := context.WithTimeout(ctx, min(n.cfg.Timeout, testTimeout))
 	defer cancel()
@@ -76,8 +76,8 @@ func (n *Notifier) sentByAnother(ctx context.Context, it *notice) bool {
 	return true
 }
 
-// Warnings says why a valid rule may not do what its author expects. These are no errors: a rule may be made before its
-// consumer is deployed, and another admin server may send the mail.
+// Warnings lists reasons why a valid rule may not do what its author expects. They are not errors: a rule may be
+// created before its consumer is deployed, and another admin server may send the mail.
 func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 	warn := func(when bool, text string) {
 		if when {
@@ -98,7 +98,7 @@ func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 	warn(n.missing(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
 		"This admin server has no --smtp-address. Mail waits for one that has.")
 	warn(n.cfg.ConsoleURL == "" && has(Receiver.forPeople), "This admin server has no --console-url, so alerts cannot link to the console.")
-	all, _ := n.Rules.List(ctx) // a failed check only costs its warning
+	all, _ := n.Rules.List(ctx) // on error, only this warning is skipped
 	warn(slices.ContainsFunc(all, func(o Rule) bool { return o.Name == r.Name && o.ID != r.ID }), "Another rule has this name. Rename one to tell them apart.")
 	return warnings
 }

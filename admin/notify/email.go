@@ -16,22 +16,22 @@ import (
 	"jetmesh/mesh"
 )
 
-// Ways in which the connection to an SMTP server is kept private.
+// TLS modes for the connection to an SMTP server.
 const (
-	TLSStart = "starttls" // begun in the clear and turned into TLS, or not used
-	TLSFirst = "tls"      // TLS from the beginning
-	TLSNone  = "none"     // in the clear; a password is sent to loopback addresses only
+	TLSStart = "starttls" // upgrade with STARTTLS; fail if the server does not offer it
+	TLSFirst = "tls"      // implicit TLS from the first byte
+	TLSNone  = "none"     // no encryption; a password is sent only to loopback addresses
 )
 
-// SMTP is the server through which mail is sent.
+// SMTP holds the settings of the mail server.
 type SMTP struct {
-	Address  string // host:port; empty: no mail
+	Address  string // host:port; empty disables mail
 	TLS      string // default starttls
-	Username string // empty: without
+	Username string // empty means no authentication
 	Password string
-	From     string // address of the sender; needed
+	From     string // the sender's address; required
 
-	// TLSConfig of the connection; default: the system's roots and the host's name.
+	// TLSConfig configures TLS. The default verifies the host's name against the system's root certificates.
 	TLSConfig *tls.Config
 }
 
@@ -62,7 +62,7 @@ func (s *SMTP) complete() error {
 	return errors.Join(errs...)
 }
 
-// emailSink sends each notification by a connection of its own: they are rare.
+// emailSink opens a new connection for each mail, because mails are rare.
 type emailSink struct{ smtp SMTP }
 
 func (s emailSink) missing() error {
@@ -80,7 +80,7 @@ func (s emailSink) send(ctx context.Context, to *Receiver, m message) error {
 	msg.Subject("[jetmesh] " + oneLine(m.Alert.Title))
 	from, _ := netmail.ParseAddress(s.smtp.From)
 	_, domain, _ := strings.Cut(from.Address, "@")
-	msg.SetMessageIDWithValue(m.id() + "@" + domain)                             // a mail that comes twice is known by it
+	msg.SetMessageIDWithValue(m.id() + "@" + domain)                             // lets mail clients detect a duplicate
 	msg.SetGenHeader(mail.HeaderReferences, "<"+m.Alert.Incident+"@"+domain+">") // threads the mails of an incident
 	msg.SetDateWithValue(m.Alert.At)
 	msg.SetBulk()
@@ -115,8 +115,9 @@ func (s emailSink) client(ctx context.Context) (*mail.Client, error) {
 		opts = append(opts, mail.WithTLSPolicy(mail.TLSMandatory))
 	}
 	if s.smtp.Username != "" {
-		// Servers offer challenge mechanisms that their password store cannot answer, so those come last. The NoEnc variants leave
-		// it to us to check that the connection is private: the client does not know that the one it is given is encrypted.
+		// Prefer PLAIN and LOGIN: servers often offer challenge mechanisms that their password store cannot serve. The
+		// NoEnc variants are needed because the client cannot tell that our dialer's connection is encrypted, so we
+		// check that ourselves.
 		auth := mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlainNoEnc, mail.SMTPAuthLoginNoEnc)
 		if !s.smtp.private() {
 			auth = mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover) // only mechanisms that do not send the password
@@ -130,7 +131,8 @@ func (s emailSink) client(ctx context.Context) (*mail.Client, error) {
 	return client, nil
 }
 
-// dial makes connections that end with the attempt: the client bounds each step, but not all together.
+// dial returns a dialer whose connections close when ctx ends. The mail client limits each step, but not the total
+// time.
 func (s emailSink) dial(ctx context.Context, cfg *tls.Config) mail.DialContextFunc {
 	return func(dialing context.Context, network, address string) (net.Conn, error) {
 		var conn net.Conn
@@ -157,7 +159,7 @@ func (c *endingConn) Close() error {
 	return c.Conn.Close()
 }
 
-// refused gives the mail server's reason, and marks its permanent errors.
+// refused converts a send error: it removes the password from the text, and marks 5xx replies as permanent.
 func (s *SMTP) refused(err error) error {
 	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) && !s.private() {
 		return errors.New("mail: the password is not sent without TLS: set --smtp-tls to starttls or tls")
@@ -176,7 +178,7 @@ func (s *SMTP) refused(err error) error {
 	return errors.New("mail: " + why)
 }
 
-// private reports whether a password may be sent as it is.
+// private reports whether a plain password may be sent: the connection uses TLS, or the server is on loopback.
 func (s *SMTP) private() bool {
 	host, _, _ := net.SplitHostPort(s.Address)
 	return s.TLS != TLSNone || host == "localhost" || net.ParseIP(host).IsLoopback()

@@ -12,12 +12,12 @@ import (
 	"jetmesh/mesh"
 )
 
-// An Erasure removes the error texts of one aggregate from waiting notifications and alerts, open incidents and findings. The
-// messages are still sent. It is a step of admin.Eraser, and no API.
+// An Erasure removes the error texts of one aggregate from waiting notifications and alerts, open incidents and
+// findings. The messages are still sent. It is a step of admin.Eraser, and not meant for direct use.
 type Erasure struct {
 	Mesh                       *mesh.Mesh
 	AggregateType, AggregateID string
-	Sources                    []string                 // of the outbox that is erased
+	Sources                    []string                 // source ids of the aggregate's outbox
 	Covers                     func(*Notification) bool // reports whether a notification is about the aggregate
 }
 
@@ -25,7 +25,7 @@ func (e Erasure) bucket() mesh.Documents {
 	return mesh.Documents{Mesh: e.Mesh, Bucket: e.Mesh.Names.RulesBucket()}
 }
 
-// Find lists the keys of the documents that hold such texts.
+// Find lists the keys of the documents that hold error texts of the aggregate.
 func (e Erasure) Find(ctx context.Context, _ sibling.Key) (keys []string, err error) {
 	err = e.bucket().All(ctx, ">", func(key string, data []byte, _ uint64) {
 		if erased, _ := e.without(key, data); erased != nil {
@@ -56,7 +56,8 @@ func (e Erasure) Erase(ctx context.Context, _ sibling.Key, key string) error {
 	return mesh.ErrConflict
 }
 
-// without returns a document without the aggregate's texts, and how long to keep it; nil if it has none.
+// without returns the document with the aggregate's texts removed, and its TTL. It returns nil if there are no such
+// texts.
 func (e Erasure) without(key string, data []byte) (document any, ttl time.Duration) {
 	changed := false
 	switch {
@@ -104,7 +105,8 @@ func (e Erasure) eraseAlert(a *Alert) (changed bool) {
 	return changed
 }
 
-// eraseSample goes by the aggregate that a sample begins with: an alert names neither the event nor its outbox.
+// eraseSample clears a sample that starts with the aggregate. That is the only way to match, because an alert names
+// neither the event nor its outbox.
 func (e Erasure) eraseSample(c *Cause) bool {
 	aggregate := strings.TrimSuffix(sampleOf(e.AggregateType, e.AggregateID, "x"), "x")
 	if !strings.HasPrefix(c.Sample, aggregate) {

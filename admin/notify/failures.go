@@ -22,23 +22,23 @@ const (
 	// feedLookBack is how far back a new durable starts. It is within every dedupe window, so failures that a previous durable reported
 	// are not reported again.
 	feedLookBack = leastWindow
-	// feedMostAge is the age of the oldest failure still reported after a long time without a notifier.
+	// feedMostAge is the maximum age of a failure that is still reported, for example after all notifiers were down.
 	feedMostAge = 24 * time.Hour
 
 	feedAckWait    = 15 * time.Second
 	feedAckPending = 1000
-	feedAhead      = 100 // messages that a notifier has at once
+	feedAhead      = 100 // messages that one notifier pulls ahead
 	feedLook       = 5 * time.Second
 )
 
-// A feed is a bucket whose documents tell of failures. All notifiers of a mesh read it through one durable, which goes on where
-// it stopped.
+// A feed reads failures from the documents of one bucket. All notifiers of a mesh share one durable for it, so reading
+// resumes where it stopped.
 type feed struct {
 	n      *Notifier
 	bucket string
-	keys   string // a pattern
-	// decode takes a failure from a document; ok is false where it tells of none. mended is set when it is in order by now:
-	// to when it failed first.
+	keys   string // pattern of the keys to read
+	// decode extracts a failure from a document; ok is false if it has none. If the failure has been resolved since,
+	// mended is when it first occurred; otherwise mended is zero.
 	decode func(key string, data []byte) (about Notification, mended time.Time, ok bool)
 }
 
@@ -50,7 +50,7 @@ func (n *Notifier) feeds() []feed {
 
 func (f feed) subject(key string) string { return kv.Subject(f.bucket, key) }
 
-// follow reads failures until ctx ends or a fault.
+// follow reads failures until ctx ends or an error occurs.
 func (f feed) follow(ctx context.Context) error {
 	s, err := f.n.m.Open(ctx, kv.Stream(f.bucket))
 	if err != nil {
@@ -87,7 +87,7 @@ func (f feed) follow(ctx context.Context) error {
 			return fmt.Errorf("notify: reading bucket %s was ended by the server", f.bucket)
 		case <-look.C:
 		}
-		// A durable that is gone, as with a server's disk, tells its readers nothing.
+		// Poll the durable: its readers get no error when it is lost, for example with a server's disk.
 		if _, err := c.Info(ctx); err != nil && ctx.Err() == nil {
 			return fmt.Errorf("notify: ask for the durable on bucket %s: %w", f.bucket, err)
 		}
@@ -97,10 +97,10 @@ func (f feed) follow(ctx context.Context) error {
 	}
 }
 
-// take acks a message once its notices are stored.
+// take handles a message, and acks it once its notices are stored.
 func (f feed) take(ctx context.Context, msg jetstream.Msg) {
 	if ctx.Err() != nil {
-		_ = msg.Nak() // another has it
+		_ = msg.Nak() // leave it to another notifier
 		return
 	}
 	if err := f.handle(ctx, msg); err != nil {
@@ -120,14 +120,14 @@ func (f feed) handle(ctx context.Context, msg jetstream.Msg) error {
 	if !ok {
 		return nil
 	}
-	// A rule that was made before the failure counts.
+	// Make sure that the view has every rule that was created before the failure.
 	if err := f.n.view.agree(ctx, meta.Timestamp); err != nil {
 		return err
 	}
 	return f.n.notify(ctx, about, mended, false)
 }
 
-// firstFailure is the first attempt that failed of all that there were, and the last one; none if not all are known.
+// firstFailure returns the first and last failed attempts. ok is false if there are none, or older ones were dropped.
 func firstFailure(attempts []mesh.Attempt, retries int) (first, last mesh.Attempt, ok bool) {
 	failed := 0
 	for _, a := range attempts {
@@ -197,7 +197,8 @@ func ofEndpoint(key string, data []byte) (about Notification, mended time.Time, 
 	}, mended, true
 }
 
-// of extracts a document's current failure, or an earlier failure that was resolved since.
+// of completes the notification for a document's current failure or, if failed is false, for an earlier failure that
+// has been resolved.
 func (n Notification) of(failed bool, attempts []mesh.Attempt) (about Notification, mended time.Time, ok bool) {
 	if !failed {
 		first, last, known := firstFailure(attempts, n.RetryCount)

@@ -18,30 +18,31 @@ import (
 const (
 	findingsKey     = "findings." // followed by findings.Key
 	findingsStale   = 3 * time.Minute
-	findingsTTL     = 7 * 24 * time.Hour // then a database that was shut down for good is forgotten
+	findingsTTL     = 7 * 24 * time.Hour // after this, the findings of a decommissioned database expire
 	findingsTimeout = 20 * time.Second
-	mostGroups      = 300 // of failed events: the document must fit a NATS message
+	mostGroups      = 300 // limit on groups of failed events: the document must fit a NATS message
 
-	relayAfter      = time.Minute     // without a relay
-	relayStuckAfter = 5 * time.Minute // for a relay that publishes too little
+	relayAfter      = time.Minute     // how long a missing relay is tolerated
+	relayStuckAfter = 5 * time.Minute // age of the oldest unpublished event at which a relay counts as stuck
 )
 
 // findings are the problems in one outbox's tables. Notifiers share them through the bucket, so that a consumer that fails for
 // the events of ten databases is one incident.
 type findings struct {
-	Key      string    `json:"key"`  // of Home and source: servers cloned from one image may have the same Home
+	Key      string    `json:"key"`  // digest of Home and the source id: cloned servers may share a Home
 	Home     string    `json:"home"` // digest of server, database and schema
 	Name     string    `json:"name"`
 	Sources  []string  `json:"sources"`
-	Original []string  `json:"original,omitempty"` // sources of the outbox that it is a copy of
+	Original []string  `json:"original,omitempty"` // if this outbox is a copy, the source ids of the original
 	At       time.Time `json:"at"`
 	Problems []problem `json:"problems,omitempty"`
-	Partial  bool      `json:"partial,omitempty"` // there were more than mostGroups
+	Partial  bool      `json:"partial,omitempty"` // groups beyond mostGroups were left out
 }
 
 func (f *findings) stale(now time.Time) bool { return now.Sub(f.At) > findingsStale }
 
-// replacedBy reports whether other is the same outbox under a new key: restored elsewhere, made anew, or given its source id.
+// replacedBy reports whether other is the same outbox under a new key, because it was restored elsewhere, recreated, or
+// assigned its first source id.
 func (f *findings) replacedBy(other *findings, now time.Time) bool {
 	switch {
 	case !other.At.After(f.At):
@@ -108,7 +109,7 @@ func (s *survey) shareFindings(ctx context.Context) error {
 	if sources.Source != "" {
 		f.Sources = append([]string{sources.Source}, sources.Former...)
 	}
-	revision := s.view.document(findingsKey + f.Key).revision // before the reads, so that they cannot replace newer ones
+	revision := s.view.document(findingsKey + f.Key).revision // read first, so that our findings cannot overwrite newer ones
 	for _, find := range []func(context.Context, *findings) error{s.findEvents, s.findSagas, s.findWaiting, s.findRelay} {
 		if err := find(ctx, f); err != nil {
 			return err
@@ -143,8 +144,8 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 	return nil
 }
 
-// failureGroups are those with failed events, the most exhausted first. If there are too many, as when each error names
-// a customer, it groups by type alone.
+// failureGroups returns the groups of failed events, those with the most exhausted events first. If there are too many,
+// as when each error names a customer, it groups by consumer and type instead of by error.
 func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, error) {
 	skipped := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed }
 	byError, _, err := s.cfg.Schema.FailureGroups(ctx, s.cfg.DB, outbox.GroupFilter{})
@@ -167,7 +168,7 @@ const sampleEvents = `
 select id::text, aggregate_type, aggregate_id, coalesce(nullif(error_message, ''), error_code, '')
 from {{schema}}.outbox where id = any($1::text[]::uuid[])`
 
-// samples describes the sample events of groups, by id.
+// samples returns a short description of each group's sample event, by event id.
 func (s *survey) samples(ctx context.Context, groups []outbox.FailureGroup) (map[string]string, error) {
 	var ids []string
 	for _, g := range groups {
@@ -188,7 +189,7 @@ func (s *survey) samples(ctx context.Context, groups []outbox.FailureGroup) (map
 	return samples, err
 }
 
-// The first condition selects the partial index saga_outcome.
+// The redundant condition outcome <> 'committed' makes Postgres use the partial index saga_outcome.
 const deadSagas = `
 select g.name, g.total, g.since, coalesce((
 	select 'step ' || s.code || ': ' || s.error from {{schema}}.saga_step s
@@ -220,12 +221,13 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 	return nil
 }
 
-// findWaiting lists consumers whose events wait in the table. survey.subscriptions keeps those without an owner.
+// findWaiting lists consumers whose events wait in the table. survey.subscriptions later drops the consumers that have
+// an owner.
 func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 	waiting, err := s.cfg.Schema.WaitingConsumers(ctx, s.db())
 	for _, w := range waiting {
 		if w.Consumer == saga.DefaultDeadConsumer {
-			continue // handling these is optional, and dead sagas have their own alert
+			continue // handling dead-saga events is optional, and dead sagas have their own alert
 		}
 		f.Problems = append(f.Problems, problem{
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < unservedAfter,

@@ -11,7 +11,8 @@ import (
 	"jetmesh/internal/clip"
 )
 
-// Errors, ids and names are written by handlers, partners and tenants. This file keeps such text from acting as anything but text.
+// Errors, ids and names come from handlers, partners and tenants. This file keeps such untrusted text from being
+// interpreted as markup, mentions or control characters.
 
 // oneLine replaces characters that begin a line, control a terminal or change the direction of text.
 func oneLine(s string) string {
@@ -23,25 +24,26 @@ func oneLine(s string) string {
 	}, s)
 }
 
-// brief makes foreign text, such as a handler's error, fit one line of a message.
+// brief shortens untrusted text, such as a handler's error, to one line of a message.
 func brief(s string) string { return clip.Text(oneLine(s), 300) }
 
 var (
 	linkMarkup = strings.NewReplacer("<", "< ", "](", "] (", "://", ": //", "www.", "www .")
-	atSign     = regexp.MustCompile(`[A-Za-z0-9]@[A-Za-z0-9-]+\.[A-Za-z]|@`) // within a mail address, or alone
+	atSign     = regexp.MustCompile(`[A-Za-z0-9]@[A-Za-z0-9-]+\.[A-Za-z]|@`) // matches an @ within a mail address, or any other @
 )
 
-// withoutMarkup breaks up mentions and links. Chats share no way to escape them: not all decode entities, or read backslashes.
+// withoutMarkup breaks up mentions and links with spaces. Escaping would not work in every chat: some do not decode
+// entities, and some ignore backslashes.
 func withoutMarkup(text string) string {
 	return atSign.ReplaceAllStringFunc(linkMarkup.Replace(text), func(at string) string {
-		if at == "@" || strings.Contains(at, "@everyone") || strings.Contains(at, "@here") { // Discord finds these within words
+		if at == "@" || strings.Contains(at, "@everyone") || strings.Contains(at, "@here") { // Discord recognises these even inside words
 			return strings.Replace(at, "@", "@ ", 1)
 		}
 		return at
 	})
 }
 
-// chatText is a message for any chat with Slack-compatible webhooks. Only its links to the console stay links.
+// chatText formats a message for any chat with Slack-compatible webhooks. Only links to the console stay clickable.
 func chatText(m message) string {
 	var own []string
 	if m.Notification != nil {
@@ -61,9 +63,9 @@ func chatText(m message) string {
 	return b.String()
 }
 
-// reason is a server's refusal as one short line, without the secrets that it may echo.
+// reason shortens a server's error response to one line, and masks any secrets that it echoes.
 func reason(text string, secrets ...string) string {
-	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // one may contain another
+	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest first: one secret may contain another
 	for _, secret := range secrets {
 		if secret == "" {
 			continue
@@ -75,7 +77,8 @@ func reason(text string, secrets ...string) string {
 	return clip.Text(strings.Join(strings.Fields(oneLine(text)), " "), 300)
 }
 
-// secrets are the parts of a webhook receiver that no error may hold. Chats put their secret into the path or the query.
+// secrets returns the parts of a webhook receiver that must not appear in errors. Chat services put their secret into
+// the URL's path or query.
 func (to *Receiver) secrets() []string {
 	list := []string{to.Secret}
 	u, err := url.Parse(to.Target)
@@ -86,7 +89,7 @@ func (to *Receiver) secrets() []string {
 		list = append(list, slices.DeleteFunc(parts, func(part string) bool { return len(part) < minLength })...)
 	}
 	add(4, u.Path, u.EscapedPath(), u.RawQuery)
-	add(9, strings.Split(u.Path, "/")...) // shorter ones are words, such as "services"
+	add(9, strings.Split(u.Path, "/")...) // shorter segments are ordinary words, such as "services"
 	for _, values := range u.Query() {
 		add(4, values...)
 	}

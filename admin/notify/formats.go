@@ -12,7 +12,8 @@ type object = map[string]any
 // chatEscaper keeps a handler's error from mentioning a channel or forging a link.
 var chatEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// slackMessage is Block Kit for an incoming webhook. A header holds 150 characters, a section 3,000.
+// slackMessage formats an alert as Block Kit for an incoming webhook. Slack allows 150 characters in a header and 3,000
+// in a section.
 func slackMessage(a *Alert) object {
 	plain := func(text string) object { return object{"type": "plain_text", "text": text, "emoji": false} }
 	section := func(text string) object {
@@ -30,7 +31,8 @@ func slackMessage(a *Alert) object {
 	return object{"text": chatEscaper.Replace(withoutMarkup(a.Title)), "blocks": blocks}
 }
 
-// teamsMessage is an Adaptive Card for a workflow's webhook, which takes 28 KB. Text runs are not read as Markdown.
+// teamsMessage formats an alert as an Adaptive Card for a Teams workflow, which accepts up to 28 KB. It uses text runs,
+// because Teams does not parse them as Markdown.
 func teamsMessage(a *Alert) object {
 	var body []object
 	write := func(text, weight string) {
@@ -52,7 +54,8 @@ func teamsMessage(a *Alert) object {
 	return object{"type": "message", "attachments": []object{{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}}}
 }
 
-// pagerDutyEvent is for the Events API v2. All alerts of an incident share a dedup_key, and the last one resolves it.
+// pagerDutyEvent formats an alert for the Events API v2. All alerts of an incident share a dedup_key, and the last one
+// resolves it.
 func pagerDutyEvent(a *Alert, routingKey string) object {
 	event := object{"routing_key": routingKey, "dedup_key": a.Incident, "event_action": "resolve"}
 	if a.State == AlertOver {

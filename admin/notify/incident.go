@@ -9,37 +9,38 @@ import (
 )
 
 const (
-	// mostIncidents are open for one rule and source. Further problems share the incident othersKey, so that a network fault
-	// that hits 10,000 endpoints makes 11 messages.
+	// mostIncidents limits the open incidents per rule and source. Further problems share the incident othersKey, so
+	// that a network failure that hits 10,000 endpoints causes only 11 messages.
 	mostIncidents = 10
 	othersKey     = "*"
-	mostReported  = 20_000 // causes that an incident remembers
+	mostReported  = 20_000 // limit on the cause ids that an incident stores
 
-	overAfter      = time.Minute      // without any problem
-	overAfterEarly = 15 * time.Minute // with early problems only, such as replayed events that fail again
+	overAfter      = time.Minute      // an incident is resolved after this long without any problem
+	overAfterEarly = 15 * time.Minute // or after this long with only early problems, such as replayed events that fail again
 )
 
 // An incident is the state of one problem, as last reported to people.
 type incident struct {
 	Name      string   `json:"name"`
-	Alert     *Alert   `json:"alert"`               // the latest
+	Alert     *Alert   `json:"alert"`               // the latest alert
 	Delivered []string `json:"delivered,omitempty"` // ids of the receivers that accepted Alert
 
-	Baseline int             `json:"baseline"` // the lowest count since Alert; twice this is worse
+	Baseline int             `json:"baseline"` // lowest count since Alert; reaching twice this counts as worse
 	Reported map[string]bool `json:"reported"` // ids of the causes that Alert covered and that still exist
-	Count    int             `json:"count"`    // at the last survey
+	Count    int             `json:"count"`    // the count at the last survey
 	GrewAt   time.Time       `json:"grewAt"`
-	GoneAt   time.Time       `json:"goneAt,omitzero"` // since when nothing has needed a person
+	GoneAt   time.Time       `json:"goneAt,omitzero"` // when the last problem that needed an operator went away
 }
 
-// incidents are those of one rule and source, stored as one document.
+// incidents holds the open incidents of one rule and source. It is stored as one document.
 type incidents struct {
-	At     time.Time            `json:"at"`     // of the survey that wrote it
-	Filter string               `json:"filter"` // consumer and type of the rule then
+	At     time.Time            `json:"at"`     // time of the survey that wrote the document
+	Filter string               `json:"filter"` // the rule's consumer and type at that time
 	Open   map[string]*incident `json:"open"`
 }
 
-// advance applies a survey. blank has the fields that all its alerts share. The latest alerts must have been queued before.
+// advance updates the incidents with the result of a survey. blank holds the fields that all new alerts share. The
+// caller must have queued the previous alerts.
 func (d *incidents) advance(r *Rule, blank Alert, found result) {
 	maps.DeleteFunc(d.Open, func(_ string, in *incident) bool { return in.Alert.State == AlertOver })
 	groups := map[string][]*problem{}
@@ -63,7 +64,7 @@ func (d *incidents) advance(r *Rule, blank Alert, found result) {
 	filter := r.Consumer + " " + r.Type
 	for key, in := range d.Open {
 		if d.Filter != filter && len(groups[key]) == 0 {
-			delete(d.Open, key) // the rule no longer selects it, which does not mean that it is over
+			delete(d.Open, key) // the rule no longer selects the incident; do not announce it as resolved
 			continue
 		}
 		blank.Incident = digest(r.ID, blank.Source, key)

@@ -5,14 +5,14 @@ import "github.com/prometheus/client_golang/prometheus"
 // Outcomes of a notification, as metric labels.
 const (
 	outcomeSent      = "sent"
-	outcomeRetried   = "retried"   // an attempt failed, another is to come
+	outcomeRetried   = "retried"   // an attempt failed, and a retry follows
 	outcomeOverdue   = "overdue"   // still not sent after some minutes
-	outcomeFailed    = "failed"    // permanently
-	outcomeDropped   = "dropped"   // too many, or the rule was disabled or removed
+	outcomeFailed    = "failed"    // failed permanently
+	outcomeDropped   = "dropped"   // the queue was full, or the rule was disabled or removed
 	outcomeDuplicate = "duplicate" // already reported
 )
 
-// meters of notifications. Their names are stable.
+// meters are the notifier's metrics. Dashboards depend on their names.
 type meters struct {
 	total   *prometheus.CounterVec
 	seconds *prometheus.HistogramVec

@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// States of a notice; see the package.
+// States of a notice; see the package comment.
 const (
 	stateWaiting = "waiting"
 	stateSending = "sending"
@@ -20,14 +20,14 @@ const (
 	stateFailed  = "failed"
 )
 
-// Prefixes of the keys of notices. Older servers do not see those for people: they would give them up within minutes, or at once
-// without a mail server.
+// Key prefixes of notices. Notices for people use alertKey, which older servers ignore: those servers would give up on
+// them within minutes, or at once if they have no mail server.
 const (
 	noticeKey = "notice."
 	alertKey  = "alert."
 )
 
-// A message is stored with one of its fields set. Sinks for people always get an Alert.
+// A message is the content of a notice. Only one field is set when it is stored. Sinks for people always get an Alert.
 type message struct {
 	Notification *Notification `json:"notification,omitempty"`
 	Alert        *Alert        `json:"alert,omitempty"`
@@ -49,7 +49,8 @@ func (m message) text() string {
 
 func (m message) isTest() bool { return m.Alert != nil && m.Alert.State == AlertTest }
 
-// A notice is one message on its way to one receiver. When it is over it holds no more than when it may be forgotten.
+// A notice is one message queued for one receiver. Once it is sent or has failed, it keeps only the fields needed for
+// deduplication.
 type notice struct {
 	message
 	State       string    `json:"state"`
@@ -57,17 +58,18 @@ type notice struct {
 	Receiver    *Receiver `json:"receiver,omitempty"`
 	CreatedAt   time.Time `json:"createdAt"`
 	DedupeUntil time.Time `json:"dedupeUntil"`
-	Attempts    int       `json:"attempts,omitempty"` // that were begun
+	Attempts    int       `json:"attempts,omitempty"` // number of attempts started
 	NextAt      time.Time `json:"nextAt,omitzero"`
-	LeaseUntil  time.Time `json:"leaseUntil,omitzero"` // of the notifier that sends it
-	HoldUntil   time.Time `json:"holdUntil,omitzero"`  // the receiver's Retry-After, which holds the whole lane
+	LeaseUntil  time.Time `json:"leaseUntil,omitzero"` // end of the sending notifier's lease
+	HoldUntil   time.Time `json:"holdUntil,omitzero"`  // from the receiver's Retry-After; pauses the whole lane
 	GivenUp     string    `json:"givenUp,omitempty"`   // see Notification.givenUp
 
 	key      string
 	revision uint64
 }
 
-// noticeOf returns the key of the notice for a rule, receiver and dedupe key. It holds only a digest of the target.
+// noticeOf returns the bucket key of the notice for a rule, receiver and dedupe key. The key is a digest, so it does
+// not reveal the target.
 func noticeOf(r *Rule, to Receiver, dedupe string) string {
 	if to.forPeople() {
 		return alertKey + digest(r.ID, to.id(), dedupe)
@@ -94,18 +96,19 @@ func decodeNotice(key string, data []byte, revision uint64) (*notice, bool) {
 
 func (n *notice) over() bool { return n.State == stateSent || n.State == stateFailed }
 
-// backoff is a variable for tests alone. Its base gives the first attempts the mean pause that older servers have.
+// backoff is a variable only so that tests can shorten it. Its base gives the first retries the same mean delay as on
+// older servers.
 var backoff = mesh.Backoff{Base: 1500 * time.Millisecond, Cap: 5 * time.Minute}
 
-// planRetry counts a failed attempt by the rules for events and commands, and reports whether another one follows.
-// attempts is their limit; 0 means none.
+// planRetry records a failed attempt by the same rules as for events and commands, and reports whether a retry follows.
+// attempts is the limit on attempts; 0 means unlimited.
 func (n *notice) planRetry(f mesh.Failure, attempts int, now time.Time) bool {
-	// A refusal ends only a program's notification. People need theirs after a password or a channel was mended.
+	// Messages for people are retried even after a permanent error: someone may fix the password or the channel.
 	f.Permanent = f.Permanent && !n.Receiver.forPeople()
 	if f.Delay > 0 {
 		n.HoldUntil = now.Add(f.Delay)
 	}
-	f.Delay = -1 // Retry-After holds the lane, and must not shorten the backoff
+	f.Delay = -1 // Retry-After pauses the lane, and must not shorten the backoff
 	rec := mesh.Record{RetryCount: n.Attempts - 1, MaxRetries: cmp.Or(attempts, math.MaxInt), UpdatedAt: now}
 	if rec.FailWith(&f, backoff); rec.Exhausted {
 		return false
@@ -114,7 +117,7 @@ func (n *notice) planRetry(f mesh.Failure, attempts int, now time.Time) bool {
 	return true
 }
 
-// expired reports whether it was tried for long enough.
+// expired reports whether the notice is too old to be sent.
 func (n *notice) expired(now time.Time) bool {
 	age := now.Sub(n.CreatedAt)
 	return age > giveUpAfter || n.isTest() && age > testTimeout
@@ -134,7 +137,8 @@ func (n *notice) due() time.Time {
 // lane identifies the notice's send queue. Lanes do not delay each other.
 func (n *notice) lane() string { return n.Receiver.id() }
 
-// ttl is how long the server keeps it: while it is on its way longer than that may take.
+// ttl returns how long the server keeps the notice: until its dedupe window ends and, while it is unsent, for longer
+// than its retries can take.
 func (n *notice) ttl(now time.Time) time.Duration {
 	ttl := n.DedupeUntil.Sub(now)
 	if !n.over() {

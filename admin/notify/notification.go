@@ -8,20 +8,20 @@ import (
 	"jetmesh/internal/clip"
 )
 
-// A Notification reports one failure to a program. Its JSON is the body of webhooks and of messages to subjects.
-// An event or command with the Status "failed" and no NextRetryAt was given up.
+// A Notification reports one failure to a program. Its JSON is the body of webhooks and of messages to subjects. Status
+// "failed" without a NextRetryAt means that the event or command has no retries left.
 type Notification struct {
-	ID     string    `json:"id"` // made by the notifier: the same at each attempt to send it
+	ID     string    `json:"id"` // set by the notifier; stays the same when sending is retried
 	Source string    `json:"source"`
 	Key    string    `json:"dedupeKey"` // default: source, consumer, type, business id and error code, joined by colons
-	Link   string    `json:"link"`      // into the console; default /outbox
-	At     time.Time `json:"at"`        // of the failure; default now
+	Link   string    `json:"link"`      // link to the console; default /outbox
+	At     time.Time `json:"at"`        // time of the failure; default now
 
-	OutboxID       string    `json:"outboxId,omitempty"`   // where the event was written
-	BusinessID     string    `json:"businessId,omitempty"` // of the event, the command, the saga, the endpoint
+	OutboxID       string    `json:"outboxId,omitempty"`   // the outbox that the event was written to
+	BusinessID     string    `json:"businessId,omitempty"` // id of the event, command, saga or endpoint
 	Subscription   string    `json:"subscription,omitempty"`
 	Consumer       string    `json:"consumer,omitempty"`
-	Type           string    `json:"type,omitempty"` // of the event, the command, the saga
+	Type           string    `json:"type,omitempty"` // type of the event, command or saga
 	AggregateType  string    `json:"aggregateType,omitempty"`
 	AggregateID    string    `json:"aggregateId,omitempty"`
 	IdempotencyKey string    `json:"idempotencyKey,omitempty"`
@@ -30,11 +30,11 @@ type Notification struct {
 	MaxRetries     int       `json:"maxRetries"`
 	NextRetryAt    time.Time `json:"nextRetryAt,omitzero"`
 	TraceID        string    `json:"traceId,omitempty"`
-	NoHandler      bool      `json:"noHandler"` // there was none for the type
+	NoHandler      bool      `json:"noHandler"` // no handler was registered for the type
 	ErrorCode      string    `json:"errorCode,omitempty"`
 	ErrorMessage   string    `json:"errorMessage,omitempty"`
 
-	givenUp string // set if no attempt follows; it differs for each subscription and after each replay
+	givenUp string // identifies a final failure, per subscription and replay; empty if a retry follows
 }
 
 const (
@@ -59,7 +59,7 @@ func (n *Notification) complete(now time.Time) {
 	}
 }
 
-// Title is one line about it.
+// Title returns a one-line summary of the notification.
 func (n *Notification) Title() string {
 	text := n.Source
 	for _, part := range []string{n.Consumer, n.Type, n.BusinessID} {
@@ -73,7 +73,7 @@ func (n *Notification) Title() string {
 	return clip.Text(oneLine(text), 300)
 }
 
-// Text is all of it for people.
+// Text returns the notification as plain text.
 func (n *Notification) Text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", n.Title())

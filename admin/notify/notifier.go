@@ -24,32 +24,33 @@ import (
 	"jetmesh/saga/command"
 )
 
-// Config of a [Notifier]. Zero values mean the documented defaults.
+// Config holds the settings of a [Notifier]. Zero values mean the documented defaults.
 type Config struct {
-	Mesh *mesh.Mesh // on a connection of the admin role
+	Mesh *mesh.Mesh // its connection needs the admin role
 
-	// DB holds an outbox. Without it there are no alerts about its relay, its sagas and its consumers without an owner.
+	// DB is the database of an outbox. Without it, this notifier cannot alert on that outbox's relay, sagas, or
+	// consumers without an owner.
 	DB     *pgxpool.Pool
 	Schema outbox.Schema // default "mesh"
-	// Failures and Commands are views that the caller runs anyway. Default: the notifier runs its own.
+	// Failures and Commands let the notifier reuse views that the caller runs. By default it runs its own.
 	Failures *mesh.View
 	Commands *command.View
 
-	// HTTP sends to webhooks. It decides which addresses may be reached: a rule's target may have been set with a stolen token. Without
-	// it webhooks are left to other notifiers.
+	// HTTP sends webhooks. It must restrict the addresses that it reaches, since a rule's target may have been set with
+	// a stolen token. If it is nil, webhooks are left to other notifiers.
 	HTTP HTTPClient
-	SMTP SMTP // without an address mail is left to other notifiers
+	SMTP SMTP // without an address, mail is left to other notifiers
 
-	Attempts int           // to send one message, 1 to 20; default: as many as fit a day. The pause between two grows from about 1s to at most 5m
-	Timeout  time.Duration // of an attempt; default 10s, 100ms to 60s
+	Attempts int           // attempts per message, 1 to 20; default: retry for a day. The backoff grows from about 1s to 5m
+	Timeout  time.Duration // limit for one attempt; default 10s, 100ms to 60s
 
-	ConsoleURL string // where people reach the console: links lead there. Without it they are paths
+	ConsoleURL string // public URL of the console, for links in messages; without it, links are only paths
 
 	Logger zerolog.Logger
 }
 
-// A Notifier tells receivers of failures, beside others of the same mesh. [Notifier.Run] works; its methods are safe for
-// concurrent use.
+// A Notifier reports failures to the receivers of rules. Several notifiers can serve one mesh. Start it with
+// [Notifier.Run]. Its methods are safe for concurrent use.
 type Notifier struct {
 	Rules Rules
 
@@ -69,21 +70,22 @@ type Notifier struct {
 
 	mu     sync.Mutex
 	busy   map[string]bool      // lanes that are sending
-	warned map[string]time.Time // see rarely
+	warned map[string]time.Time // time of the last warning, by topic
 }
 
 const (
-	leaseRoom   = 20 * time.Second // of a lease beyond the attempt's timeout
-	endTime     = 5 * time.Second  // for recording sent notices at the end of Run
-	giveUpAfter = 24 * time.Hour   // a notification that old is not sent any more
-	mostOnWay   = 1000             // notifications that wait in a lane
-	mostTold    = 50_000           // notices, including sent ones kept for deduplication
-	mostLanes   = 64               // sending concurrently
+	leaseRoom   = 20 * time.Second // how much longer a lease lasts than the attempt's timeout
+	endTime     = 5 * time.Second  // time to record sent notices when Run ends
+	giveUpAfter = 24 * time.Hour   // older notices are no longer sent
+	mostOnWay   = 1000             // unsent notices in one lane
+	mostTold    = 50_000           // all notices, including sent ones kept for deduplication
+	mostLanes   = 64               // lanes that send concurrently
 
-	// givenUpReserve is room beyond mostOnWay and mostTold, for all lanes together: first failures must not crowd out final ones.
+	// givenUpReserve is extra room for final failures beyond mostOnWay and mostTold, shared by all lanes. It keeps
+	// failures that will be retried from crowding them out.
 	givenUpReserve = 10_000
 
-	overdueAttempts = 8 // take about two minutes
+	overdueAttempts = 8 // a notice counts as overdue after these, about two minutes
 	unclaimedAfter  = time.Minute
 )
 
@@ -129,7 +131,7 @@ func New(cfg Config) (*Notifier, error) {
 	return n, nil
 }
 
-// Collector has the notifier's metrics.
+// Collector returns the notifier's Prometheus metrics.
 func (n *Notifier) Collector() prometheus.Collector { return n.meter }
 
 // Run notifies until ctx ends, then finishes the sends in progress. It waits out NATS outages.
@@ -145,7 +147,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 	for i, run := range n.ownViews {
 		wg.Go(func() { errs[i] = run(ctx) })
 	}
-	if n.surveyEvery > 0 { // tests survey by hand
+	if n.surveyEvery > 0 { // 0 in tests that trigger surveys themselves
 		wg.Go(func() { n.watch(ctx) })
 	}
 	wg.Go(func() { n.send(ctx) })
@@ -153,7 +155,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// keep runs rounds one after the other until ctx ends, with growing pauses while they fail.
+// keep calls round repeatedly until ctx ends. It logs errors and backs off after them.
 func (n *Notifier) keep(ctx context.Context, what string, round func(context.Context) error) {
 	for b := retry.Start(100*time.Millisecond, 10*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		if err := round(ctx); err == nil {
@@ -164,16 +166,16 @@ func (n *Notifier) keep(ctx context.Context, what string, round func(context.Con
 	}
 }
 
-// Notify reports a failure to the receivers of matching rules, once per dedupe window. It returns when the notices are stored, so
-// they will be sent even if this process ends. Source is required; see [Notification] for the defaults of other fields. It works
-// while [Notifier.Run] does, else it returns an error after some seconds.
+// Notify reports a failure to the receivers of matching rules, once per dedupe window. It returns when the notices are
+// stored, so they will be sent even if this process ends. Source is required; see [Notification] for the defaults of
+// other fields. [Notifier.Run] must be running; otherwise Notify returns an error after a few seconds.
 //
-// People get a message for each call, too: give failures that belong together the same Key.
+// People also get a message for each call, so give related failures the same Key.
 func (n *Notifier) Notify(ctx context.Context, about Notification) error {
 	return n.notifyNow(ctx, about, true)
 }
 
-// NotifyPrograms is [Notifier.Notify] for a failure that people learn of through an alert.
+// NotifyPrograms is like [Notifier.Notify], but skips people. Use it for failures that an alert already covers.
 func (n *Notifier) NotifyPrograms(ctx context.Context, about Notification) error {
 	return n.notifyNow(ctx, about, false)
 }
@@ -230,13 +232,14 @@ func (n *Notifier) create(ctx context.Context, r *Rule, to Receiver, about Notif
 		return err
 	}
 	if it.GivenUp != "" && about.Key == usual && n.view.givenUp(it.key) != it.GivenUp {
-		return mesh.ErrConflict // another notifier has just taken the key, perhaps for an earlier attempt: the feed tries again
+		return mesh.ErrConflict // another notifier just used the key, perhaps for an earlier failure; the feed retries
 	}
 	n.meter.count(to.Kind, outcomeDuplicate)
 	return nil
 }
 
-// dedupeKey gives a final failure a key of its own if an earlier failure has taken the usual one.
+// dedupeKey returns the notification's dedupe key. A final failure gets a separate key if an earlier failure has used
+// the usual one, so that it is not dropped as a duplicate.
 func (n *Notifier) dedupeKey(r *Rule, to Receiver, about *Notification, now time.Time) string {
 	if about.givenUp == "" {
 		return about.Key
@@ -249,7 +252,7 @@ func (n *Notifier) dedupeKey(r *Rule, to Receiver, about *Notification, now time
 	return about.Key
 }
 
-// queue stores a new notice, unless one with its key is on its way or was sent.
+// queue stores a new notice, unless a notice with the same key is waiting or was sent within its dedupe window.
 func (n *Notifier) queue(ctx context.Context, it *notice) (queued bool, err error) {
 	known, revision := n.view.known(it.key, it.CreatedAt)
 	if known {
@@ -258,7 +261,7 @@ func (n *Notifier) queue(ctx context.Context, it *notice) (queued bool, err erro
 	return n.putDocument(ctx, it.key, it, revision, it.ttl(it.CreatedAt))
 }
 
-// rarely is true once a minute for each topic, to keep a flood out of the log.
+// rarely returns true at most once a minute for each topic, to keep warnings from flooding the log.
 func (n *Notifier) rarely(topic string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -270,7 +273,7 @@ func (n *Notifier) rarely(topic string) bool {
 	return true
 }
 
-// store writes a notice at its revision and takes it over into the view.
+// store writes a notice by compare-and-set, and updates the view without waiting for the watch.
 func (n *Notifier) store(ctx context.Context, to *notice, revision uint64) error {
 	data, err := json.Marshal(to)
 	if err != nil {

@@ -10,22 +10,22 @@ import (
 	"jetmesh/internal/clip"
 )
 
-// A problem is one cause that a survey found. Problems with the same source and key make one incident: an outage of a mail server
-// fails several event types with several errors, and is still one thing to mend.
+// A problem is one cause of failures that a survey found. Problems with the same source and key form one incident: a
+// mail server's outage fails several event types with several errors, but needs only one fix.
 type problem struct {
 	Cause
 	Source    string   `json:"source"`
-	Key       string   `json:"key"`  // of the consumer, saga, endpoint, subscription or outbox
-	Name      string   `json:"name"` // the same, for people
-	ID        string   `json:"id"`   // of the cause within the incident
+	Key       string   `json:"key"`  // identifies the consumer, saga, endpoint, subscription or outbox
+	Name      string   `json:"name"` // display name for Key
+	ID        string   `json:"id"`   // identifies the cause within the incident
 	Consumers []string `json:"consumers,omitempty"`
 	Type      string   `json:"type,omitempty"`
 	Advice    string   `json:"advice"`
-	// Early means that it may still pass by itself. It opens no incident, but delays the end of an open one.
+	// Early means that the problem may still resolve itself. It opens no incident, but delays the end of an open one.
 	Early bool `json:"early,omitempty"`
 
-	stale  bool          // not checked lately: it opens no incident, and an open one stays open
-	sample func() string // looks up Sample where that is too costly for every survey
+	stale  bool          // the data is outdated: it opens no incident, and keeps an open one open
+	sample func() string // looks up Sample on demand, if that is too costly for every survey
 }
 
 func (p *problem) needsPerson() bool { return !p.Early && !p.stale }
@@ -36,7 +36,7 @@ func (r *Rule) selects(p *problem) bool {
 	return (r.Consumer == "" || slices.Contains(p.Consumers, r.Consumer)) && (r.Type == "" || r.Type == p.Type)
 }
 
-// A wording has the phrases of one source. In broken, %[1]s is a name and %[2]s a count of units.
+// A wording holds the alert titles for one source. In broken, %[1]s is a name and %[2]s a count of units.
 type wording struct{ unit, broken, over, others string }
 
 var wordings = map[string]wording{
@@ -48,9 +48,9 @@ var wordings = map[string]wording{
 	SourceRelayStalled:         {"", "Events in %[1]s are not being published", "events in %s no longer wait for a relay", "other outboxes"},
 }
 
-const mostCauses = 5 // listed in one alert
+const mostCauses = 5 // causes listed in one alert
 
-// describe words an alert about problems. Causes that are not among the reported ones come first.
+// describe fills in the alert's title, causes and advice. Causes that were not reported before come first.
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
 	w, shown := wordings[a.Source], oneLine(name)
 	if a.State == AlertOver {
@@ -91,7 +91,7 @@ func sampleOf(aggregateType, aggregateID, failure string) string {
 	return brief(clip.Text(aggregateType+" "+aggregateID, 100) + ": " + failure)
 }
 
-// sightings remembers since when conditions have held in every survey of this process.
+// sightings tracks how long each condition has held, across this process's consecutive surveys.
 type sightings struct{ before, now map[string]time.Time }
 
 // begin starts a survey, and forgets the conditions that the last one did not see.

@@ -13,26 +13,26 @@ import (
 
 // Kinds of a [Receiver].
 const (
-	KindSubject = "subject" // mesh.notifications.<target> in the stream MESH_NOTIFICATIONS; target empty: the source
-	KindWebhook = "webhook" // a POST to the URL target
-	KindEmail   = "email"   // a mail to the address target
+	KindSubject = "subject" // publishes to mesh.notifications.<target> in MESH_NOTIFICATIONS; the target defaults to the source
+	KindWebhook = "webhook" // posts to the URL in target
+	KindEmail   = "email"   // sends mail to the address in target
 )
 
 // Formats of a webhook. Chats and pagers are formats, not kinds, because older servers on the same mesh crash on an unknown kind.
 const (
 	FormatJSON      = "json"      // a [Notification] for each failure
 	FormatAlert     = "alert"     // an [Alert] as JSON
-	FormatText      = "text"      // {"text": …}, as most chats take it
-	FormatSlack     = "slack"     // for an incoming webhook
-	FormatTeams     = "teams"     // for a workflow's webhook
+	FormatText      = "text"      // {"text": …}, which most chats accept
+	FormatSlack     = "slack"     // for a Slack incoming webhook
+	FormatTeams     = "teams"     // for the webhook of a Teams workflow
 	FormatPagerDuty = "pagerduty" // Events API v2; the target defaults to PagerDuty's US region
 )
 
-// A Receiver is where messages go. [Receiver.Shown] hides its secrets.
+// A Receiver is a destination for messages. [Receiver.Shown] hides its secrets.
 type Receiver struct {
 	Kind   string `json:"kind"`
 	Target string `json:"target,omitempty"`
-	Format string `json:"format,omitempty"` // of a webhook; default json
+	Format string `json:"format,omitempty"` // only for webhooks; default json
 	// Secret signs webhooks in the formats json and alert, see [webhook.Verify]. For PagerDuty it is the integration key.
 	Secret string `json:"secret,omitempty"`
 }
@@ -45,12 +45,13 @@ const (
 
 var integrationKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
 
-// forPeople reports whether it gets alerts, and not a notification for each failure.
+// forPeople reports whether the receiver gets alerts instead of a notification for each failure.
 func (to Receiver) forPeople() bool {
 	return to.Kind == KindEmail || to.Kind == KindWebhook && cmp.Or(to.Format, FormatJSON) != FormatJSON
 }
 
-// id stays the same when a signing secret is replaced. PagerDuty's services share one URL and differ by key.
+// id identifies the receiver, and stays the same when its signing secret is replaced. For PagerDuty it includes the
+// key, because all PagerDuty services share one URL.
 func (to Receiver) id() string {
 	if to.Format != FormatPagerDuty {
 		to.Secret = ""
@@ -83,7 +84,7 @@ func (to *Receiver) complete() (field, reason string) {
 	return "", ""
 }
 
-// completeWebhook never quotes a value: it may be a secret.
+// completeWebhook fills in a webhook's defaults and validates it. Its errors never quote a value, which may be secret.
 func (to *Receiver) completeWebhook() (field, reason string) {
 	if to.Format = cmp.Or(to.Format, FormatJSON); to.Format == FormatPagerDuty {
 		to.Target = cmp.Or(to.Target, pagerDutyURL)
@@ -117,8 +118,8 @@ func (to *Receiver) completeWebhook() (field, reason string) {
 	return "", ""
 }
 
-// Shown is the receiver as people may see it: without its secret, and of a webhook only scheme and host, since chats put their
-// secret into the path.
+// Shown returns the receiver in a form that is safe to display. The secret is masked, and a webhook's URL keeps only
+// its scheme and host, because chat services put their secret into the path.
 func (to Receiver) Shown() Receiver {
 	if u, err := url.Parse(to.Target); to.Kind == KindWebhook {
 		to.Target = hidden
@@ -132,7 +133,8 @@ func (to Receiver) Shown() Receiver {
 	return to
 }
 
-// keepHidden restores target and secret of receivers that are given as they were shown. Older clients send no secret back.
+// keepHidden restores the stored target and secret of receivers that a client sent back in masked form. Older clients
+// omit the secret instead.
 func (r *Rule) keepHidden(old []Receiver) {
 	taken := make([]bool, len(old))
 	for _, sameFormat := range []bool{true, false} {

@@ -14,13 +14,13 @@ import (
 
 const (
 	incidentsKey     = "incidents."        // followed by the rule's id and the source
-	incidentsTTL     = 30 * 24 * time.Hour // removes those of deleted rules
+	incidentsTTL     = 30 * 24 * time.Hour // so that the incidents of deleted rules expire
 	incidentsRefresh = 24 * time.Hour
-	alertRemembered  = 7 * 24 * time.Hour // a sent alert is not queued again, also if no survey recorded its delivery
+	alertRemembered  = 7 * 24 * time.Hour // prevents a repeat even if no survey recorded the alert's delivery
 )
 
-// report advances the incidents of a rule and source. An alert is stored in its incident before it is queued, and every survey
-// queues it again until its receivers have it: neither a crash nor a receiver that fails for days loses it.
+// report advances the incidents of a rule and source. An alert is stored in its incident before it is queued, and every
+// survey queues it again until it is delivered. So it survives both a crash and a receiver that is down for days.
 func (n *Notifier) report(ctx context.Context, r *Rule, source string, found result, now time.Time) error {
 	key := incidentsKey + r.ID + "." + source
 	stored := n.view.document(key)
@@ -31,7 +31,7 @@ func (n *Notifier) report(ctx context.Context, r *Rule, source string, found res
 		}
 	}
 	if !now.After(d.At) {
-		return nil // another notifier has surveyed later
+		return nil // another notifier has stored a later survey
 	}
 	if err := n.queueAlerts(ctx, r, &d); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (n *Notifier) queueAlerts(ctx context.Context, r *Rule, d *incidents) error
 	return nil
 }
 
-// putDocument writes by compare-and-set. Losing to another notifier is no error.
+// putDocument writes by compare-and-set. If another notifier wrote first, it returns false without an error.
 func (n *Notifier) putDocument(ctx context.Context, key string, value any, revision uint64, ttl time.Duration) (won bool, err error) {
 	data, err := json.Marshal(value)
 	if err != nil {
@@ -77,7 +77,7 @@ func (n *Notifier) putDocument(ctx context.Context, key string, value any, revis
 	}
 	_, err = n.view.bucket.Put(ctx, key, data, revision, ttl)
 	if errors.Is(err, mesh.ErrConflict) && revision != 0 {
-		_, err = n.view.bucket.Put(ctx, key, data, 0, ttl) // the view is not told when a document expires
+		_, err = n.view.bucket.Put(ctx, key, data, 0, ttl) // the document may have expired, which the view cannot see
 	}
 	if errors.Is(err, mesh.ErrConflict) {
 		return false, nil

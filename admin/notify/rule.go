@@ -14,19 +14,19 @@ import (
 
 // A Rule selects failures and names their receivers. An empty filter field matches everything.
 type Rule struct {
-	ID           string        `json:"id"` // made by [Rules.Create]
+	ID           string        `json:"id"` // set by [Rules.Create]
 	Name         string        `json:"name"`
 	Enabled      bool          `json:"enabled"`
 	Source       string        `json:"source"` // one of [Sources]
 	Consumer     string        `json:"consumer,omitempty"`
 	Type         string        `json:"type,omitempty"`
 	Receivers    []Receiver    `json:"receivers"`    // at most 10; without receivers nothing is sent
-	DedupeWindow time.Duration `json:"dedupeWindow"` // least time between repeats of a notification, or updates of an alert; default 1h, 1m to 168h
+	DedupeWindow time.Duration `json:"dedupeWindow"` // minimum time between repeats of a notification or updates of an alert; default 1h, 1m to 168h
 	CreatedAt    time.Time     `json:"createdAt"`
 	UpdatedAt    time.Time     `json:"updatedAt"`
 	UpdatedBy    string        `json:"updatedBy,omitempty"`
 
-	Revision uint64 `json:"-"` // in the bucket
+	Revision uint64 `json:"-"` // revision of the rule's document, for compare-and-set
 }
 
 const (
@@ -81,7 +81,7 @@ func (r *Rule) complete() error {
 
 func (r *Rule) covers(source string) bool { return r.Source == source || r.Source == SourceAll }
 
-// matches reports whether a rule speaks of a notification.
+// matches reports whether the rule is enabled and selects the notification.
 func (r *Rule) matches(n *Notification) bool {
 	return r.Enabled && r.covers(n.Source) && (r.Consumer == "" || r.Consumer == n.Consumer) && (r.Type == "" || r.Type == n.Type)
 }

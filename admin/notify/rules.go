@@ -14,7 +14,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// ErrNotFound: there is no such rule.
+// ErrNotFound means that the rule does not exist.
 var ErrNotFound = errors.New("notify: there is no such rule")
 
 // mostRules bounds the number of rules that each failure is matched against.
@@ -22,14 +22,14 @@ const mostRules = 100
 
 const ruleKey = "rule."
 
-// Rules are kept in the KV bucket mesh-rules, one document each. Methods are safe for concurrent use; changes are
-// compare-and-set, and of two at once one gets [mesh.ErrConflict].
+// Rules stores the rules in the KV bucket mesh-rules, one document each. Its methods are safe for concurrent use.
+// Changes are compare-and-set: of two concurrent changes, one gets [mesh.ErrConflict].
 type Rules struct {
 	bucket mesh.Documents
 	set    *kv.Set
 }
 
-// NewRules makes the store on a mesh, on a connection of the admin role.
+// NewRules returns the rule store of a mesh. The mesh's connection needs the admin role.
 func NewRules(m *mesh.Mesh) Rules {
 	return Rules{mesh.Documents{Mesh: m, Bucket: m.Names.RulesBucket()}, kv.OpenSet(m.JetStream(), m.Names.RulesBucket(), ruleKey+"*")}
 }
@@ -61,7 +61,7 @@ func decodeRule(key string, data []byte, revision uint64) (Rule, bool) {
 // Get reads a rule, or returns [ErrNotFound].
 func (s Rules) Get(ctx context.Context, id string) (Rule, error) {
 	if _, err := uuid.Parse(id); err != nil {
-		return Rule{}, fmt.Errorf("%w: %.80q", ErrNotFound, id) // and no key
+		return Rule{}, fmt.Errorf("%w: %.80q", ErrNotFound, id) // the id may not be valid as a key
 	}
 	data, revision, found, err := s.bucket.Get(ctx, ruleKey+id)
 	if err != nil {
@@ -74,8 +74,8 @@ func (s Rules) Get(ctx context.Context, id string) (Rule, error) {
 	return r, nil
 }
 
-// Create stores a new rule with an id of its own. It reports invalid fields as joined [mesh.FieldError]s. There are at most 100
-// rules.
+// Create stores a new rule and assigns its id. It reports invalid fields as joined [mesh.FieldError]s. A mesh can have
+// at most 100 rules.
 func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	if err := r.complete(); err != nil {
 		return Rule{}, err

@@ -14,7 +14,7 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// send lets lanes work while something in them is due, until ctx ends.
+// send starts a goroutine for each lane that has due notices, until ctx ends.
 func (n *Notifier) send(ctx context.Context) {
 	var lanes sync.WaitGroup
 	defer lanes.Wait()
@@ -66,7 +66,7 @@ func (n *Notifier) work(ctx context.Context, lane string) {
 	}
 }
 
-// deliver takes a notice on by one attempt. It reports whether its lane may go on.
+// deliver makes one attempt to send a notice. It reports whether the lane may continue with its next notice.
 func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	if err := n.view.agree(ctx, time.Time{}); err != nil {
 		return false
@@ -78,7 +78,7 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 		return false
 	case to == nil:
 		return n.finish(ctx, it, stateFailed, outcomeDropped)
-	case it.isTest() && it.expired(now): // its caller has the error
+	case it.isTest() && it.expired(now): // Test has already returned an error to its caller
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	case it.expired(now) || n.spent(&it):
 		n.failed(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
@@ -92,9 +92,9 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	}
 	it.State, it.Attempts = stateSending, it.Attempts+1
 	it.LeaseUntil, it.NextAt = n.m.Now().Add(n.cfg.Timeout+leaseRoom).UTC(), time.Time{}
-	// An answer that comes late must leave time to send within the lease.
+	// Claim the notice. The lease has a margin, so a slow reply from NATS still leaves time to send.
 	if err := n.store(ctx, &it, it.revision); err != nil {
-		return errors.Is(err, mesh.ErrConflict) && n.lost(ctx) // another has it
+		return errors.Is(err, mesh.ErrConflict) && n.lost(ctx) // another notifier claimed it
 	}
 	f, err := n.try(ctx, &r, to, it.message)
 	if f == nil {
@@ -112,14 +112,15 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	if n.meter.count(to.Kind, outcomeRetried); it.Attempts >= overdueAttempts {
 		n.meter.count(to.Kind, outcomeOverdue)
 	}
-	// If it cannot be written, the lease ends all the same.
+	// If this write fails, the notice is retried when its lease expires.
 	if err := n.store(context.WithoutCancel(ctx), &it, it.revision); err != nil {
 		n.log.Debug().Err(err).Msg("cannot record an attempt to send a notification")
 	}
 	return false
 }
 
-// receiverOf is a notice's receiver as the rule has it now, with the present secret; nil if the notice is no longer wanted.
+// receiverOf returns the notice's receiver from the current rule, with the current secret. It returns nil if the notice
+// should be dropped.
 func receiverOf(r *Rule, it *notice) *Receiver {
 	i := slices.IndexFunc(r.Receivers, func(to Receiver) bool { return to.id() == it.Receiver.id() })
 	if i < 0 || !r.Enabled && !it.isTest() {
@@ -127,19 +128,19 @@ func receiverOf(r *Rule, it *notice) *Receiver {
 	}
 	to := &r.Receivers[i]
 	if strings.HasPrefix(it.key, noticeKey) && to.forPeople() && to.Kind == KindWebhook && to.Format != FormatText {
-		return nil // an older server queues each failure, also for formats that it does not know
+		return nil // older servers queue every failure, even for alert formats that they do not know
 	}
 	return to
 }
 
 func (n *Notifier) spent(it *notice) bool { return n.cfg.Attempts > 0 && it.Attempts >= n.cfg.Attempts }
 
-// lost waits briefly for the watch to deliver another notifier's change to a notice.
+// lost waits for the view to catch up after a write conflict, and reports whether it has.
 func (n *Notifier) lost(ctx context.Context) bool {
 	return n.view.agree(ctx, always) == nil
 }
 
-// try runs one attempt as the mesh runs a handler, also while the process ends.
+// try makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
 func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) (f *mesh.Failure, err error) {
 	if m.Alert == nil && to.forPeople() {
 		m.Alert = n.alertOf(m.Notification, r)
@@ -151,13 +152,14 @@ func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) (f
 	})
 	n.meter.seconds.WithLabelValues(to.Kind).Observe(time.Since(began).Seconds())
 	if f != nil && err == nil {
-		err = errors.New(f.Text) // a panic
+		err = errors.New(f.Text) // the sink panicked
 	}
 	return f, err
 }
 
-// LogOf is where the latest 1000 notifications of a rule are kept for 7 days, among the attempts at webhook endpoints: each with the id of the
-// event, command or saga as EventID, the source as EventType and the receiver as Answer.
+// LogOf returns the name under which a rule's notifications are kept in the log of webhook attempts. The log holds the
+// latest 1000 for 7 days. In each entry, EventID is the id of the event, command or saga, EventType is the source, and
+// Answer is the receiver.
 func LogOf(ruleID string) string { return "notify_" + ruleID }
 
 // keepLog records a notification's final outcome for operators.
@@ -185,7 +187,8 @@ func (n *Notifier) failed(r *Rule, it *notice, err error) {
 		Str("key", key).Int("attempts", it.Attempts).Msg("a notification was not sent, and is given up")
 }
 
-// finish notes that it is over. That it was sent must not be forgotten lightly: it would be sent again.
+// finish stores the notice's final state. It retries until the lease ends, because a notice whose success is not
+// recorded would be sent again.
 func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string) bool {
 	kind, attempts := it.Receiver.Kind, it.Attempts
 	if !it.isTest() {
@@ -193,7 +196,7 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 	}
 	over := notice{State: state, CreatedAt: it.CreatedAt, DedupeUntil: it.DedupeUntil, Attempts: attempts, GivenUp: it.GivenUp, key: it.key}
 	if state == stateFailed {
-		over.DedupeUntil = n.m.Now().UTC() // a message that never arrived must not suppress the next
+		over.DedupeUntil = n.m.Now().UTC() // a message that never arrived must not suppress the next one
 	}
 	until, began := it.LeaseUntil, time.Now()
 	for b := retry.Start(50*time.Millisecond, time.Second); ; b.Wait(context.WithoutCancel(ctx)) {
@@ -202,7 +205,7 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 		case err == nil:
 			return true
 		case errors.Is(err, mesh.ErrConflict):
-			// A write whose answer was lost, or another that took it over.
+			// Either an earlier try succeeded and its reply was lost, or another notifier took over the notice.
 			return n.lost(ctx)
 		case n.m.Now().After(until), n.m.Conn().IsClosed(), ctx.Err() != nil && time.Since(began) > endTime:
 			if state == stateSent {

@@ -11,13 +11,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// A sink sends a notification. Its errors hold no secret; a [mesh.PermanentError] says that a further attempt is in vain.
+// A sink sends messages to one kind of receiver. Its errors contain no secrets. A [mesh.PermanentError] means that a
+// retry would fail too.
 type sink interface {
-	missing() error // the setting that this process lacks to send at all
+	missing() error // names the setting that this process lacks for sending; nil if it can send
 	send(ctx context.Context, to *Receiver, m message) error
 }
 
-// missing says why this process cannot send to a kind of receiver; nil if it can.
+// missing returns why this process cannot send to a kind of receiver, or nil if it can.
 func (n *Notifier) missing(kind string) error {
 	if s, known := n.sinks[kind]; known {
 		return s.missing()

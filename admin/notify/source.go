@@ -9,13 +9,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// Sources of notifications that the product has itself. They are stored in rules.
+// The built-in sources of notifications. These values are stored in rules.
 const (
 	SourceDispatchFailed       = "outbox.dispatch-failed"             // a handler failed, or none matched
-	SourceCommandFailed        = "outbox.compensation-command.failed" // the same of a compensation command
+	SourceCommandFailed        = "outbox.compensation-command.failed" // a compensation command failed
 	SourceSagaDead             = "saga.dead"
-	SourceEndpointDisabled     = "webhook.endpoint-disabled" // alerts also cover an endpoint that only fails
-	SourceSubscriptionUnserved = "subscription.unserved"     // alerts only: events wait and no process takes them
+	SourceEndpointDisabled     = "webhook.endpoint-disabled" // alerts also cover endpoints that fail but are still enabled
+	SourceSubscriptionUnserved = "subscription.unserved"     // alerts only: events wait, and no process consumes them
 	SourceRelayStalled         = "relay.stalled"             // alerts only: events wait and are not published
 	SourceAll                  = "all"                       // in a rule: every source
 	sourceTest                 = "test"
@@ -28,8 +28,8 @@ var sources = struct {
 
 var sourceName = regexp.MustCompile(`^[a-z0-9]+([.-][a-z0-9]+)*$`)
 
-// AddSource makes a further source known to rules: words of a-z 0-9 joined by dots and dashes, at most 64 bytes. A process adds it
-// before it makes a [Notifier]. Adding a known source is no error.
+// AddSource registers a custom source that rules may name: words of a-z 0-9 joined by dots and dashes, at most 64
+// bytes. Call it before creating a [Notifier]. Adding a known source is not an error.
 func AddSource(name string) error {
 	if len(name) > 64 || !sourceName.MatchString(name) {
 		return &mesh.FieldError{Field: "source", Reason: fmt.Sprintf("must be words of a-z 0-9 joined by . or -, at most 64 bytes, not %.80q", name)}
@@ -42,7 +42,7 @@ func AddSource(name string) error {
 	return nil
 }
 
-// Sources are all that rules may name.
+// Sources returns all sources that rules may name.
 func Sources() []string {
 	sources.Lock()
 	defer sources.Unlock()

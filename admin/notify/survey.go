@@ -24,16 +24,16 @@ const (
 	surveyTimeout = time.Minute
 
 	unservedAfter = 2 * time.Minute // longer than a restart or a deploy
-	failingAfter  = 5 * time.Minute // of an endpoint without a success
+	failingAfter  = 5 * time.Minute // how long an endpoint may fail without a success before an alert
 )
 
-// A result is what a survey found for one source.
+// A result holds the problems that a survey found for one source.
 type result struct {
 	problems []problem
-	partial  bool // some may be missing, so no incident ends
+	partial  bool // problems may be missing, so no incident may be resolved
 }
 
-// A survey is one look at the mesh for problems that need a person.
+// A survey is one check of the mesh for problems that need an operator.
 type survey struct {
 	*Notifier
 	now       time.Time
@@ -42,7 +42,7 @@ type survey struct {
 	states    func() ([]webhook.Known, error)
 }
 
-// watch surveys until ctx ends.
+// watch runs surveys periodically until ctx ends.
 func (n *Notifier) watch(ctx context.Context) {
 	for failures := 0; ; {
 		if err := n.survey(ctx); err == nil {
@@ -56,7 +56,8 @@ func (n *Notifier) watch(ctx context.Context) {
 	}
 }
 
-// survey reads only the sources that some rule reports to people. A source that cannot be read leaves its incidents as they are.
+// survey checks the mesh once, and updates the incidents. It reads only sources that some rule reports to people. If a
+// source cannot be read, its incidents stay as they are.
 func (n *Notifier) survey(ctx context.Context) error {
 	n.surveying.Lock()
 	defer n.surveying.Unlock()
@@ -108,7 +109,8 @@ func (s *survey) link(filter url.Values, path ...string) string {
 	return consoleurl.Page(s.cfg.ConsoleURL, filter, path...)
 }
 
-// events come from the outboxes' tables, and from failure records for taps and for outboxes that no notifier reads.
+// events finds failed events in the outboxes' findings. For taps, and for outboxes that no notifier reads, it uses the
+// failure records.
 func (s *survey) events(ctx context.Context) (result, error) {
 	found := s.inOutboxes(SourceDispatchFailed)
 	var covered []string
@@ -190,7 +192,8 @@ func (s *survey) commands(context.Context) (found result, err error) {
 
 func (s *survey) sagas(context.Context) (result, error) { return s.inOutboxes(SourceSagaDead), nil }
 
-// relays also reports outboxes that nobody can read: then Postgres is down, or the servers that run the relay are.
+// relays finds stalled relays. It also reports outboxes that no notifier can read, which means that Postgres or the
+// servers that run the relay are down.
 func (s *survey) relays(context.Context) (result, error) {
 	found := s.inOutboxes(SourceRelayStalled)
 	for _, o := range s.outboxes {
@@ -205,7 +208,7 @@ func (s *survey) relays(context.Context) (result, error) {
 	return found, nil
 }
 
-// webhooks leaves out endpoints that a person disabled.
+// webhooks finds endpoints that are failing or were disabled automatically. It ignores those that a person disabled.
 func (s *survey) webhooks(context.Context) (found result, err error) {
 	states, err := s.states()
 	if err != nil {
@@ -267,7 +270,7 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 		if d.Paused || d.Lag() == 0 || d.Waiting > 0 {
 			continue
 		}
-		// Older programs do not register, and a busy one has no pull waiting: any progress restarts the clock.
+		// Older processes do not register, and a busy process has no pull waiting. So any progress restarts the clock.
 		since := s.seen.since(fmt.Sprintln("unserved", d.Name, d.Delivered, d.Answered), s.now)
 		if attended[d.Subscription] {
 			continue
@@ -294,7 +297,8 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 	return found, nil
 }
 
-// attended are the subscriptions that a process runs, or that wait for their webhook endpoint.
+// attended returns the subscriptions that a process is running, or that wait for a disabled or failing webhook
+// endpoint.
 func (s *survey) attended(ctx context.Context) (map[string]bool, error) {
 	processes, err := upkeep.Processes(ctx, s.m)
 	if err != nil {

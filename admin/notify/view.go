@@ -27,29 +27,29 @@ type view struct {
 
 	mu      sync.Mutex
 	mirror  *mirror.Mirror[contents]
-	agreed  chan struct{} // closed when asOf changes
-	look    chan struct{} // holds one when the bucket's leader is to be asked at once
-	changed chan struct{} // holds one when there may be something to do
+	agreed  chan struct{} // closed and replaced each time the mirror is synced
+	look    chan struct{} // signals that the stream's leader should be asked at once
+	changed chan struct{} // signals that a notice may be due
 }
 
 // contents is the view's copy of the bucket.
 type contents struct {
 	rules     map[string]Rule
-	waiting   map[string]map[string]*notice // by lane and key
-	told      map[string]told               // all notices by key
+	waiting   map[string]map[string]*notice // unsent notices, by lane and key
+	told      map[string]told               // all notices, by key
 	documents map[string]document           // incidents and findings by key
 }
 
 type told struct {
 	revision uint64
 	until    time.Time
-	lane     string // of a waiting notice
+	lane     string // empty once the notice is sent or has failed
 	sent     bool
 	givenUp  string
 }
 
 type document struct {
-	data     []byte // nil if there is none
+	data     []byte // nil if the document does not exist
 	revision uint64
 	seen     time.Time
 }
@@ -121,7 +121,7 @@ func (v *view) take(key string, msg *streamread.Message) {
 	}
 }
 
-// set takes over a notice that this process has stored.
+// set adds a notice that this process has just stored, before the watch delivers it.
 func (v *view) set(n *notice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -173,8 +173,8 @@ func (v *view) expire(now time.Time) {
 
 var errNotRead = errors.New("notify: the rules were not read yet")
 
-// agree waits until the view holds all earlier writes. It returns at once if the view is known to be current up to moment, by the
-// server's clock.
+// agree waits until the view includes every write made before the call. It returns at once if the view is already
+// synced past moment, by the server's clock.
 func (v *view) agree(ctx context.Context, moment time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*agreeTimeout)
 	defer cancel()
@@ -194,10 +194,10 @@ func (v *view) agree(ctx context.Context, moment time.Time) error {
 	}
 }
 
-// always is a moment in the far future, which forces agree to ask the server.
+// always makes agree ask the server, since no view is synced past this time.
 var always = time.Unix(1<<40, 0)
 
-// matching are the rules that pass a test, the oldest first.
+// matching returns the rules for which keep is true, the oldest first.
 func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -210,7 +210,8 @@ func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
 	return list
 }
 
-// known reports whether a notice is on its way, or was sent within its window. Otherwise revision is the one to replace.
+// known reports whether a notice with this key is waiting, or was sent within its dedupe window. If not, revision is
+// the one that a new notice must replace.
 func (v *view) known(key string, now time.Time) (known bool, revision uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -230,7 +231,7 @@ func (v *view) givenUp(key string) string {
 	return v.mirror.Data().told[key].givenUp
 }
 
-// full reports whether there is no room for another notification in a lane.
+// full reports whether a lane has no room for another notice. Final failures (givenUp) may use the reserve.
 func (v *view) full(lane string, givenUp bool) bool {
 	reserve := givenUp && v.waits() < givenUpReserve
 	v.mu.Lock()
@@ -242,7 +243,7 @@ func (v *view) full(lane string, givenUp bool) bool {
 	return len(c.told) >= mostTold || len(c.waiting[lane]) >= mostOnWay
 }
 
-// rule is zero if it was removed; read is false while that is not known.
+// rule returns the rule with an id, or a zero Rule if it was removed. read is false while the view is not synced.
 func (v *view) rule(id string) (r Rule, read bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -266,7 +267,7 @@ func (v *view) documentsUnder(prefix string) (list [][]byte) {
 	return list
 }
 
-// lanes are those in which something is due.
+// lanes returns the lanes that have a due notice.
 func (v *view) lanes(now time.Time) (due []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -281,8 +282,8 @@ func (v *view) lanes(now time.Time) (due []string) {
 	return due
 }
 
-// next is the oldest notice that is due in a lane. Alerts of one incident keep their order: a pager that got "over" before
-// "began" would never resolve it.
+// next returns the oldest due notice of a lane, or nil. Alerts of one incident keep their order: a pager that got
+// "over" before "began" would never resolve the incident.
 func (v *view) next(lane string, now time.Time) (first *notice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

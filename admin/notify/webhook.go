@@ -17,7 +17,8 @@ import (
 	"jetmesh/webhook"
 )
 
-// An HTTPClient sends requests, as *[http.Client] does. It follows no redirect, and reaches only permitted addresses.
+// An HTTPClient sends requests like *[http.Client]. It must not follow redirects, and must reach only permitted
+// addresses.
 type HTTPClient interface {
 	Do(*http.Request) (*http.Response, error)
 }
@@ -26,11 +27,11 @@ type HTTPClient interface {
 type webhookSink struct{ client HTTPClient }
 
 const (
-	mostOfAnswer   = 64 << 10 // that is read, so that the connection can be used again
+	mostOfAnswer   = 64 << 10 // reading up to this much lets the connection be reused
 	mostRetryAfter = 6 * time.Hour
 )
 
-// A statusError is an answer other than 2xx.
+// A statusError is an HTTP response with a status other than 2xx.
 type statusError struct {
 	status int
 	reason string
@@ -58,7 +59,7 @@ func (s webhookSink) send(ctx context.Context, to *Receiver, m message) error {
 	}
 	answer, err := s.client.Do(req)
 	if err != nil {
-		// The client's own error holds the URL.
+		// Unwrap the error, because its text contains the URL, which may be secret.
 		if u := (*url.Error)(nil); errors.As(err, &u) {
 			err = u.Err
 		}
@@ -69,7 +70,7 @@ func (s webhookSink) send(ctx context.Context, to *Receiver, m message) error {
 	why := func() string { return reason(string(body), to.secrets()...) }
 	switch status := answer.StatusCode; {
 	case to.Format == FormatTeams && bytes.Contains(body, []byte("endpoint returned HTTP error")):
-		return errors.New("the Teams connector could not post the message: " + why()) // it reports throttling with status 200
+		return errors.New("the Teams connector could not post the message: " + why()) // Teams reports throttling with status 200
 	case status >= 200 && status <= 299:
 		return nil
 	case status == 408, status == 425, status == 429, status >= 500:
@@ -110,7 +111,7 @@ func request(ctx context.Context, to *Receiver, m message) (*http.Request, error
 	return req, sign(req, to.Secret, m.id(), data)
 }
 
-// sign signs as for a webhook endpoint: a whsec_ secret also gives the signature of Standard Webhooks.
+// sign signs the request like a delivery to a webhook endpoint. A whsec_ secret adds a Standard Webhooks signature.
 func sign(req *http.Request, secret, id string, body []byte) error {
 	m := webhook.Message{Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.RawQuery, Timestamp: time.Now().Unix(), EventID: id, Body: body}
 	signature, err := webhook.Sign(secret, m)
@@ -131,11 +132,11 @@ func sign(req *http.Request, secret, id string, body []byte) error {
 	return nil
 }
 
-// retryAfter reads seconds or a date; anything else is 0.
+// retryAfter parses a Retry-After header, given as seconds or as a date. It returns 0 for an invalid value.
 func retryAfter(header string) time.Duration {
 	if at, err := http.ParseTime(header); err == nil {
 		return min(max(time.Until(at), 0), mostRetryAfter)
 	}
-	seconds, _ := strconv.ParseUint(header, 10, 32) // the largest value if it is out of range
+	seconds, _ := strconv.ParseUint(header, 10, 32) // on overflow, ParseUint returns the largest value
 	return min(time.Duration(seconds)*time.Second, mostRetryAfter)
 }

@@ -1,5 +1,3 @@
-// Package retry paces loops that repeat work within one process. The retries of events and commands are
-// stored with them instead, see mesh.Backoff.
 package retry
 
 import (
@@ -20,7 +18,7 @@ type Backoff struct {
 	Pause time.Duration
 
 	first, limit time.Duration
-	began        time.Time // of the current attempt
+	began        time.Time // start of the current attempt
 }
 
 // Start returns the backoff for a first attempt.
@@ -36,23 +34,24 @@ func (b *Backoff) Wait(ctx context.Context) {
 	b.Pause, b.began = Next(b.Pause, b.first, b.limit), time.Now()
 }
 
-// ResetAfter starts over if the current attempt has run for longer than healthy: its failure is a new one.
+// ResetAfter resets the pause to its first value if the current attempt ran for longer than healthy, because its
+// failure is then unrelated to earlier ones.
 func (b *Backoff) ResetAfter(healthy time.Duration) {
 	if time.Since(b.began) > healthy {
 		b.Pause = b.first
 	}
 }
 
-// Delay is the pause before retry n, counted from 1: first, doubled each time, at most limit.
+// Delay returns the pause before retry n, counted from 1. It starts at first and doubles up to limit.
 func Delay(n int, first, limit time.Duration) time.Duration {
-	// The limit is shifted down, since first shifted up may overflow.
+	// Compare with the limit shifted right, because shifting first left may overflow.
 	if shift := max(n-1, 0); first <= limit>>shift {
 		return first << shift
 	}
 	return limit
 }
 
-// Next is the pause that follows another; 0 is followed by first.
+// Next doubles a pause, and keeps the result between first and limit.
 func Next(pause, first, limit time.Duration) time.Duration { return min(max(2*pause, first), limit) }
 
 // Sleep waits for d. If ctx ends first, it returns ctx.Err().
@@ -70,7 +69,7 @@ func Every(ctx context.Context, interval time.Duration) func(func() bool) {
 	return ticks(ctx, interval, false)
 }
 
-// NowAndEvery is [Every] with a first run at once.
+// NowAndEvery is like [Every], but also runs the body once immediately.
 func NowAndEvery(ctx context.Context, interval time.Duration) func(func() bool) {
 	return ticks(ctx, interval, true)
 }

@@ -17,7 +17,7 @@ const (
 	maxCode   = 64
 )
 
-// check completes the action and reports fields that cannot be stored.
+// check fills in the action's defaults, and reports fields that cannot be stored.
 func (a *Action) check(op string) error {
 	if op == opRunning {
 		a.By = cmp.Or(a.By, "operator")
@@ -42,5 +42,5 @@ func (a *Action) check(op string) error {
 	return errors.Join(errs...)
 }
 
-// now is the server's time, as documents keep it.
+// now returns the NATS server's time in UTC, the form in which documents store it.
 func now(m *mesh.Mesh) time.Time { return m.Now().UTC().Round(0) }

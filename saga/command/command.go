@@ -18,34 +18,34 @@ import (
 const (
 	StatusPending   = "pending"   // waits for an executor
 	StatusRunning   = "running"   // claimed, until LeaseUntil at the latest
-	StatusSucceeded = "succeeded" // for good
-	StatusFailed    = "failed"    // waits for NextRetryAt, or is exhausted
-	StatusSkipped   = "skipped"   // an operator made it unnecessary
+	StatusSucceeded = "succeeded" // final: never changes again
+	StatusFailed    = "failed"    // waits for NextRetryAt, or has no retries left
+	StatusSkipped   = "skipped"   // an operator decided that it need not run
 )
 
-// A Command is something to be done, or undone, once. The zero value of an optional field means
-// the default that the field names.
+// A Command is an action to be executed once, typically to undo an earlier step. An optional field that is left zero
+// gets the default named in its comment.
 type Command struct {
-	// ID is derived from the idempotency key, see [CommandID]. Of a command without one it is a UUID in its canonical
-	// form, made (version 7) when empty: then the id is the key.
+	// ID is derived from the idempotency key, see [CommandID]. If the command has no key, ID is a canonical UUID and
+	// serves as the key; an empty ID gets a new UUID of version 7.
 	ID string `json:"id"`
-	// Consumer is who executes it: 1 to 64 of A-Z a-z 0-9 _ -.
+	// Consumer names the service that executes the command: 1 to 64 of A-Z a-z 0-9 _ -.
 	Consumer string `json:"consumer"`
 	// Type names the action: tokens of A-Z a-z 0-9 _ - joined by dots, at most 128 bytes.
 	Type string `json:"commandType"`
-	// AggregateType and AggregateID name the thing it is done to, as those of a [mesh.Event].
+	// AggregateType and AggregateID name the entity that the command acts on, as in a [mesh.Event].
 	AggregateType string `json:"aggregateType"`
 	AggregateID   string `json:"aggregateId"`
 	// IdempotencyKey names the business action, see [mesh.ValidateKey]. Optional.
 	IdempotencyKey string `json:"idempotencyKey,omitempty"`
-	// Payload reaches the handler byte for byte as it was given. For a JSON content type it must be valid JSON. In the
-	// document it takes 4/3 of its size; the document must fit the server's max_payload.
+	// Payload reaches the handler byte for byte. With a JSON content type it must be valid JSON. It is stored as
+	// base64, which takes 4/3 of its size, and the document must fit the server's max_payload.
 	Payload []byte `json:"payload"`
 	// ContentType of the payload; default application/json.
 	ContentType string `json:"contentType"`
-	// Headers as those of a [mesh.Event].
+	// Headers follow the same rules as the headers of a [mesh.Event].
 	Headers map[string]string `json:"headers,omitempty"`
-	// TraceID ties the command to the request that caused it; default: the context's, else a new one.
+	// TraceID ties the command to the request that caused it. It defaults to the context's trace id, or a new one.
 	TraceID string `json:"traceId"`
 	// TraceParent and TraceState are the W3C trace context of the caller that enqueued the command.
 	TraceParent string `json:"traceParent,omitempty"`
@@ -60,47 +60,48 @@ type Command struct {
 	// The following fields are set by this package, not by the caller.
 
 	Status string `json:"status"`
-	// RetryCount is the history of the command: it only grows. RetriesBefore of it do not count against MaxRetries any
-	// more, since an operator reset the budget.
+	// RetryCount is the number of failures so far, and never decreases. RetriesBefore is its value when an operator
+	// last reset the retry budget; those failures do not count against MaxRetries.
 	RetryCount    int       `json:"retryCount"`
 	RetriesBefore int       `json:"retriesBefore,omitempty"`
 	Exhausted     bool      `json:"exhausted"` // failed, and no retry is planned
 	NextRetryAt   time.Time `json:"nextRetryAt,omitzero"`
-	ErrorCode     string    `json:"errorCode,omitempty"` // of the last failure
+	ErrorCode     string    `json:"errorCode,omitempty"` // code of the last failure
 	ErrorMessage  string    `json:"errorMessage,omitempty"`
 
-	// Epoch grows with each claim and each operator's decision. A holder of an older epoch can no longer write.
+	// Epoch grows with each claim and each operator decision. An executor that holds an older epoch can no longer
+	// write.
 	Epoch uint64 `json:"epoch"`
-	// LockedBy is the instance, or the operator, that has the running command, since
-	// LockedAt. The command cannot be claimed again before LeaseUntil.
+	// LockedBy is the instance or operator that claimed the running command at LockedAt. The command cannot be claimed
+	// again before LeaseUntil.
 	LockedBy   string    `json:"lockedBy,omitempty"`
 	LockedAt   time.Time `json:"lockedAt,omitzero"`
 	LeaseUntil time.Time `json:"leaseUntil,omitzero"`
-	// Lost counts the claims in a row that ended with their lease, without an outcome.
+	// Lost counts the consecutive claims whose lease expired before a result was stored.
 	Lost int `json:"lost,omitempty"`
 
-	Attempts  []mesh.Attempt `json:"attempts,omitempty"`  // the latest 20
-	DecidedBy string         `json:"decidedBy,omitempty"` // the operator who decided last
+	Attempts  []mesh.Attempt `json:"attempts,omitempty"`  // the latest 20 attempts
+	DecidedBy string         `json:"decidedBy,omitempty"` // the operator who made the latest decision
 	Reason    string         `json:"reason,omitempty"`
-	// DecisionID is of the job or request that the latest decision came from, where it has one.
+	// DecisionID is the id of the job or request that made the latest decision, if it had one.
 	DecisionID string `json:"decisionId,omitempty"`
-	// Marked: it failed by an operator's word, not by an attempt.
+	// Marked is true if an operator, not a handler, marked the command as failed.
 	Marked bool `json:"marked,omitempty"`
 
-	// Digest is set when the bucket's room was needed: of the oldest commands that succeeded only id, status, consumer, type, aggregate and times
-	// are left then. It tells the payload that was from others.
+	// Digest is a hash of the payload. It is set only on a trimmed command: when the bucket fills up, the oldest
+	// succeeded commands keep only their id, status, consumer, type, aggregate and times.
 	Digest string `json:"-"`
 
-	// Outboxes are the source ids of those in which the command was written. They are told of its end.
+	// Outboxes lists the source ids of the outboxes that the command was written to. They are notified when it settles.
 	Outboxes []string `json:"-"`
 
 	CreatedAt time.Time `json:"createdAt"`
 	UpdatedAt time.Time `json:"updatedAt"`
 	SettledAt time.Time `json:"settledAt,omitzero"` // when it succeeded or was skipped
-	ExpiresAt time.Time `json:"expiresAt,omitzero"` // when a settled command is forgotten
+	ExpiresAt time.Time `json:"expiresAt,omitzero"` // when the server deletes the settled command
 }
 
-// CommandID is the id of the command with an idempotency key: a UUID of version 8 made of the key's SHA-256.
+// CommandID returns the command id for an idempotency key: a UUID of version 8 derived from the key's SHA-256.
 func CommandID(idempotencyKey string) string {
 	sum := sha256.Sum256([]byte("jetmesh command\x00" + idempotencyKey))
 	id := uuid.UUID(sum[:16])
@@ -109,7 +110,7 @@ func CommandID(idempotencyKey string) string {
 	return id.String()
 }
 
-// event is the command as an event, whose rules are those of commands.
+// event converts the command to an event, so that the validation and tracing of events can be reused.
 func (c *Command) event() mesh.Event {
 	return mesh.Event{
 		ID: c.ID, Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
@@ -118,8 +119,8 @@ func (c *Command) event() mesh.Event {
 	}
 }
 
-// prepare returns a new command as it is stored: with defaults filled in, and without the fields that the caller may not set.
-// Invalid fields are reported as [mesh.FieldError]s and [mesh.KeyError]s joined.
+// prepare returns a new command as it will be stored: with defaults filled in, and without the fields that the caller
+// may not set. It reports invalid fields as joined [mesh.FieldError]s and [mesh.KeyError]s.
 func prepare(ctx context.Context, c Command) (Command, error) {
 	e := c.event()
 	e.Trace(ctx)
@@ -157,7 +158,7 @@ func prepare(ctx context.Context, c Command) (Command, error) {
 	}, nil
 }
 
-// commandFields renames the one field that commands call otherwise than events.
+// commandFields changes the field name eventType to commandType in an event's validation errors.
 func commandFields(err error) error {
 	switch e := err.(type) {
 	case nil:
@@ -177,7 +178,7 @@ func commandFields(err error) error {
 	return err
 }
 
-// differs reports whether another command was meant than the one that is stored under its key.
+// differs reports whether c has different content than from, the command that is stored under the same key.
 func (c *Command) differs(from *Command) bool {
 	if c.Consumer != from.Consumer || c.Type != from.Type || c.AggregateType != from.AggregateType || c.AggregateID != from.AggregateID {
 		return true
@@ -188,10 +189,10 @@ func (c *Command) differs(from *Command) bool {
 	return c.IdempotencyKey != from.IdempotencyKey || c.ContentType != from.ContentType || !bytes.Equal(c.Payload, from.Payload)
 }
 
-// settled reports whether nothing is left to be done, unless an operator wants it.
+// settled reports whether the command has succeeded or was skipped.
 func (c *Command) settled() bool { return c.Status == StatusSucceeded || c.Status == StatusSkipped }
 
-// due is when the command next needs an executor; zero: never, unless an operator decides something.
+// due returns when the command next needs an executor, or zero if it is settled or exhausted.
 func (c *Command) due() time.Time {
 	switch c.Status {
 	case StatusPending:
@@ -207,7 +208,7 @@ func (c *Command) due() time.Time {
 	return time.Time{}
 }
 
-// attempt is the number of the last attempt that was recorded.
+// attempt returns the number of the last recorded attempt, or 0 if there is none.
 func (c *Command) attempt() int {
 	if len(c.Attempts) == 0 {
 		return 0
@@ -225,7 +226,8 @@ func (c *Command) addAttempt(a mesh.Attempt) {
 	}
 }
 
-// encode is the document, at most limit bytes long. If its history makes it too long, the oldest attempts are dropped, then the error texts.
+// encode returns the command's document, at most limit bytes long. To make it fit, encode drops the oldest attempts,
+// and then the error messages.
 func (c Command) encode(limit int) ([]byte, error) {
 	c.Headers = withOutboxes(c.Headers, c.Outboxes)
 	for {

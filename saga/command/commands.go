@@ -10,13 +10,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// Commands enqueues commands and operates them. Each write is a compare-and-set: of two concurrent writes
-// one wins, and the other sees its result. Its methods are safe for concurrent use.
+// Commands enqueues commands and applies operator decisions to them. Each write is a compare-and-set: of two concurrent
+// writes one wins, and the other sees its result. The methods are safe for concurrent use.
 type Commands struct {
 	Mesh *mesh.Mesh
-	// Retention is how long a command that succeeded or was skipped is remembered, and its key with it; default 30 d, at least
-	// 1 s, in whole seconds. The setting of the process that settles a command applies: give executors
-	// and operators the same value. Commands that are not settled are never forgotten.
+	// Retention is how long a succeeded or skipped command and its key are kept; default 30 d, at least 1 s, in whole
+	// seconds. The process that settles a command applies its own setting, so give executors and operators the same
+	// value. Unsettled commands never expire.
 	Retention time.Duration
 	// ClaimTimeout is how long an operator holds a command after marking it running; default 10 min, from 1 s to 1000 h.
 	ClaimTimeout time.Duration
@@ -24,22 +24,23 @@ type Commands struct {
 
 // Enqueued is the result of [Commands.Enqueue] or [EnqueueTx].
 type Enqueued struct {
-	Command  Command // as it is stored
-	Revision uint64  // of its document; 0 from EnqueueTx
-	// Existed: a command of this idempotency key (or id) was there already. Command is that one, and nothing was written.
+	Command  Command // the stored command
+	Revision uint64  // revision of the command's document; 0 from EnqueueTx
+	// Existed is true if a command with this idempotency key (or id) already existed. Command is then the existing
+	// command, and nothing was written.
 	Existed bool
-	// Differs: the existing command has another payload, content type, consumer, type or aggregate than the one given.
+	// Differs is true if the existing command has a different payload, content type, consumer, type or aggregate.
 	Differs bool
 }
 
-// Enqueue stores a command and wakes its executors. An invalid command is reported before anything is stored,
-// as [mesh.FieldError]s and [mesh.KeyError]s joined. A key that is known already is no error, see [Enqueued]. A
-// new command is refused with [ErrFull] while the bucket is nine tenths full.
+// Enqueue stores a command and wakes its executors. It reports an invalid command before anything is stored, as joined
+// [mesh.FieldError]s and [mesh.KeyError]s. A duplicate key is not an error, see [Enqueued]. A new command is refused
+// with [ErrFull] while the bucket is over 90% full.
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
 	return c.enqueue(ctx, cmd, "")
 }
 
-// enqueue is Enqueue for a command that stands in an outbox, unless that is "".
+// enqueue implements Enqueue. outbox is the source id of the outbox that holds the command's row, or "" for none.
 func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqueued, error) {
 	cmd, err := prepare(ctx, cmd)
 	if err != nil {
@@ -48,7 +49,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 	cmd.Outboxes = outboxesOf(outbox)
 	s := store{c.Mesh}
 	for range 10 {
-		// Also for the server's time, before the command gets its own.
+		// Opening the stream also syncs the clock with the server, before the command gets its timestamps.
 		bucket, err := s.open(ctx)
 		if err != nil {
 			return Enqueued{}, err
@@ -100,28 +101,29 @@ func hintError(err error) error {
 	return nil
 }
 
-// Get reads a command, with the revision of its document, which changes with every write. It returns [ErrNotFound] when there
-// is none.
+// Get returns a command and the revision of its document, which changes with every write. It returns [ErrNotFound] if
+// the command does not exist.
 func (c Commands) Get(ctx context.Context, id string) (Command, uint64, error) {
 	return store{c.Mesh}.get(ctx, id)
 }
 
-// An Action says who decides something and why; both are kept in the command.
+// An Action records who makes a decision about a command, and why. Both are stored in the command.
 type Action struct {
 	By, Reason string
 	// ID of the job or request, if any. [Commands.ReplayMany] uses it to recognise targets that it has already replayed.
 	ID string
-	// Revision, unless it is 0, is that of the document that the decision was made about. If it is not the present one
-	// any more, nothing is decided: [ErrConflict].
+	// Revision is the revision of the document on which the decision is based; 0 matches any. If the document has
+	// changed since, the decision fails with [ErrConflict].
 	Revision uint64
-	// ResetRetries gives a replayed command a fresh budget of retries. Without it an exhausted one gets one more attempt.
+	// ResetRetries gives a replayed command a fresh retry budget. Without it, an exhausted command gets one more
+	// attempt.
 	ResetRetries bool
 	// ErrorCode and ErrorMessage of a command that is marked failed; default "operator".
 	ErrorCode, ErrorMessage string
 }
 
-// Running marks a pending or failed command as being executed by hand. When the claim timeout has passed, it counts as an
-// attempt that failed, and executors may claim it.
+// Running marks a pending or failed command as being executed by hand. When the claim timeout has passed, that counts
+// as a failed attempt, and executors may claim the command.
 func (c Commands) Running(ctx context.Context, id string, a Action) (Command, uint64, error) {
 	return c.do(ctx, opRunning, id, a)
 }
@@ -131,8 +133,8 @@ func (c Commands) Succeed(ctx context.Context, id string, a Action) (Command, ui
 	return c.do(ctx, opSucceed, id, a)
 }
 
-// Fail marks a pending, running or failed command failed like a failed handler does: retryCount + 1, and another attempt
-// while the budget lasts. The result of a running handler is dropped.
+// Fail marks a pending, running or failed command as failed, with the same effect as a handler's error: retryCount
+// grows by one, and a retry follows while the budget lasts. The result of a running handler is dropped.
 func (c Commands) Fail(ctx context.Context, id string, a Action) (Command, uint64, error) {
 	return c.do(ctx, opFail, id, a)
 }
@@ -142,12 +144,13 @@ func (c Commands) Replay(ctx context.Context, id string, a Action) (Command, uin
 	return c.do(ctx, opReplay, id, a)
 }
 
-// Skip makes a pending or failed command unnecessary. A running command is refused: mark it first.
+// Skip marks a pending or failed command as not needed. A running command is refused: mark it failed first.
 func (c Commands) Skip(ctx context.Context, id string, a Action) (Command, uint64, error) {
 	return c.do(ctx, opSkip, id, a)
 }
 
-// do returns the command as it stands, also with a [StateError] and [ErrConflict].
+// do applies an operator's decision. It returns the current command even with a [StateError] or an outdated
+// Action.Revision.
 func (c Commands) do(ctx context.Context, op, id string, a Action) (Command, uint64, error) {
 	k := keeping{c.ClaimTimeout, c.Retention}
 	if err := errors.Join(k.complete(), a.check(op)); err != nil {

@@ -1,8 +1,9 @@
-// Package command executes compensation commands: things to be done, or undone, once, in another service or by hand.
+// Package command executes compensation commands: actions that another service or an operator must carry out once,
+// typically to undo an earlier step.
 //
-// A command is a document in the KV bucket mesh-commands, and the document is the truth. [Commands.Enqueue] stores one,
-// [EnqueueTx] does so if and only if a Postgres transaction commits, and an [Executor] calls a [Handler] for it, until
-// that returns nil.
+// Each command is a document in the KV bucket mesh-commands, which is the source of truth. [Commands.Enqueue] stores a
+// command, [EnqueueTx] stores it if and only if a Postgres transaction commits, and an [Executor] calls its [Handler]
+// until the handler returns nil.
 //
 // # The life of a command
 //
@@ -18,42 +19,42 @@
 //	 └─ skipped ◀──────┘
 //	replay
 //
-// An operator moves a command, too: running from pending and failed, succeed and fail from pending, running and failed,
-// replay from failed and skipped, skip from pending and failed. A skipped command never succeeds, a succeeded one is never
-// skipped, and one that runs cannot be skipped. Everything else is refused with a [StateError].
+// An operator can also change the status: mark a pending or failed command as running; mark a pending, running or
+// failed one as succeeded or failed; replay a failed or skipped one; skip a pending or failed one. So a skipped command
+// never succeeds, and a running or succeeded one is never skipped. Any other decision is refused with a [StateError].
 //
 // # Claims
 //
-// Each change of a document is a compare-and-set, and each claim and each decision of an operator raises its epoch. A claim
-// ends with its lease; a handler that runs longer extends it. An executor whose lease has expired, or that an operator
-// overruled, can no longer write: its result is dropped, and its handler's context ends with [ErrFenced]. The handler
-// may have had its effect all the same, so handlers are idempotent by the command's key.
+// Each change of a document is a compare-and-set, and each claim and each operator decision raises its epoch. A claim
+// has a lease, which the executor renews while the handler runs. If the lease expires or an operator overrules the
+// claim, the executor can no longer write: its result is dropped, and its handler's context ends with [ErrFenced]. The
+// handler may still have had its effect, so handlers must be idempotent by the command's key.
 //
-// A lease that ends without an outcome counts as a failure, [CodeClaimExpired]; the fifth in a row exhausts the command, as one
-// that kills its process. All times in documents come from the clock of the NATS server, as [mesh.Mesh.Now] knows it, and
-// compared with that alone.
+// A lease that expires without a result counts as a failure with the code [CodeClaimExpired]. The fifth in a row
+// exhausts the command, since it probably crashes its process. All times in documents come from the NATS server's
+// clock, see [mesh.Mesh.Now], and are compared only with that clock.
 //
 // # Hints
 //
-// A message in the stream MESH_COMMANDS, mesh.commands.<consumer>.<commandType>, wakes an executor. It is a hint: it holds the
-// id, and the document decides. A hint that comes twice finds nothing to do. One that is lost, by a crash between the two
-// writes or with the stream's store, is published again by the sweep of an [Executor] or a [Sweeper]: they watch the
-// headers of all documents for due commands.
+// A message on mesh.commands.<consumer>.<commandType>, in the stream MESH_COMMANDS, wakes an executor. The message is
+// only a hint: it holds the command's id, and the executor reads the document to decide what to do. So a duplicate hint
+// is harmless. A hint can be lost, by a crash between the two writes or with the stream's store. Each [Executor] and
+// [Sweeper] therefore watches the headers of all documents, and republishes hints for due commands.
 //
 // # Retention
 //
-// A command that succeeded or was skipped is forgotten by the server after the retention, 30 days by default, by a lifetime of
-// its own message. Until then its key returns the existing command. A message that takes its place, as that of a
-// replay, has none: an unsettled command is never forgotten. Rows of an outbox live shorter, so the event of an [EnqueueTx]
-// that is delivered late does not bring a finished command back.
+// A succeeded or skipped command is written with a message TTL, so the server deletes it after the retention, 30 days
+// by default. Until then, enqueuing the same key returns the existing command. A replay writes a message without a TTL:
+// unsettled commands never expire. Outbox rows have a shorter retention, so a late event from [EnqueueTx] cannot
+// recreate a finished command.
 //
-// When the bucket is half full, a [Sweeper] reduces the oldest commands that succeeded to the fields
-// that keep them from being done again. When it is nine tenths full, new commands are refused with
-// [ErrFull]: claims and outcomes of existing commands need the rest.
+// When the bucket is half full, a [Sweeper] trims the oldest succeeded commands to the fields that prevent a second
+// execution. When it is 90% full, new commands are refused with [ErrFull], because claims and results of existing
+// commands need the remaining space.
 //
 // # A lost store
 //
-// The documents go with JetStream's store. The row of a command that [EnqueueTx] wrote stays in its outbox until the command
-// has ended, and then makes it again. The bridge and the sweeps report the command's status to the outbox. A
-// restored command starts over as pending. Commands of [Commands.Enqueue] have no row.
+// If JetStream's store is lost, the documents are lost with it. A command written by [EnqueueTx] is then recreated from
+// its outbox row, and starts over as pending. The row is kept until the bridge or a sweep reports that the command has
+// settled. Commands from [Commands.Enqueue] have no row, and are not recreated.
 package command

@@ -17,7 +17,7 @@ func (c Commands) Erase(ctx context.Context, id, by string) error {
 	}
 	for range 10 {
 		cmd, revision, err := s.get(ctx, id)
-		if err != nil || cmd.Digest != "" { // a trimmed command has no content
+		if err != nil || cmd.Digest != "" { // a trimmed command has no content to erase
 			return err
 		}
 		if cmd.UpdatedAt = now(c.Mesh); !cmd.settled() {

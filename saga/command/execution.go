@@ -23,14 +23,14 @@ import (
 // executor has taken over the command. The handler's result is dropped.
 var ErrFenced = errors.New("command: the claim on the command was lost")
 
-// An execution is one claimed command in the hands of its handler.
+// An execution is one run of a handler for a claimed command.
 type execution struct {
 	s        *served
 	msg      jetstream.Msg
-	cmd      Command // as it was claimed; its epoch is the claim's
+	cmd      Command // the command when it was claimed; Epoch identifies the claim
 	revision uint64
 	log      zerolog.Logger
-	fenced   func() // ends the handler; safe to call at any time, and from any goroutine
+	fenced   func() // cancels the handler; safe to call at any time, from any goroutine
 	failed   *mesh.Failure
 }
 
@@ -41,8 +41,8 @@ func newExecution(s *served, msg jetstream.Msg, cmd Command, revision uint64) *e
 	}
 }
 
-// run calls the handler, keeps its claim meanwhile, and settles the command. It reports whether the slot is free then: a
-// handler that was given up keeps it until it returns, if too many of them run without one.
+// run calls the handler, renews the lease while it runs, and stores the result. It reports whether the caller may free
+// the concurrency slot. If too many handlers were abandoned, the next ones keep their slots until they return.
 func (e *execution) run(handling context.Context) (slot bool) {
 	x := e.s.x
 	handler, meters, _ := e.s.handler(e.cmd.Type)
@@ -63,12 +63,12 @@ func (e *execution) run(handling context.Context) (slot bool) {
 	began := time.Now()
 	meters.running.Inc()
 	done := make(chan struct{})
-	over := sync.OnceFunc(func() { // of the handler's goroutine, however it ends
+	over := sync.OnceFunc(func() { // runs however the handler's goroutine ends
 		meters.running.Dec()
 		meters.duration.Observe(time.Since(began).Seconds())
 		close(done)
 	})
-	claimed := e.cmd // which an extension of the lease changes
+	claimed := e.cmd // a copy, because lease renewals change e.cmd
 	go func() {
 		defer over()
 		e.call(ctx, handler, claimed)
@@ -103,7 +103,8 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	})
 }
 
-// await keeps hint and claim alive until the handler has returned; false if it does not. Its goroutine cannot be stopped.
+// await keeps the hint in progress and renews the lease until the handler returns. It returns false if the handler
+// ignores its timeout or cancellation; the handler's goroutine then keeps running.
 func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) bool {
 	cfg := &e.s.x.cfg
 	timeout := time.NewTimer(cfg.Timeout + abandonAfter)
@@ -117,7 +118,7 @@ func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) b
 			return true
 		case <-timeout.C:
 			return false
-		case <-ended: // cut off, or fenced below: it gets a moment to return
+		case <-ended: // after shutdown or fencing, the handler gets a grace period to return
 			ended, fenced = nil, nil
 			timeout.Reset(abandonAfter)
 		case <-fenced:
@@ -132,7 +133,7 @@ func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) b
 	}
 }
 
-// extend renews the lease. A claim that does not hold any more ends the handler.
+// extend renews the lease. If the claim was lost, it cancels the handler.
 func (e *execution) extend(ctx context.Context) {
 	next := e.cmd
 	next.LeaseUntil = now(e.s.x.m).Add(e.s.x.keep.claim)
@@ -149,8 +150,8 @@ func (e *execution) extend(ctx context.Context) {
 	}
 }
 
-// refresh reads the command again, and reports whether the claim still holds: then it was an extension without an answer that
-// changed the document, or a bridge that added an outbox.
+// refresh rereads the command after a write conflict, and reports whether the claim still holds. If it does, the
+// conflict came from a lease renewal whose reply was lost, or from a bridge that added an outbox.
 func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 	cmd, revision, err := e.s.x.s.get(ctx, e.cmd.ID)
 	if errors.Is(err, ErrNotFound) {
@@ -160,13 +161,13 @@ func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 		return false, err
 	}
 	if held = cmd.Status == StatusRunning && cmd.Epoch == e.cmd.Epoch &&
-		cmd.LockedBy == e.cmd.LockedBy && cmd.LockedAt.Equal(e.cmd.LockedAt); held { // epochs begin anew with the bucket
+		cmd.LockedBy == e.cmd.LockedBy && cmd.LockedAt.Equal(e.cmd.LockedAt); held { // epochs restart when the bucket is recreated
 		e.cmd.LeaseUntil, e.cmd.Outboxes, e.revision = cmd.LeaseUntil, cmd.Outboxes, revision
 	}
 	return held, nil
 }
 
-// settle stores the handler's result, and answers the hint after that.
+// settle stores the handler's result, and then acks or naks the hint.
 func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh.Failure, took time.Duration) {
 	x := e.s.x
 	if handling.Err() != nil && f != nil {
@@ -201,7 +202,7 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 		if errors.Is(err, ErrConflict) {
 			meters.uncounted()
 			e.log.Warn().Bool("succeeded", f == nil).Msg("command handler finished after losing its claim; its result is dropped")
-			e.s.answer(e.msg.NakWithDelay(time.Second)) // the command may be to be executed again
+			e.s.answer(e.msg.NakWithDelay(time.Second)) // the command may have to run again
 			return
 		}
 		if handling.Err() != nil || x.m.Conn().IsClosed() {
@@ -218,7 +219,7 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 	}
 }
 
-// release gives a command back whose handler was cut off.
+// release makes the command pending again after its handler was cancelled at shutdown.
 func (e *execution) release(handling context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handling), writeTimeout)
 	defer cancel()
@@ -229,8 +230,8 @@ func (e *execution) release(handling context.Context) {
 	e.s.answer(e.msg.Nak())
 }
 
-// giveUp settles a command whose handler does not return. As many of them as there are slots are tolerated beside the
-// running ones, beyond that they keep theirs.
+// giveUp records a timeout for a handler that does not return, and reports whether its slot is free. Up to Concurrency
+// abandoned handlers may run without a slot; any further ones keep theirs.
 func (e *execution) giveUp(handling context.Context, meters *typeMeters, began time.Time, done <-chan struct{}) (slot bool) {
 	e.log.Error().Msg("command handler ignores its context and was abandoned; its goroutine still runs")
 	s := e.s

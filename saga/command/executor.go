@@ -21,25 +21,26 @@ import (
 	"jetmesh/mesh"
 )
 
-// ExecutorConfig is the settings of an [Executor]. Zero values mean the defaults.
+// ExecutorConfig holds the settings of an [Executor]. Zero values mean the defaults.
 type ExecutorConfig struct {
-	Concurrency int           // handlers of one consumer that run at once in this process; default 16, from 1 to 10,000
-	Timeout     time.Duration // of one handler run; default 10 min, at most 1000 h
-	// ClaimTimeout is the lease of a claim: when a process dies, its commands wait for so long. Running handlers extend it
-	// every third of it. Default 10 min, from 1 s to 1000 h.
+	Concurrency int           // concurrent handlers per consumer in this process; default 16, from 1 to 10,000
+	Timeout     time.Duration // limit for one handler run; default 10 min, at most 1000 h
+	// ClaimTimeout is the length of a claim's lease: if a process dies, its commands wait this long. The lease is
+	// renewed after each third of it while the handler runs. Default 10 min, from 1 s to 1000 h.
 	ClaimTimeout time.Duration
-	Backoff      mesh.Backoff // between attempts
-	// AckWait is how long the server waits for a sign of life before it hints again; default 30 s, at least 1 s. Processes
-	// of one consumer must agree on it.
+	Backoff      mesh.Backoff // delay between attempts
+	// AckWait is how long the server waits for an ack or heartbeat before it redelivers a hint; default 30 s, at least
+	// 1 s. All processes of one consumer must use the same value.
 	AckWait       time.Duration
-	SweepInterval time.Duration  // between looks for commands whose hint was lost; default 10 s, at least 10 ms
-	DrainTimeout  time.Duration  // how long Run waits for handlers when it ends; default 30 s
-	Retention     time.Duration  // of commands that succeeded, see [Commands]; default 30 d
-	Logger        zerolog.Logger // default: the mesh's
+	SweepInterval time.Duration  // how often lost hints are republished; default 10 s, at least 10 ms
+	DrainTimeout  time.Duration  // how long Run waits for handlers at shutdown; default 30 s
+	Retention     time.Duration  // how long succeeded commands are kept, see [Commands]; default 30 d
+	Logger        zerolog.Logger // default: the mesh's logger
 }
 
-// An Executor executes the commands of the consumers that its handlers are for. Any number of processes may do so for the
-// same consumers; each of them needs handlers for all of a consumer's types, since a command that meets none fails.
+// An Executor executes the commands of the consumers for which it has handlers. Any number of processes may serve the
+// same consumer. Each needs handlers for all of that consumer's command types, because a command without a handler
+// fails.
 type Executor struct {
 	m      *mesh.Mesh
 	s      store
@@ -52,13 +53,14 @@ type Executor struct {
 	mu       sync.Mutex
 	handlers []Handler
 	running  bool
-	at       map[string]*execution // at work here, by command id
+	at       map[string]*execution // running in this process, by command id
 }
 
-// abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.
+// abandonAfter is how long a handler has to return after its context has ended.
 const abandonAfter = 2 * time.Second
 
-// NewExecutor makes an executor. It starts nothing and never closes the mesh's connection; the mesh need not run.
+// NewExecutor returns an executor. It starts nothing and never closes the mesh's connection. The mesh need not be
+// running.
 func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	log := *m.Logger()
 	if !logging.IsZero(cfg.Logger) {
@@ -78,13 +80,13 @@ func (x *Executor) Handle(handlers ...Handler) {
 	x.handlers = append(x.handlers, handlers...)
 }
 
-// Run executes commands until ctx ends. Then it claims no more, lets running handlers finish on a
-// context of their own for up to DrainTimeout, stores their results, and returns nil. A handler
-// that was cancelled counts no attempt; its command is pending again.
+// Run executes commands until ctx ends. Then it stops claiming, gives running handlers up to DrainTimeout to finish,
+// stores their results, and returns nil. If a handler has to be cancelled, its attempt is not counted and the command
+// becomes pending again.
 //
-// It returns an error when a setting, a handler or the topology is wrong, or a NATS permission is
-// missing at the start, and [nats.ErrConnectionClosed] when the connection was closed permanently: see
-// [mesh.KeepConnected]. Other faults of the network and the server it waits out.
+// Run returns an error if a setting, a handler or the topology is invalid, or a NATS permission is missing at the
+// start. It returns [nats.ErrConnectionClosed] if the connection was closed permanently: see [mesh.KeepConnected]. It
+// retries after other network and server errors.
 func (x *Executor) Run(ctx context.Context) error {
 	x.mu.Lock()
 	if x.running {
@@ -104,7 +106,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	}
 	defer x.flood.Flush()
 	defer x.m.Engine(sibling.Only).OnDenied(x.logDenied())()
-	// Handlers outlive ctx, and the sweep them, since it tells them of decisions.
+	// Handlers outlive ctx. The sweep outlives the handlers, because it fences them when an operator overrules a claim.
 	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	sweeping, stopSweeping := context.WithCancel(handling)
@@ -127,7 +129,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	return closedError(x.m.Conn())
 }
 
-// served checks settings and handlers and sorts them by consumer.
+// served validates the settings and handlers, and returns one runner for each consumer.
 func (x *Executor) served() (map[string]*served, error) {
 	cfg := &x.cfg
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 16)
@@ -206,7 +208,7 @@ func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 	}
 }
 
-// decided ends a handler whose claim does not hold any more.
+// decided cancels the command's running handler if a write with a newer epoch has replaced its claim.
 func (x *Executor) decided(id string, epoch uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"jetmesh/internal/obs/logging"
 )
 
-// logFailure logs an attempt that failed; cmd is the command after it. Repeats of a kind are logged at debug level, and summarised.
+// logFailure logs a failed attempt; cmd already includes the failure. Repeats of the same failure are logged at debug
+// level, and summarised later.
 func (e *execution) logFailure(cmd *Command) {
 	cause := func(entry *zerolog.Event) {
 		entry.Int("attempt", cmd.attempt()).Str("error_code", cmd.ErrorCode).Str(zerolog.ErrorFieldName, cmd.ErrorMessage)

@@ -1,6 +1,6 @@
 package command
 
-// faultPoint is called between two steps that a crash may part; only tests set it.
+// faultPoint is called between steps where a crash matters. Only tests set it, to kill the process there.
 var faultPoint func(name string)
 
 func fault(name string) {

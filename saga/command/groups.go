@@ -2,10 +2,10 @@ package command
 
 import "slices"
 
-// groups are the commands of one trace, and those of one aggregate id, in their order: lists ask for few of many by them.
+// groups indexes commands by trace id and by aggregate id, oldest first, so that filtered lists need no full scan.
 type groups map[group][]*viewed
 
-// A group has one of its fields set.
+// A group is a key of the index. Only one of its fields is set.
 type group struct{ traceID, aggregateID string }
 
 func groupsOf(c *viewed) [2]group {

@@ -11,9 +11,9 @@ import (
 
 // A Delivery is one attempt to execute one command.
 type Delivery[T any] struct {
-	Command     // as it was claimed
+	Command     // the command when it was claimed
 	Data    T   // the payload, decoded
-	Attempt int // 1 for the first; from the second on an earlier one may have had its effect, in part or whole
+	Attempt int // starts at 1; if higher, an earlier attempt may have had some or all of its effect
 }
 
 // A Handler executes the commands of one type. Make one with [On] or [OnRaw].
@@ -23,12 +23,15 @@ type Handler struct {
 	err                   error
 }
 
-// On makes a handler for one command type of a consumer. fn returns nil for success, an error to be called again later,
-// or an error wrapped by [mesh.Permanent] or [mesh.RetryAfter]. It may run more than once for the same command, also at
-// the same time when its process was stopped over its lease, and must be idempotent by the idempotency key, or the id of
-// a command without one. Its context carries the command's trace id, and ends at the executor's Timeout, or when the
-// claim on the command is lost. The payload is decoded from JSON into T; fields that T does not have are ignored. A
-// payload that does not decode fails the command permanently.
+// On returns a handler for one command type of a consumer. fn returns nil for success, an error for a later retry, or
+// an error wrapped by [mesh.Permanent] or [mesh.RetryAfter].
+//
+// fn may run more than once for the same command, even concurrently if a process was paused for longer than its lease.
+// It must be idempotent by the command's idempotency key, or by its id if it has no key. The context carries the
+// command's trace id, and ends at the executor's Timeout or when the claim on the command is lost.
+//
+// The payload is decoded from JSON into T; unknown fields are ignored. A payload that cannot be decoded fails the
+// command permanently.
 func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T]) error) Handler {
 	if fn == nil {
 		return OnRaw(consumer, commandType, nil)
@@ -42,7 +45,7 @@ func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T
 	})
 }
 
-// OnRaw is the untyped form of [On]. The command type may be [mesh.AnyType], for all that have no handler of their own.
+// OnRaw is the untyped form of [On]. The command type [mesh.AnyType] matches every type that has no handler of its own.
 func OnRaw(consumer, commandType string, fn func(context.Context, Delivery[[]byte]) error) Handler {
 	e := mesh.Event{Consumer: consumer, Type: commandType, AggregateType: "-", AggregateID: "-", Payload: []byte("{}")}
 	if commandType == mesh.AnyType {
@@ -55,7 +58,7 @@ func OnRaw(consumer, commandType string, fn func(context.Context, Delivery[[]byt
 	return h
 }
 
-// refused reports whether an error says that a command can never be accepted.
+// refused reports whether err is a validation error, which no retry can fix.
 func refused(err error) bool {
 	field, key := (*mesh.FieldError)(nil), (*mesh.KeyError)(nil)
 	return errors.As(err, &field) || errors.As(err, &key)

@@ -2,17 +2,17 @@ package command
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// How an attempt ended, as a label. Dashboards and alerts know these names.
+// Indexes into attemptOutcomes, the values of the outcome label. Dashboards and alerts depend on those values.
 const (
 	attemptSucceeded = iota // the handler returned nil
-	attemptFailed           // another attempt follows
-	attemptExhausted        // none follows
-	attemptUncounted        // cut off at a shutdown, or somebody else had decided
+	attemptFailed           // a retry follows
+	attemptExhausted        // no retry follows
+	attemptUncounted        // cancelled at shutdown, or the claim was lost
 )
 
 var attemptOutcomes = [...]string{"succeeded", "failed", "exhausted", "uncounted"}
 
-// noHandler labels commands for whose type no handler is registered. No command type has parentheses.
+// noHandler is the label for command types without a handler. It cannot clash, since types have no parentheses.
 const noHandler = "(none)"
 
 // meters are an executor's metrics. Labels come from the registered handlers, never from commands.
@@ -32,7 +32,7 @@ func newMeters() meters {
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "jetmesh_command_duration_seconds",
 			Help: "Command handler duration in seconds, for successes and failures.",
-			// Those of event handlers.
+			// The same buckets as for event handlers.
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
 		}, labels),
 		running: prometheus.NewGaugeVec(prometheus.GaugeOpts{
@@ -63,7 +63,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// typeMeters are those of one command type.
+// typeMeters are the metrics of one command type.
 type typeMeters struct {
 	outcomes [len(attemptOutcomes)]prometheus.Counter
 	duration prometheus.Observer
@@ -78,7 +78,7 @@ func (m *meters) of(consumer, commandType string) *typeMeters {
 	return t
 }
 
-// count notes how an attempt ended.
+// count increments the outcome counter that matches the command's state after an attempt.
 func (t *typeMeters) count(c *Command) {
 	switch {
 	case c.Status == StatusSucceeded:

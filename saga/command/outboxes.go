@@ -19,15 +19,16 @@ import (
 	"jetmesh/mesh"
 )
 
-// A command that was written in a transaction has a row in an outbox, which brings the command back if JetStream's store is lost. So
-// the outbox must know that a command has ended. It is told by the sweeps, since they see every document: also that of an operator,
-// who may not publish outcomes, of an executor that was killed a moment later, and of a program of the first release.
+// A command that was written in a transaction has a row in an outbox, which recreates the command if JetStream's store
+// is lost. So the outbox must learn when the command has settled. The sweeps report this, because they see every write:
+// including those of operators (who may not publish outcomes), of executors that were killed right afterwards, and of
+// processes of the first release.
 
-// outboxesKey is the header of the document that has the command's outboxes. Programs of the first release keep headers, and drop
-// fields that they do not know.
+// outboxesKey is the entry of Command.Headers that stores the command's outboxes. A JSON field would not work:
+// processes of the first release drop unknown fields, but keep headers.
 const outboxesKey = "jetmesh.outboxes"
 
-// withOutboxes is a document's headers with the given outboxes, and no others.
+// withOutboxes returns headers with the list of outboxes replaced. It does not modify its argument.
 func withOutboxes(headers map[string]string, outboxes []string) map[string]string {
 	if _, has := headers[outboxesKey]; !has && len(outboxes) == 0 {
 		return headers
@@ -46,12 +47,12 @@ func withOutboxes(headers map[string]string, outboxes []string) map[string]strin
 	return headers
 }
 
-// outboxesOf reads the header. Each id becomes part of a subject.
+// outboxesOf parses a list of outbox ids. It drops ids that are not UUIDs, because each id becomes part of a subject.
 func outboxesOf(header string) []string {
 	return slices.DeleteFunc(strings.Fields(header), func(id string) bool { return uuid.Validate(id) != nil })
 }
 
-// standing tells how a command stands.
+// standing returns the outcome that reports a command's state to its outbox.
 func standing(id, state string) mesh.Outcome {
 	return mesh.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
 }
@@ -71,37 +72,37 @@ func (s store) tell(ctx context.Context, outbox string, outcomes []mesh.Outcome)
 }
 
 const (
-	toldAgain = 24 * time.Hour         // since its end, in which a sweep that begins tells of a command again
-	newsMost  = 200_000                // that wait to be told; what comes then is told when a sweep begins again
-	newsStep  = 1000                   // looked at together
-	newsBatch = 100                    // told in one message, which fits the smallest max_payload
-	newsPause = 100 * time.Millisecond // between messages, so that one has many commands when many end
+	toldAgain = 24 * time.Hour         // a new sweep reports commands again that settled within this time
+	newsMost  = 200_000                // further reports are dropped until a new sweep starts
+	newsStep  = 1000                   // reports taken from the queue at once
+	newsBatch = 100                    // reports per message; fits the smallest max_payload
+	newsPause = 100 * time.Millisecond // delay between pages, so that reports gather into full messages
 )
 
-// A teller tells outboxes how commands stand, in the order in which it heard of them.
+// A teller reports the states of commands to their outboxes, in the order of the bucket's writes.
 type teller struct {
 	s   store
 	log zerolog.Logger
 
 	mu      sync.Mutex
 	news    []news
-	telling uint64    // number of the first document of those that are told now; 0: none are
-	dropped time.Time // when one was not noted, since too many wait
+	telling uint64    // stream sequence of the first report being published; 0 if none is
+	dropped time.Time // when a report was last dropped because the queue was full
 	more    chan struct{}
 }
 
 type news struct {
-	seq       uint64 // of the document
+	seq       uint64 // stream sequence of the command's document
 	id, state string
 	outboxes  []string
-	unknown   bool // the document has the outboxes
+	unknown   bool // the message has no outboxes header, so the document must be read
 }
 
 func newTeller(s store, log zerolog.Logger) *teller {
 	return &teller{s: s, log: log, more: make(chan struct{}, 1)}
 }
 
-// add notes what a message of the bucket says.
+// add queues a report for a message of the bucket, unless the command is known to have no outbox.
 func (t *teller) add(id, state string, msg *streamread.Message) {
 	n := news{seq: msg.Seq, id: id, state: state, outboxes: outboxesOf(msg.Header.Get(hdrOutboxes)), unknown: len(msg.Header.Values(hdrOutboxes)) == 0}
 	if !n.unknown && len(n.outboxes) == 0 {
@@ -120,7 +121,7 @@ func (t *teller) add(id, state string, msg *streamread.Message) {
 	}
 }
 
-// next takes out the oldest ones, when those before were told.
+// next removes and returns the oldest page of reports. Call it only after the previous page was published.
 func (t *teller) next() []news {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,8 +136,8 @@ func (t *teller) next() []news {
 	return next
 }
 
-// told is the number up to which everything was told, if documents were noted up to the one of the number taken. While a sweep that begins
-// would tell of some that were dropped, it is 0.
+// told returns the stream sequence up to which all reports were published; taken is the last sequence that the sweep
+// has read. It returns 0 while a dropped report is recent enough for a new sweep to repeat it.
 func (t *teller) told(taken uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,7 +152,7 @@ func (t *teller) told(taken uint64) uint64 {
 	return taken
 }
 
-// run tells until ctx ends.
+// run publishes queued reports until ctx ends.
 func (t *teller) run(ctx context.Context) {
 	for {
 		select {

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// remains is the document of a command that succeeded and was reduced, see [trimmer]. Programs of the first release read id and status, by
-// which they know that it is done.
+// remains is the stored form of a succeeded command after a [trimmer] has reduced it. Processes of the first release
+// read only its id and status, which tell them that the command is done.
 type remains struct {
 	ID     string `json:"id"`
 	Status string `json:"status"`
 	Was    was    `json:"was"`
 }
 
-// was is what else is left, in this order. Names of fields would take a third of the room.
+// was holds a trimmed command's other fields by position. Field names would take a third of the space.
 type was []string
 
 const (
@@ -24,9 +24,9 @@ const (
 	wasType
 	wasAggregateType
 	wasAggregateID
-	wasCreated // in nanoseconds since 1970
-	wasSettled // seconds later
-	wasExpires // seconds after that
+	wasCreated // nanoseconds since 1970
+	wasSettled // seconds after creation
+	wasExpires // seconds after settling
 	wasDigest
 	wasAll
 )
@@ -40,7 +40,7 @@ func (c *Command) remains() ([]byte, error) {
 	}})
 }
 
-// recall fills in a trimmed command from its remains. An untrimmed command is left unchanged.
+// recall fills in a trimmed command from these fields. It leaves an untrimmed command unchanged.
 func (w was) recall(c *Command) {
 	if len(w) < wasAll {
 		return
@@ -52,7 +52,7 @@ func (w was) recall(c *Command) {
 	c.UpdatedAt, c.ExpiresAt = c.SettledAt, c.SettledAt.Add(time.Duration(number(wasExpires))*time.Second)
 }
 
-// digest tells payloads apart, but does not resist deliberate collisions.
+// digest returns a short hash of the content type and payload. It does not resist deliberate collisions.
 func (c *Command) digest() string {
 	sum := sha256.Sum256(append([]byte(c.ContentType+"\x00"), c.Payload...))
 	return base64.RawURLEncoding.EncodeToString(sum[:6])

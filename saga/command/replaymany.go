@@ -10,17 +10,18 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Target is a command about which something is to be decided.
+// A Target is a command selected for a bulk decision.
 type Target struct {
 	ID     string
-	Status string // that it had when it was chosen: with another one it is refused; "": whatever it has
+	Status string // the decision is refused if the command no longer has this status; "" matches any
 }
 
-// decisionsAtOnce bounds the decisions of one call that are under way.
+// decisionsAtOnce limits the concurrent decisions of one call of DecideMany.
 const decisionsAtOnce = 16
 
-// ReplayMany is [Commands.Replay] for many; the answer has an error, or nil, for each target. With an [Action.ID] a call may be
-// repeated after a fault or a crash: a command that it has replayed before is not replayed again, and is no error.
+// ReplayMany calls [Commands.Replay] for each target, and returns an error or nil for each. With an [Action.ID], the
+// call is safe to repeat after an error or a crash: commands that it has already replayed are left alone, without an
+// error.
 func (c Commands) ReplayMany(ctx context.Context, targets []Target, a Action) []error {
 	return c.DecideMany(ctx, OpReplay, targets, a)
 }
@@ -59,7 +60,8 @@ func (c Commands) decideTarget(ctx context.Context, op string, t Target, a Actio
 	return fmt.Errorf("command: cannot %s command %s: %w", op, t.ID, ErrConflict)
 }
 
-// Refused reports whether an error of a decision says that the command does not allow it, or is none.
+// Refused reports whether a decision failed because the command does not exist, its state does not allow the decision,
+// or the action is invalid.
 func Refused(err error) bool {
 	state, field := (*StateError)(nil), (*mesh.FieldError)(nil)
 	return errors.Is(err, ErrNotFound) || errors.As(err, &state) || errors.As(err, &field)

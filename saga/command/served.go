@@ -18,26 +18,26 @@ import (
 	"jetmesh/mesh"
 )
 
-// maxAckPending bounds the hints of one consumer that are worked at or wait for a retry.
+// maxAckPending limits a consumer's hints that are in progress or wait for a retry.
 const maxAckPending = 100_000
 
-// pullExpiry is the life of a request for hints.
+// pullExpiry is how long a pull request for hints stays open.
 const pullExpiry = 5 * time.Second
 
-// served is a consumer whose commands this process executes.
+// A served pulls the hints of one consumer and executes its commands.
 type served struct {
 	x        *Executor
 	consumer string
 	log      zerolog.Logger
 	handlers map[string]Handler // by command type
 	meters   map[string]*typeMeters
-	other    *typeMeters // of types without a handler
+	other    *typeMeters // metrics for command types without a handler
 	slots    chan struct{}
 	durable  jetstream.Consumer
 	working  sync.WaitGroup
 
 	mu        sync.Mutex
-	abandoned int // handlers that ignored their timeout and still run, without a slot
+	abandoned int // handlers that ignored their timeout and are still running
 }
 
 func newServed(x *Executor, consumer string) *served {
@@ -48,7 +48,7 @@ func newServed(x *Executor, consumer string) *served {
 	}
 }
 
-// handler finds the handler of a command, the type's own before the consumer's AnyType.
+// handler returns the handler for a command type. It falls back to the consumer's handler for AnyType.
 func (s *served) handler(commandType string) (Handler, *typeMeters, bool) {
 	for _, t := range []string{commandType, mesh.AnyType} {
 		if h, ok := s.handlers[t]; ok {
@@ -58,7 +58,7 @@ func (s *served) handler(commandType string) (Handler, *typeMeters, bool) {
 	return Handler{}, s.other, false
 }
 
-// bind makes the durable, or takes the one there is.
+// bind looks up the consumer's durable, creates it if it is missing, and checks its configuration.
 func (s *served) bind(ctx context.Context) error {
 	names := s.x.m.Names
 	want := jetstream.ConsumerConfig{
@@ -78,7 +78,7 @@ func (s *served) bind(ctx context.Context) error {
 		return fmt.Errorf("command: bind durable %s: %w", want.Durable, err)
 	}
 	if got := c.CachedInfo().Config; got.FilterSubject != want.FilterSubject || got.AckPolicy != want.AckPolicy || got.AckWait != want.AckWait ||
-		got.MaxDeliver != want.MaxDeliver || got.MaxAckPending > want.MaxAckPending { // the server may allow less
+		got.MaxDeliver != want.MaxDeliver || got.MaxAckPending > want.MaxAckPending { // the server may lower MaxAckPending
 		return fmt.Errorf("command: durable %s exists with another configuration than this executor needs (ack_wait %s, want %s): agree on AckWait, or delete the durable",
 			want.Durable, got.AckWait, want.AckWait)
 	}
@@ -86,7 +86,7 @@ func (s *served) bind(ctx context.Context) error {
 	return nil
 }
 
-// run takes hints until ctx ends, and returns when every handler did, or was given up.
+// run pulls hints until ctx ends. It returns when every handler has returned or was abandoned.
 func (s *served) run(ctx, handling context.Context) {
 	defer s.working.Wait()
 	for ctx.Err() == nil {
@@ -104,7 +104,7 @@ func (s *served) run(ctx, handling context.Context) {
 func (s *served) pull(ctx, handling context.Context) error {
 	if s.durable == nil {
 		if err := s.bind(ctx); errors.Is(err, jetstream.ErrStreamNotFound) {
-			return errors.Join(err, s.x.m.EnsureTopology(ctx)) // lost with a server's disk
+			return errors.Join(err, s.x.m.EnsureTopology(ctx)) // the stream was lost, for example with a server's disk
 		} else if err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (s *served) pull(ctx, handling context.Context) error {
 	return nil
 }
 
-// heed looks at the command that a hint is about, executes it if that is due, and answers the hint.
+// heed claims and executes the hinted command if it is due, and then acks or naks the hint.
 func (s *served) heed(handling context.Context, msg jetstream.Msg) {
 	defer s.working.Done()
 	slot := true
@@ -189,7 +189,7 @@ func (s *served) heed(handling context.Context, msg jetstream.Msg) {
 	}
 }
 
-// claim takes the command if that is due. The revision is 0 when it is not this process's then.
+// claim claims the command if it is due. It returns revision 0 if this process must not execute the command now.
 func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) {
 	for range 10 {
 		cmd, revision, err := s.x.s.get(ctx, id)
@@ -230,13 +230,13 @@ func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) 
 	return Command{}, 0, ErrConflict
 }
 
-// take stores a claim. Without an answer it goes on trying for half a lease: a claim that is stored, and
-// that no executor knows as its own, would wait for its end and count as an attempt.
+// take stores a claim. While NATS does not reply, it retries for up to half a lease: if the write succeeded unnoticed,
+// the command would wait until the lease expires, and lose an attempt.
 func (s *served) take(ctx context.Context, next Command, revision uint64) (uint64, error) {
 	until := now(s.x.m).Add(s.x.keep.claim / 2)
 	write := uuid.NewString()
 	for b := retry.Start(50*time.Millisecond, time.Second); ; b.Wait(ctx) {
-		// Handlers that are cut off meanwhile do not end it: a claim that was stored must be given back.
+		// Shutdown must not cancel the write: if the claim was stored, it has to be released.
 		stored, err := s.x.s.write(context.WithoutCancel(ctx), write, next, revision)
 		if err == nil || errors.Is(err, ErrConflict) || !mesh.Unreachable(err) || ctx.Err() != nil || now(s.x.m).After(until) {
 			return stored, err
@@ -245,7 +245,7 @@ func (s *served) take(ctx context.Context, next Command, revision uint64) (uint6
 	}
 }
 
-// later answers a hint at a command that is not to be executed now.
+// later naks a hint until its command is due, or acks it if this consumer has nothing more to do.
 func (s *served) later(msg jetstream.Msg, cmd *Command) {
 	at := cmd.due()
 	if at.IsZero() || cmd.Consumer != s.consumer {
@@ -255,7 +255,7 @@ func (s *served) later(msg jetstream.Msg, cmd *Command) {
 	s.answer(msg.NakWithDelay(min(max(at.Sub(now(s.x.m)), time.Millisecond), time.Hour)))
 }
 
-// answer logs an ack or nak that was not sent. The hint is redelivered, and the document decides.
+// answer logs a failed ack or nak. The failure is harmless: the hint is redelivered and checked against the document.
 func (s *served) answer(err error) {
 	if err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 		s.log.Debug().Err(err).Msg("cannot ack or nak a command hint")

@@ -10,7 +10,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// The operations. Their names stand in errors.
+// Operator decisions. These names appear in errors.
 const (
 	opRunning = "running"
 	opSucceed = "succeed"
@@ -27,7 +27,7 @@ const (
 	OpSucceed = opSucceed
 )
 
-// The state table: which statuses an operator's decision may start from.
+// allowedFrom lists, for each operator decision, the statuses that it may start from.
 var allowedFrom = map[string][]string{
 	opRunning: {StatusPending, StatusFailed},
 	opSucceed: {StatusPending, StatusRunning, StatusFailed},
@@ -43,7 +43,7 @@ func Allows(op, status string) bool { return slices.Contains(allowedFrom[op], st
 type StateError struct {
 	Op        string // running, succeed, fail, replay or skip
 	CommandID string
-	Status    string // of the command when it was refused
+	Status    string // the command's status at the time
 
 	erased bool
 }
@@ -55,19 +55,19 @@ func (e *StateError) Error() string {
 	return fmt.Sprintf("command: cannot %s command %s: it is %s", e.Op, e.CommandID, e.Status)
 }
 
-// ErrNotFound: there is no command of that id, or it was settled so long ago that it is forgotten.
+// ErrNotFound means that no command has this id, or that the command has expired after its retention.
 var ErrNotFound = errors.New("command: no such command")
 
 // ErrConflict means that the command has changed since the decision about it was made.
 var ErrConflict = errors.New("command: the command was changed concurrently")
 
-// CodeClaimExpired is the error code of an attempt whose process gave no sign of life until its lease ended. After five such
-// attempts in a row the code is [mesh.CodeCrashLoop], and the command is exhausted.
+// CodeClaimExpired is the error code of an attempt whose lease expired because its process stopped renewing it. After
+// five such attempts in a row the code is [mesh.CodeCrashLoop], and the command is exhausted.
 const CodeClaimExpired = "claim_expired"
 
 const lostMost = 5
 
-// decide is the command after an operator's decision.
+// decide returns the command with an operator's decision applied.
 func (c Command) decide(op string, a Action, now time.Time, k keeping) (Command, error) {
 	if !slices.Contains(allowedFrom[op], c.Status) {
 		return c, &StateError{Op: op, CommandID: c.ID, Status: c.Status}
@@ -103,7 +103,7 @@ func (c Command) decide(op string, a Action, now time.Time, k keeping) (Command,
 	return c, nil
 }
 
-// claimable says whether an executor may claim the command now, and if not, when to look again; zero: never.
+// claimable reports whether an executor may claim the command now, and returns when it is due; zero means never.
 func (c *Command) claimable(now time.Time) (bool, time.Time) {
 	at := c.due()
 	if c.Status == StatusPending {
@@ -112,8 +112,8 @@ func (c *Command) claimable(now time.Time) (bool, time.Time) {
 	return !at.IsZero() && !at.After(now), at
 }
 
-// claim is the command in the hands of an instance. A claim whose lease has ended counts as an attempt that failed: the
-// command may be exhausted by that, and is not running then.
+// claim returns the command as claimed by an instance. A previous claim whose lease has expired counts as a failed
+// attempt. If that exhausts the command, it is returned as failed instead of running.
 func (c Command) claim(instance string, now time.Time, lease time.Duration) Command {
 	c.Epoch++
 	c.UpdatedAt = now
@@ -134,7 +134,7 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 	return c
 }
 
-// ended is a running command after its attempt, which failed unless f is nil.
+// ended returns the running command with the result of its attempt applied; a nil f means success.
 func (c Command) ended(f *mesh.Failure, took time.Duration, now time.Time, b mesh.Backoff, retention time.Duration) Command {
 	a := mesh.Attempt{Instance: c.LockedBy, StartedAt: c.LockedAt, Duration: took}
 	c.UpdatedAt, c.Lost = now, 0
@@ -148,7 +148,7 @@ func (c Command) ended(f *mesh.Failure, took time.Duration, now time.Time, b mes
 	return c
 }
 
-// released is a running command that its executor gives back, uncounted.
+// released returns the running command as pending again, without counting an attempt.
 func (c Command) released(now time.Time) Command {
 	c.Epoch++
 	c.UpdatedAt = now
@@ -156,7 +156,7 @@ func (c Command) released(now time.Time) Command {
 	return c
 }
 
-// waits makes the command pending.
+// waits makes the command pending, and clears its lock, retry time and expiry.
 func (c *Command) waits() {
 	c.Status, c.NextRetryAt, c.Exhausted = StatusPending, time.Time{}, false
 	c.SettledAt, c.ExpiresAt = time.Time{}, time.Time{}
@@ -173,7 +173,7 @@ func (c *Command) settledAt(now time.Time, retention time.Duration) {
 	c.SettledAt, c.ExpiresAt = now, now.Add(retention)
 }
 
-// failed counts a failure as those of events are counted.
+// failed records a failure and plans the retry, by the same rules as for events.
 func (c *Command) failed(f *mesh.Failure, now time.Time, b mesh.Backoff) {
 	r := mesh.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
 	r.FailWith(f, b)

@@ -19,12 +19,12 @@ import (
 	"jetmesh/mesh"
 )
 
-// keeping is how long claims last, and settled commands are remembered.
+// keeping holds the length of a claim's lease, and the retention of settled commands.
 type keeping struct{ claim, retention time.Duration }
 
 const (
 	defaultClaimTimeout = 10 * time.Minute
-	// It outlives the rows of an outbox: an event that is delivered late does not bring a finished command back.
+	// Longer than the retention of outbox rows, so that a late event cannot recreate a finished command.
 	defaultRetention = 30 * 24 * time.Hour
 )
 
@@ -41,22 +41,24 @@ func (k *keeping) complete() error {
 	return errors.Join(errs...)
 }
 
-// documentRoom is kept free of max_payload for the headers of a document.
+// documentRoom is the part of max_payload that is reserved for a document's NATS headers.
 const documentRoom = 2 << 10
 
-// writeTimeout is short, since a server that dies takes its answer with it; a repeated write is recognised.
+// writeTimeout is short, because a server that dies never replies, and repeating a write is safe.
 const writeTimeout = 2 * time.Second
 
-// Headers of a document. hdrIndex is what a sweep needs to know without reading the payload: status, consumer, type, epoch,
-// and when it is due in nanoseconds. hdrWrite names one write, so that its writer knows it again when the answer was lost. hdrOutboxes
-// has the command's outboxes; where it is missing, a program of the first release wrote the document, which has them still.
+// NATS headers of a command's document.
+//
+// hdrIndex lets a sweep work without reading the body. It holds status, consumer, type, epoch and the due time in
+// nanoseconds. hdrWrite is a unique id, by which a writer recognises its own write after a lost reply. hdrOutboxes
+// lists the command's outboxes. Processes of the first release omit that header; the list is then only in the body.
 const (
 	hdrIndex    = "mesh-command"
 	hdrWrite    = "mesh-write"
 	hdrOutboxes = "mesh-outboxes"
 )
 
-// store reads and writes documents. Reads ask the stream's leader: the bucket has no direct access.
+// store reads and writes the documents of commands. Reads go to the stream's leader: direct get is off for this bucket.
 type store struct{ m *mesh.Mesh }
 
 func (s store) bucket() *kv.Bucket { return kv.Open(s.m.JetStream(), s.m.Names.CommandsBucket()) }
@@ -66,10 +68,10 @@ func (s store) open(ctx context.Context) (jetstream.Stream, error) {
 	return s.m.Open(ctx, s.bucket().Stream)
 }
 
-// source is the whole bucket.
+// source selects all documents in the bucket.
 func (s store) source() streamread.Source { return s.bucket().Source("*") }
 
-// last is the newest message under an id, nil without error when there is none.
+// last returns the newest message for a command id, or nil if there is none.
 func (s store) last(ctx context.Context, stream jetstream.Stream, id string) (*jetstream.RawStreamMsg, error) {
 	msg, err := stream.GetLastMsgForSubject(ctx, s.bucket().Subject(id))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -84,7 +86,7 @@ func (s store) last(ctx context.Context, stream jetstream.Stream, id string) (*j
 // get returns [ErrNotFound] when there is no such command.
 func (s store) get(ctx context.Context, id string) (Command, uint64, error) {
 	if uuid.Validate(id) != nil {
-		return Command{}, 0, fmt.Errorf("%w: %.80q", ErrNotFound, id) // and no subject
+		return Command{}, 0, fmt.Errorf("%w: %.80q", ErrNotFound, id) // the id may not be valid in a subject
 	}
 	stream, err := s.open(ctx)
 	if err != nil {
@@ -114,12 +116,12 @@ func (s store) getFrom(ctx context.Context, stream jetstream.Stream, id string) 
 	return c, msg.Sequence, nil
 }
 
-// put stores the document if its revision is still the given one, 0 for a new one, else [ErrConflict].
+// put stores the command if its document still has the given revision (0 for a new one), or returns [ErrConflict].
 func (s store) put(ctx context.Context, c Command, revision uint64) (uint64, error) {
 	return s.write(ctx, uuid.NewString(), c, revision)
 }
 
-// write is put for a named write that may be retried: a retry recognises an earlier try whose reply was lost.
+// write is put with a write id, so that a retry can recognise an earlier try whose reply was lost.
 func (s store) write(ctx context.Context, write string, c Command, revision uint64) (uint64, error) {
 	data, err := c.encode(int(s.m.Conn().MaxPayload()) - documentRoom)
 	if err != nil {
@@ -131,7 +133,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	msg.Header.Set(hdrOutboxes, strings.Join(c.Outboxes, " "))
 	var opts []jetstream.PublishOpt
 	if c.settled() {
-		// Only a settled command expires; the next write of the document, as of a replay, takes its place and does not expire.
+		// Only settled commands expire. A later write, such as a replay, replaces this message and its TTL.
 		opts = append(opts, jetstream.WithMsgTTL(max(c.ExpiresAt.Sub(c.UpdatedAt).Round(time.Second), time.Second)))
 	}
 	writing, cancel := context.WithTimeout(ctx, writeTimeout)
@@ -143,7 +145,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) || ctx.Err() != nil {
 		return 0, fmt.Errorf("command: write command %s: %w", c.ID, err)
 	}
-	// The client repeats a publish that was not answered; then the first one may have caused the conflict.
+	// The write may have succeeded anyway: the client resends unanswered publishes, and can conflict with itself.
 	var last *jetstream.RawStreamMsg
 	stream, lookErr := s.open(ctx)
 	if lookErr == nil {
@@ -160,7 +162,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	return 0, fmt.Errorf("command: write command %s: %w", c.ID, err)
 }
 
-// hint wakes an executor.
+// hint publishes the message that wakes an executor for a command.
 func (s store) hint(ctx context.Context, consumer, commandType, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -171,11 +173,11 @@ func (s store) hint(ctx context.Context, consumer, commandType, id string) error
 	return nil
 }
 
-// An index is the summary in a document's headers.
+// An index is the parsed form of a document's hdrIndex header.
 type index struct {
 	status, consumer, commandType string
 	epoch                         uint64
-	due                           time.Time // zero: never
+	due                           time.Time // when the command needs an executor; zero means never
 }
 
 func (i *index) settled() bool { return i.status == StatusSucceeded || i.status == StatusSkipped }

@@ -12,10 +12,10 @@ import (
 // A Filter selects commands; fields that are set must all match.
 type Filter struct {
 	Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID, Status string
-	CreatedFrom, CreatedTo                                                      time.Time // inclusive, exclusive
+	CreatedFrom, CreatedTo                                                      time.Time // CreatedFrom is inclusive, CreatedTo exclusive
 }
 
-// hash is the filter's part of a cursor.
+// hash identifies the filter in a cursor, so that the cursor cannot be used with another filter.
 func (f Filter) hash() uint64 {
 	f.CreatedFrom, f.CreatedTo = f.CreatedFrom.UTC(), f.CreatedTo.UTC()
 	h := fnv.New64a()
@@ -60,14 +60,14 @@ func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 	return list, v.freshness()
 }
 
-// An ExhaustedGroup is the commands of one consumer and type that wait for a person.
+// An ExhaustedGroup describes the commands of one consumer and type that have no retries left.
 type ExhaustedGroup struct {
 	Total  int
-	Since  time.Time // the first one was given up then
-	Latest Command   // without its payload
+	Since  time.Time // when the first of them was exhausted
+	Latest Command   // the most recently updated command, without its payload
 }
 
-// Exhausted groups the commands that wait for a person.
+// Exhausted groups the commands that have no retries left by consumer and type.
 func (v *View) Exhausted() []ExhaustedGroup {
 	l := v.rlock()
 	defer v.mu.RUnlock()
@@ -94,12 +94,12 @@ func (v *View) Exhausted() []ExhaustedGroup {
 	return groups
 }
 
-// byCommand reports whether the commands of one group need not all match.
+// byCommand reports whether the filter can match only some commands of a summary group.
 func (f *Filter) byCommand() bool {
 	return f.AggregateID != "" || f.IdempotencyKey != "" || f.TraceID != "" || !f.CreatedFrom.IsZero() || !f.CreatedTo.IsZero()
 }
 
-// counted are the commands that match; nil: all.
+// counted yields the commands that match, in the form that a tally counts. A nil matches selects all commands.
 func (v *View) counted(matches func(*Command) bool) iter.Seq[mesh.Counted] {
 	return func(yield func(mesh.Counted) bool) {
 		for _, c := range v.mirror.Data().order {

@@ -21,13 +21,16 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Sweeper republishes hints for commands that are due and whose hint was lost: by a crash between document and hint, with the stream's
-// store, or because no executor was running when a retry came due or a lease expired. It also tells outboxes of the commands that have
-// ended, which they would bring back else if the store of JetStream was lost. Each [Executor] sweeps for its own consumers; a Sweeper
-// does so for all that have, or had, an executor, and makes room in a bucket that is half full.
+// A Sweeper republishes hints for due commands. A hint is lost if a process crashes between storing the command and
+// publishing the hint, if the stream's store is lost, or if no executor was running when a retry came due or a lease
+// expired. A Sweeper also reports settled commands to their outboxes, which would otherwise recreate them after a loss
+// of JetStream's store.
+//
+// Each [Executor] sweeps for its own consumers. A Sweeper covers every consumer that has ever had an executor, and
+// trims the bucket when it is half full.
 type Sweeper struct {
 	Mesh     *mesh.Mesh
-	Interval time.Duration // between sweeps; default 10s, at least 10ms
+	Interval time.Duration // time between sweeps; default 10s, at least 10ms
 	Logger   zerolog.Logger
 }
 
@@ -49,31 +52,31 @@ func (s Sweeper) Run(ctx context.Context) error {
 
 const (
 	defaultSweep = 10 * time.Second
-	sweepGrace   = 2 * time.Second // in which the first hint finds its executor
-	sweepMost    = 1000            // hints of one consumer at once
+	sweepGrace   = 2 * time.Second // time for the original hint to reach an executor
+	sweepMost    = 1000            // hints per consumer in one sweep
 	againMost    = 10 * time.Minute
 )
 
-// sweep knows the commands that are not settled, by the headers of their documents.
+// A sweep tracks the commands that will need an executor. It reads only the headers of their documents.
 type sweep struct {
 	s        store
 	interval time.Duration
 	log      zerolog.Logger
 	serves   func(consumer string) bool
-	seen     func(id string, epoch uint64) // of every write of a document; nil: not wanted
+	seen     func(id string, epoch uint64) // called for every write of a document; may be nil
 
 	teller *teller
 
 	mu      sync.Mutex
-	current bool   // everything that is stored is known
-	taken   uint64 // the last document's number
+	current bool   // the whole bucket has been read
+	taken   uint64 // stream sequence of the last document read
 	open    map[string]*openCommand
 }
 
 type openCommand struct {
 	index
-	again time.Time     // not before then another hint
-	pause time.Duration // after it
+	again time.Time     // earliest time for the next hint
+	pause time.Duration // delay after the next hint; doubles each time
 }
 
 func newSweep(m *mesh.Mesh, interval time.Duration, log zerolog.Logger, serves func(string) bool) *sweep {
@@ -104,7 +107,7 @@ func (w *sweep) run(ctx context.Context) {
 	}
 }
 
-// begin clears the state: all documents are read again.
+// begin clears the state before the bucket is read from its start.
 func (w *sweep) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -130,7 +133,7 @@ func (w *sweep) take(msg *streamread.Message) {
 	w.open[id] = &openCommand{index: i, again: i.due.Add(sweepGrace), pause: w.interval}
 }
 
-// told is the number up to which outboxes were told of every document that concerns them; 0: not known.
+// told returns the stream sequence up to which all documents were reported to their outboxes, or 0 if unknown.
 func (w *sweep) told() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -140,7 +143,7 @@ func (w *sweep) told() uint64 {
 	return w.teller.told(w.taken)
 }
 
-// tell has the command's status reported to its outboxes.
+// tell queues a report of the command's state for its outboxes, if they may not know that state.
 func (w *sweep) tell(id string, i *index, msg *streamread.Message) {
 	_, known := w.open[id]
 	switch {
@@ -148,14 +151,15 @@ func (w *sweep) tell(id string, i *index, msg *streamread.Message) {
 		if now(w.s.m).Sub(msg.Time) < toldAgain {
 			w.teller.add(id, sibling.CommandEnded, msg)
 		}
-	case !w.current: // a relay of the first release may have worked when the bridge told
+	case !w.current: // repeat the bridge's report, which a relay of the first release may have ignored
 		w.teller.add(id, sibling.CommandMade, msg)
-	case !known && i.epoch > 1: // it had ended, perhaps: to be skipped and replayed takes two decisions
+	case !known && i.epoch > 1: // it may have been skipped and then replayed, which takes two epochs
 		w.teller.add(id, sibling.CommandOpen, msg)
 	}
 }
 
-// hint publishes hints for due commands. Where hints wait already, nothing was lost: executors are busy, or not there.
+// hint publishes hints for due commands. It skips consumers that have undelivered hints: their executors are busy or
+// down, so a late command does not mean that its hint was lost.
 func (w *sweep) hint(ctx context.Context) error {
 	now := now(w.s.m)
 	due := map[string]map[string]*openCommand{}
@@ -192,7 +196,7 @@ func (w *sweep) hint(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// idle reports whether a consumer has an executor's durable, and no hint waits for it.
+// idle reports whether the consumer's durable exists and has no undelivered hints.
 func (w *sweep) idle(ctx context.Context, consumer string) (bool, error) {
 	c, err := w.s.m.JetStream().Consumer(ctx, w.s.m.Names.CommandsStream(), w.s.m.Names.ExecutorDurable(consumer))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -204,7 +208,8 @@ func (w *sweep) idle(ctx context.Context, consumer string) (bool, error) {
 	return c.CachedInfo().NumPending == 0, nil
 }
 
-// logFault is an entry about a fault that is tried again: an error where it takes a person to mend it, else a warning.
+// logFault starts a log entry for an error that will be retried. The level is error if an operator must fix the cause,
+// and warning otherwise.
 func logFault(log zerolog.Logger, err error) *zerolog.Event {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
@@ -212,7 +217,7 @@ func logFault(log zerolog.Logger, err error) *zerolog.Event {
 	return logging.Retry(log, err)
 }
 
-// closedError is the error that ends a Run whose context has not ended.
+// closedError returns the result of Run: an error if the connection was closed permanently, and nil otherwise.
 func closedError(nc *nats.Conn) error {
 	if nc.IsClosed() {
 		return fmt.Errorf("command: %w", nats.ErrConnectionClosed)

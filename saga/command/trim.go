@@ -14,31 +14,31 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// Shares of the bucket's size.
+// Thresholds, as fractions of the bucket's size limit.
 const (
-	trimAbove   = 0.5 // commands that succeeded lose their payload and attempts, the oldest first
-	refuseAbove = 0.9 // no new ones are taken: a document grows when its command is claimed, or fails
+	trimAbove   = 0.5 // above this, succeeded commands lose payload and attempts, the oldest first
+	refuseAbove = 0.9 // above this, new commands are refused: existing documents need room to grow
 )
 
-// ErrFull: the bucket of commands has no room for new ones. Those that exist go on.
+// ErrFull means that the bucket of commands has no room for new commands. Existing commands are still executed.
 var ErrFull = errors.New("command: the bucket of compensation commands is 90% full and takes no new commands: execute or skip waiting commands, or enlarge the bucket")
 
-// fuller reports whether a bucket holds more than a share of its limit.
+// fuller reports whether a bucket uses more than the given fraction of its size limit.
 func fuller(info *jetstream.StreamInfo, share float64) bool {
 	most := info.Config.MaxBytes
 	return most > 0 && float64(info.State.Bytes) > share*float64(most)
 }
 
-// A trimmer makes room in the bucket. It goes through the documents in the order in which they were
-// written: trimmed documents, and those that settle later, are written after its position.
+// A trimmer frees space in the bucket by reducing succeeded commands. One pass in stream order is enough, because a
+// command that settles later is rewritten at the end of the stream.
 type trimmer struct {
 	w       *sweep
-	created time.Time // of the bucket
-	next    uint64    // everything before it was looked at
+	created time.Time // creation time of the stream, to detect that it was recreated
+	next    uint64    // stream sequence at which trimming continues
 }
 
 const (
-	trimPage   = 200 // documents between looks at the bucket's size
+	trimPage   = 200 // documents read between checks of the bucket's size
 	trimAtOnce = 16
 )
 
@@ -50,7 +50,7 @@ func (t *trimmer) run(ctx context.Context) {
 	}
 }
 
-// trim goes on until there is room again, or nothing to trim.
+// trim reduces commands until the bucket is below the threshold or no command is left to trim.
 func (t *trimmer) trim(ctx context.Context) error {
 	stream, err := t.w.s.open(ctx)
 	if err != nil {
@@ -93,7 +93,7 @@ func (t *trimmer) trim(ctx context.Context) error {
 	return nil
 }
 
-// trim reduces a succeeded command to the fields that keep it from being done again, for as long as it was to be remembered.
+// trim reduces a succeeded command to the fields that prevent a second execution. Its expiry time stays the same.
 func (s store) trim(ctx context.Context, stream jetstream.Stream, id string) error {
 	c, revision, err := s.getFrom(ctx, stream, id)
 	left := c.ExpiresAt.Sub(now(s.m)).Round(time.Second)
@@ -110,7 +110,7 @@ func (s store) trim(ctx context.Context, stream jetstream.Stream, id string) err
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	_, err = s.m.JetStream().PublishMsg(ctx, s.bucket().Message(id, data, revision), jetstream.WithMsgTTL(left))
-	if err != nil && !kv.IsConflict(err) { // another process trims, too
+	if err != nil && !kv.IsConflict(err) { // a conflict means that another process trimmed it first
 		return fmt.Errorf("command: trim command %s: %w", id, err)
 	}
 	return nil

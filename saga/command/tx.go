@@ -14,22 +14,22 @@ import (
 	"jetmesh/outbox"
 )
 
-// BridgeConsumer is the consumer of the events that [EnqueueTx] writes, and BridgeType their type. Rows keep them: another
-// name would leave theirs behind.
+// BridgeConsumer and BridgeType are the consumer and type of the events that [EnqueueTx] writes. They are stored in
+// outbox rows, so renaming them would leave existing rows unhandled.
 const (
 	BridgeConsumer = "jetmesh-commands"
 	BridgeType     = "command.enqueued"
 )
 
-// bridgeRetries are spent when the bridge cannot store a command for most of a day.
+// bridgeRetries lets the bridge retry storing a command for most of a day.
 const bridgeRetries = 1000
 
-// EnqueueTx writes a command in the caller's transaction: it exists if, and only if, the transaction commits. It goes through
-// the outbox, as an event for [BridgeConsumer], which a process that runs [Bridge] turns into the command. An
-// invalid command is reported before anything is written, and leaves the transaction usable.
+// EnqueueTx writes a command in the caller's transaction: the command exists if, and only if, the transaction commits.
+// It goes through the outbox as an event for [BridgeConsumer], and a process that runs [Bridge] turns it into the
+// command. An invalid command is reported before anything is written, and leaves the transaction usable.
 //
-// Existed and Differs refer to the outbox: the same command was written there before. A command that was enqueued in another way, or
-// whose row was purged, is known only by the bridge, which leaves it as it is; if it differs, a warning says so.
+// Existed and Differs refer only to the outbox. If the command was enqueued in another way, or its row was purged, only
+// the bridge notices the duplicate. The bridge keeps the existing command, and logs a warning if the two differ.
 func EnqueueTx(ctx context.Context, tx pgx.Tx, cmd Command) (Enqueued, error) {
 	return EnqueueTxIn(ctx, tx, outbox.DefaultSchema, cmd)
 }
@@ -40,13 +40,13 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	if err != nil {
 		return Enqueued{}, err
 	}
-	// Without the fields that only the document has.
+	// The fields for status and history are still empty; the bridge sets them.
 	data, err := json.Marshal(cmd)
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: encode: %w", err)
 	}
 	written, err := schema.Write(ctx, tx, mesh.Event{
-		// The id alone makes it idempotent: the key may be that of an event, too, for the same action.
+		// Deduplicate by id only: an ordinary event for the same action may use the same idempotency key.
 		ID: cmd.ID, Consumer: BridgeConsumer, Type: BridgeType, AggregateType: cmd.AggregateType, AggregateID: cmd.AggregateID,
 		Payload: data, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
 	})
@@ -65,8 +65,8 @@ func EnqueueTxIn(ctx context.Context, tx pgx.Tx, schema outbox.Schema, cmd Comma
 	return e, nil
 }
 
-// Bridge is the subscription that turns the events that [EnqueueTx] wrote into commands. One process of a mesh at least must run it
-// (jetmesh serve does), in a [mesh.Mesh] of its own or among others.
+// Bridge returns the subscription that turns the events written by [EnqueueTx] into commands. At least one process of a
+// mesh must run it (jetmesh serve does), alone or with other subscriptions in one [mesh.Mesh].
 func Bridge(c Commands) mesh.Subscription {
 	s := mesh.OnRaw(BridgeConsumer, BridgeType, func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		var cmd Command
@@ -74,7 +74,7 @@ func Bridge(c Commands) mesh.Subscription {
 			return mesh.Undecodable(cmd, err)
 		}
 		outbox := d.Source
-		if d.ID != cmd.ID { // written by other hands than EnqueueTx: its row would never hear of the end
+		if d.ID != cmd.ID { // not written by EnqueueTx: reports go by command id, so they would miss this row
 			outbox = ""
 		}
 		e, err := c.enqueue(ctx, cmd, outbox)

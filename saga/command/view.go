@@ -20,13 +20,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// A View keeps the commands in memory, without their payloads, headers and attempts, for lists and summaries; some 1,100 bytes for
-// each. Of reduced ones (see [Command].Digest) it keeps 100 bytes, and finds them by their key alone. [View.Run] watches the bucket; every
-// method may be called at any time and says how fresh its answer is.
+// A View keeps the commands in memory for lists and summaries, without their payloads, headers and attempts. That takes
+// about 1,100 bytes per command. A trimmed command (see [Command].Digest) takes 100 bytes, and can be found only by its
+// key. [View.Run] watches the bucket. Every method may be called at any time, and says how fresh its answer is.
 type View struct {
-	// OnChange, unless it is nil, is called with each change that is seen after the bucket was read for the first time, by one
-	// goroutine, in order for each command; of changes in quick succession perhaps only with the last. It must return
-	// soon. Set it before Run.
+	// OnChange, if set, is called for each change after the bucket has been loaded. Calls come from one goroutine, in
+	// order for each command; of several quick changes, only the last may be reported. It must return quickly. Set it
+	// before Run.
 	OnChange func(Command)
 
 	s   store
@@ -34,16 +34,16 @@ type View struct {
 
 	mu      sync.RWMutex
 	mirror  *mirror.Mirror[listing]
-	expired time.Time // when the view last forgot what is over
+	expired time.Time // when expired commands were last removed
 }
 
-// A listing is what a view has read of the bucket.
+// A listing is a view's in-memory copy of the bucket.
 type listing struct {
 	by      map[string]*viewed
 	trimmed map[uuid.UUID]times
-	order   []*viewed // by CreatedAt and id
+	order   []*viewed // ordered by CreatedAt and id, if sorted is true
 	sorted  bool
-	groups  groups // of order, once that is sorted
+	groups  groups // index of order; valid only if sorted is true
 	tally   mesh.Tally
 	loaded  bool // the whole bucket has been read into it
 }
@@ -55,7 +55,7 @@ func newListing() *listing {
 // count returns the number of documents that the bucket should hold.
 func (l *listing) count() int { return len(l.by) + len(l.trimmed) }
 
-// times of a trimmed command, of which there may be a million.
+// times is all that a view keeps of a trimmed command, since there may be a million. Values are Unix nanoseconds.
 type times struct{ created, settled, expires int64 }
 
 type viewed struct {
@@ -67,15 +67,15 @@ func older(a, b *viewed) int {
 	return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), strings.Compare(a.ID, b.ID))
 }
 
-// NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
+// NewView returns a view that is empty and stale until [View.Run] has read the bucket.
 func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 	v := &View{s: store{m}, log: log}
 	v.mirror = mirror.New(mirror.Config[listing]{Lock: &v.mu, New: newListing, Count: (*listing).count})
 	return v
 }
 
-// Run keeps the view up to date until ctx ends. Faults it waits out with growing pauses, while the view says that it is stale.
-// It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
+// Run keeps the view up to date until ctx ends. After an error it retries with backoff, and the view reports itself as
+// stale meanwhile. Run returns [nats.ErrConnectionClosed] if the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
 	err := v.mirror.Follow(ctx, v.s.source(), streamread.Follower{
 		Take: v.take, Current: v.current,
@@ -104,7 +104,7 @@ func (v *View) take(msg *streamread.Message) {
 	}
 }
 
-// remember takes over whether a command is a trimmed one.
+// remember adds the command to the trimmed commands, or removes it from them.
 func (l *listing) remember(id string, c *Command, trimmed bool) {
 	key, err := uuid.Parse(id)
 	if err != nil {
@@ -117,9 +117,9 @@ func (l *listing) remember(id string, c *Command, trimmed bool) {
 	}
 }
 
-// recall is a trimmed command as far as it is known.
+// recall rebuilds an entry from the stored times of a trimmed command. It returns nil if the id is unknown.
 func (l *listing) recall(id string) *viewed {
-	key, _ := uuid.Parse(id) // the zero one is nobody's
+	key, _ := uuid.Parse(id) // an invalid id gives the zero UUID, which no command has
 	t, known := l.trimmed[key]
 	if !known {
 		return nil
@@ -128,7 +128,7 @@ func (l *listing) recall(id string) *viewed {
 	return &viewed{Command: Command{ID: id, Status: StatusSucceeded, CreatedAt: time.Unix(0, t.created).UTC(), UpdatedAt: settled, SettledAt: settled, ExpiresAt: time.Unix(0, t.expires).UTC()}}
 }
 
-// listed is the part of a document that lists show; the rest is not decoded.
+// listed decodes a document without the large fields that lists do not show.
 type listed struct {
 	*Command
 	Payload  skipped `json:"payload"`
@@ -141,7 +141,7 @@ type skipped struct{}
 
 func (*skipped) UnmarshalJSON([]byte) error { return nil }
 
-// insert applies the write or removal of a command. It reports whether that is a change to tell of.
+// insert applies the write or removal of a command. It reports whether OnChange should be called.
 func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
 	news = stored && l.loaded
 	old := l.by[id]
@@ -157,7 +157,7 @@ func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
 		l.by[id] = c
 		if n := len(l.order); l.sorted && n > 0 && older(l.order[n-1], c) > 0 {
 			if !l.loaded {
-				l.sorted = false // while the whole bucket is read, they come in any order
+				l.sorted = false // commands arrive in any order during a load, so sort once at its end
 			} else {
 				at, _ := slices.BinarySearchFunc(l.order, c, older)
 				l.order = slices.Insert(l.order, at, c)
@@ -174,7 +174,7 @@ func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
 	default:
 		l.sortLocked()
 		l.removeLocked(old)
-		if stored { // anew, after it was forgotten
+		if stored { // the command expired and was enqueued again
 			l.by[id] = c
 			at, _ := slices.BinarySearchFunc(l.order, c, older)
 			l.order = slices.Insert(l.order, at, c)
@@ -204,7 +204,7 @@ func (l *listing) removeLocked(c *viewed) {
 
 const expireEvery = 10 * time.Second
 
-// current notes that everything was taken, and forgets what is over.
+// current marks the view as up to date, and removes expired commands.
 func (v *View) current(streamread.Moment) {
 	now := now(v.s.m)
 	v.mu.Lock()
@@ -228,7 +228,7 @@ func (v *View) current(streamread.Moment) {
 	}
 }
 
-// over reports whether the server has forgotten a command.
+// over reports whether the command has passed its retention, so that the server has deleted it.
 func (v *View) over(c *viewed, now time.Time) bool {
 	return !c.ExpiresAt.IsZero() && !c.ExpiresAt.After(now)
 }
@@ -261,7 +261,7 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 	defer v.mu.RUnlock()
 	from := l.order
 	switch {
-	case f.IdempotencyKey != "": // there is one at most
+	case f.IdempotencyKey != "": // a key matches at most one command
 		from = nil
 		id := CommandID(f.IdempotencyKey)
 		if c := l.by[id]; c != nil {
@@ -322,7 +322,7 @@ func (v *View) FailedAgain() map[string]int {
 	return again
 }
 
-// rlock locks the view for reading, in order.
+// rlock takes the read lock and returns the listing, which it sorts first if necessary.
 func (v *View) rlock() *listing {
 	v.mu.RLock()
 	for !v.mirror.Data().sorted {

@@ -1,4 +1,3 @@
-// Package kv reads and writes JetStream buckets. Reads ask the stream's leader, and writes are compare-and-set.
 package kv
 
 import (
@@ -17,16 +16,17 @@ import (
 // ErrConflict means that a key no longer has the expected revision.
 var ErrConflict = errors.New("mesh: the record was changed concurrently")
 
-// IsConflict recognises a lost compare-and-set: 10071 from a single server, 10164 from a cluster under contention.
+// IsConflict reports whether err is a failed compare-and-set: code 10071 from a single server, or 10164 from a cluster
+// under contention.
 func IsConflict(err error) bool {
 	var api *jetstream.APIError
 	return errors.As(err, &api) && (api.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence || api.ErrorCode == 10164)
 }
 
-// A Bucket is safe for concurrent use.
+// A Bucket reads and writes the keys of one KV bucket. It is safe for concurrent use.
 type Bucket struct {
 	streamread.Handle
-	Secret bool // errors must not name keys
+	Secret bool // leave keys out of error messages
 
 	name string
 }
@@ -37,18 +37,18 @@ func Stream(bucket string) string { return "KV_" + bucket }
 // Subject returns the subject of a key, or of a pattern of keys, in a bucket.
 func Subject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
-// Open sends no request. Keep the result: only its first read looks the stream up.
+// Open returns a handle without sending a request. Reuse it for reads: only the first read looks the stream up.
 func Open(js jetstream.JetStream, name string) *Bucket {
 	return &Bucket{Handle: streamread.Handle{JS: js, Stream: Stream(name)}, name: name}
 }
 
-// Subject is the subject of a key, or of a pattern of keys.
+// Subject returns the subject of a key, or of a pattern of keys.
 func (b *Bucket) Subject(key string) string { return Subject(b.name, key) }
 
 // Key is the inverse of Subject.
 func (b *Bucket) Key(subject string) string { return strings.TrimPrefix(subject, b.Subject("")) }
 
-// Source reads the keys that match a pattern, with their delete markers.
+// Source selects the keys that match a pattern for reading or following, including their delete markers.
 func (b *Bucket) Source(pattern string) streamread.Source {
 	return streamread.Source{JS: b.JS, Stream: b.Stream, Subject: b.Subject(pattern)}
 }
@@ -66,7 +66,7 @@ func (b *Bucket) Explain(operation, key string, err error) error {
 	return fmt.Errorf("mesh: %s %s in bucket %s: %w", operation, key, b.name, err)
 }
 
-// Get reads a key. A deleted key has the revision of its deletion, a key that never existed 0.
+// Get reads a key. For a deleted key it returns the revision of the delete marker, and for an unknown key 0.
 func (b *Bucket) Get(ctx context.Context, key string) (data []byte, revision uint64, found bool, err error) {
 	var msg *jetstream.RawStreamMsg
 	err = b.Use(ctx, func(s jetstream.Stream) (err error) {
@@ -84,7 +84,8 @@ func (b *Bucket) Get(ctx context.Context, key string) (data []byte, revision uin
 	return msg.Data, msg.Sequence, true, nil
 }
 
-// Message stores data under a key whose revision is still the given one; nil deletes the key.
+// Message builds the message that stores data under a key if the key still has the given revision. Nil data deletes the
+// key.
 func (b *Bucket) Message(key string, data []byte, revision uint64) *nats.Msg {
 	header := nats.Header{jetstream.ExpectedLastSubjSeqHeader: {strconv.FormatUint(revision, 10)}}
 	if data == nil {

@@ -12,7 +12,7 @@ import (
 // tries bounds how often a write is repeated after a conflict.
 const tries = 10
 
-// Load is Get for a JSON document.
+// Load reads a key like [Bucket.Get], and decodes its JSON into value.
 func (b *Bucket) Load(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
 	data, revision, found, err := b.Get(ctx, key)
 	if found {
@@ -21,7 +21,7 @@ func (b *Bucket) Load(ctx context.Context, key string, value any) (revision uint
 	return revision, found && err == nil, err
 }
 
-// Save is Put for a JSON document.
+// Save encodes value as JSON, and writes it like [Bucket.Put]. A nil value deletes the key.
 func (b *Bucket) Save(ctx context.Context, key string, value any, revision uint64) (err error) {
 	var data []byte
 	if value != nil {
@@ -50,7 +50,7 @@ func Change[T any](ctx context.Context, b *Bucket, key string, fn func(value *T,
 	return *new(T), b.Explain("write", key, ErrConflict)
 }
 
-// DeleteUnless deletes a key unless keep says that it has another holder.
+// DeleteUnless deletes a key unless keep returns true for its value. It retries after a conflict.
 func DeleteUnless[T any](ctx context.Context, b *Bucket, key string, keep func(T) bool) error {
 	for range tries {
 		var value T
@@ -65,13 +65,13 @@ func DeleteUnless[T any](ctx context.Context, b *Bucket, key string, keep func(T
 	return b.Explain("delete", key, ErrConflict)
 }
 
-// Set stores a document, whatever the key holds.
+// Set stores a JSON document, overwriting any existing value.
 func (b *Bucket) Set(ctx context.Context, key string, value any) error {
 	_, err := Change(ctx, b, key, func(stored *any, _ bool) bool { *stored = value; return true })
 	return err
 }
 
-// Delete deletes keys, whatever they hold, in the given order.
+// Delete deletes keys unconditionally, in the given order.
 func (b *Bucket) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		if err := DeleteUnless(ctx, b, key, func(any) bool { return false }); err != nil {
@@ -81,7 +81,7 @@ func (b *Bucket) Delete(ctx context.Context, keys ...string) error {
 	return nil
 }
 
-// Under decodes the documents whose key is a prefix and one more token, by that token.
+// Under decodes all documents whose key is prefix plus one token, and returns them by that token.
 func Under[T any](ctx context.Context, b *Bucket, prefix string) (map[string]T, error) {
 	all := map[string]T{}
 	var broken error

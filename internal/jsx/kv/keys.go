@@ -2,8 +2,9 @@ package kv
 
 // These keys of the bucket mesh-floors are used by more than one package.
 
-// QueueKey holds a mesh.Queue.
+// QueueKey returns the key under which a mesh.Queue is stored.
 func QueueKey(name string) string { return "queue." + name }
 
-// RetriesKey holds a running subscription's MaxRetries, so that operators count by the same number.
+// RetriesKey returns the key under which a running subscription stores its MaxRetries, so that operator tools apply the
+// same limit.
 func RetriesKey(subscription string) string { return "retries." + subscription }

@@ -11,13 +11,13 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// A Version is a key of a bucket, and the revision that was read.
+// A Version identifies one revision of a key, by the key's subject.
 type Version struct {
 	Subject  string
 	Revision uint64
 }
 
-// Purge deletes keys up to the revisions that were read: later writes stay.
+// Purge deletes keys up to the given revisions. Later writes to those keys are kept.
 func Purge(ctx context.Context, js jetstream.JetStream, stream string, keys ...Version) error {
 	if len(keys) == 0 {
 		return nil
@@ -42,7 +42,7 @@ func Purge(ctx context.Context, js jetstream.JetStream, stream string, keys ...V
 // markersAtOnce bounds the markers that one call of [Bucket.ForgetDeleted] purges.
 const markersAtOnce = 10_000
 
-// ForgetDeleted purges the delete markers that are older than a given time. It needs the rights of the admin.
+// ForgetDeleted purges the delete markers that are older than a given time. It needs the admin role.
 func (b *Bucket) ForgetDeleted(ctx context.Context, before time.Time) error {
 	markers := b.Source(">")
 	markers.HeadersOnly = true

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// requestTimeout bounds each request of [Set.Add], whatever time its caller has left.
+// requestTimeout limits each request of [Set.Add], even if the caller's deadline is later.
 const requestTimeout = 3 * time.Second
 
 // A Set is the keys of a bucket that match a pattern. It enforces limits on their number across processes, without a lock that a
@@ -20,18 +20,19 @@ const requestTimeout = 3 * time.Second
 type Set struct {
 	bucket  *Bucket
 	pattern string
-	turn    chan struct{} // callers in one process take turns, so that they do not conflict with each other
+	turn    chan struct{} // serialises callers in this process, so that they do not conflict with each other
 }
 
-// OpenSet sends no request.
+// OpenSet returns a handle for the keys of a bucket that match a pattern. It sends no request.
 func OpenSet(js jetstream.JetStream, bucket, pattern string) *Set {
 	b := Open(js, bucket)
 	b.Secret = true
 	return &Set{bucket: b, pattern: pattern, turn: make(chan struct{}, 1)}
 }
 
-// Add stores a key that has never existed, with the value that admit returns. admit reads the set, and returns an error if it has no
-// room. The server takes the write only if no key of the set has changed since admit began; otherwise Add repeats until ctx ends.
+// Add stores a new key with the value that admit returns. admit reads the set, and returns an error if the set is full.
+// The server accepts the write only if no key of the set has changed since admit began; otherwise Add retries until ctx
+// ends.
 func (s *Set) Add(ctx context.Context, key string, admit func() ([]byte, error)) (revision uint64, err error) {
 	select {
 	case s.turn <- struct{}{}:
