@@ -111,7 +111,8 @@ func (s States) Disable(ctx context.Context, subscription, endpoint, by, reason 
 	return s.set(ctx, subscription, endpoint, State{Disabled: true, Reason: reason, ChangedBy: by})
 }
 
-// SetAsTenant enables or disables an endpoint for its tenant. If an operator has disabled it, the state is returned unchanged.
+// SetAsTenant enables or disables an endpoint for its tenant. If an operator has disabled it, the state is returned
+// unchanged.
 func (s States) SetAsTenant(ctx context.Context, subscription, endpoint string, disabled bool, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Disabled: disabled, Reason: reason, ChangedBy: by, ByTenant: true})
 }
@@ -184,7 +185,7 @@ func (s States) Watch(ctx context.Context, fn func()) error {
 func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 	bucket := s.bucket()
 	known, stale := map[string]bool{}, map[string]bool{}
-	tell := func(key string, st State) {
+	emit := func(key string, st State) {
 		subscription, endpoint, _ := strings.Cut(key, ".")
 		take(Known{subscription, endpoint, st})
 	}
@@ -200,12 +201,12 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 			} else if json.Unmarshal(msg.Data, &st) != nil {
 				st = State{Disabled: true} // treat an unreadable state as disabled; All and Get report the error
 			}
-			tell(key, st)
+			emit(key, st)
 		},
 		Current: func(streamread.Moment) {
 			for key := range stale { // these states vanished when the bucket was recreated
 				delete(known, key)
-				tell(key, State{})
+				emit(key, State{})
 			}
 			clear(stale)
 			current()

@@ -53,11 +53,11 @@ func (a *Alert) Text() string {
 		}
 		parts = append(parts, text)
 	}
-	return strings.Join(append(parts, a.closing(), a.signature()), "\n\n") + "\n"
+	return strings.Join(append(parts, a.closingText(), a.signature()), "\n\n") + "\n"
 }
 
 func (c Cause) describe() string {
-	text := c.Text + "\nSince: " + moment(c.Since)
+	text := c.Text + "\nSince: " + formatTime(c.Since)
 	if c.Sample != "" {
 		text += "\nSample: " + c.Sample
 	}
@@ -67,23 +67,23 @@ func (c Cause) describe() string {
 // hasURL reports whether the link is absolute: chats and pagers refuse a path.
 func (c Cause) hasURL() bool { return strings.HasPrefix(c.Link, "http") }
 
-func (a *Alert) closing() string {
+func (a *Alert) closingText() string {
 	if a.MoreCauses > 0 {
-		return "And " + counted(a.MoreCauses, "more cause") + ": see jetmesh overview.\n\n" + a.Advice
+		return "And " + pluralize(a.MoreCauses, "more cause") + ": see jetmesh overview.\n\n" + a.Advice
 	}
 	return a.Advice
 }
 
 func (a *Alert) signature() string {
-	return fmt.Sprintf("Rule %q in mesh %q, as of %s.", a.Rule, a.Mesh, moment(a.At))
+	return fmt.Sprintf("Rule %q in mesh %q, as of %s.", a.Rule, a.Mesh, formatTime(a.At))
 }
 
 // alertOf converts a single notification to an alert for people. Such notifications come from [Notifier.Notify], or
 // were queued by an older server.
 func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	cause := Cause{
-		Text: brief(cmp.Or(about.ErrorMessage, about.ErrorCode, about.Source)), Count: 1, Since: about.At,
-		Sample: brief(strings.TrimSpace(about.AggregateType + " " + about.AggregateID)), Link: about.Link,
+		Text: shortLine(cmp.Or(about.ErrorMessage, about.ErrorCode, about.Source)), Count: 1, Since: about.At,
+		Sample: shortLine(strings.TrimSpace(about.AggregateType + " " + about.AggregateID)), Link: about.Link,
 	}
 	return &Alert{
 		ID: about.ID, Incident: digest(r.ID, about.Key), State: AlertBegan, Source: about.Source, Rule: r.Name, Mesh: n.m.Names.Prefix(),
@@ -92,10 +92,10 @@ func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	}
 }
 
-func moment(t time.Time) string { return t.UTC().Format("2 Jan 2006 15:04 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2 Jan 2006 15:04 UTC") }
 
-// counted formats a count with its noun: "1 event", "5,000 events".
-func counted(n int, noun string) string {
+// pluralize formats a count with its noun: "1 event", "5,000 events".
+func pluralize(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

@@ -38,7 +38,7 @@ func (n *Notifier) Test(ctx context.Context, r Rule) []TestResult {
 func (n *Notifier) test(ctx context.Context, r *Rule, i int) error {
 	to, now := r.Receivers[i], n.m.Now().UTC()
 	id := fmt.Sprintf("test-%s-%d-%x", r.ID, i, now.UnixNano())
-	it := newNotice(r, to, id, now, leastWindow)
+	it := newNotice(r, to, id, now, minDedupeWindow)
 	if to.forPeople() {
 		it.Alert = &Alert{
 			ID: id, Incident: id, State: AlertTest, Source: r.Source, Rule: r.Name, Mesh: n.m.Names.Prefix(), Since: now, At: now,
@@ -47,9 +47,9 @@ func (n *Notifier) test(ctx context.Context, r *Rule, i int) error {
 		}
 	} else {
 		it.Notification = &Notification{ID: id, Source: r.Source, Key: sourceTest + ":" + r.ID, Status: "test", ErrorMessage: "This is a test of the rule " + r.Name + "."}
-		it.Notification.complete(now)
+		it.Notification.fillDefaults(now)
 	}
-	switch missing := n.missing(to.Kind); {
+	switch missing := n.missingSetting(to.Kind); {
 	case missing != nil && to.Kind != KindEmail:
 		return missing
 	case missing != nil && !n.sentByAnother(ctx, it):
@@ -95,7 +95,7 @@ func (n *Notifier) Warnings(ctx context.Context, r Rule) (warnings []string) {
 	warn(r.Type != "" && (alertsOnly || r.Source == SourceEndpointDisabled), r.Source+" has no type, so the rule matches nothing. Remove the type.")
 	warn(alertsOnly && has(func(to Receiver) bool { return !to.forPeople() }),
 		"Subjects and JSON webhooks get nothing from this source. Use the format alert.")
-	warn(n.missing(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
+	warn(n.missingSetting(KindEmail) != nil && has(func(to Receiver) bool { return to.Kind == KindEmail }),
 		"This admin server has no --smtp-address. Mail waits for one that has.")
 	warn(n.cfg.ConsoleURL == "" && has(Receiver.forPeople), "This admin server has no --console-url, so alerts cannot link to the console.")
 	all, _ := n.Rules.List(ctx) // on error, only this warning is skipped
@@ -107,7 +107,7 @@ func (n *Notifier) unknownConsumer(ctx context.Context, consumer string) bool {
 	if groups, _ := n.cfg.Commands.Summarize(command.Filter{Consumer: consumer}); len(groups) > 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, agreeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	durables, err := n.m.Durables(ctx)
 	return err == nil && !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return slices.Contains(d.Consumers, consumer) })

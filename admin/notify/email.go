@@ -35,7 +35,7 @@ type SMTP struct {
 	TLSConfig *tls.Config
 }
 
-func (s *SMTP) complete() error {
+func (s *SMTP) normalize() error {
 	if s.Address == "" {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (s *SMTP) complete() error {
 // emailSink opens a new connection for each mail, because mails are rare.
 type emailSink struct{ smtp SMTP }
 
-func (s emailSink) missing() error {
+func (s emailSink) missingSetting() error {
 	if s.smtp.Address == "" {
 		return errors.New("this server has no --smtp-address")
 	}
@@ -90,7 +90,7 @@ func (s emailSink) send(ctx context.Context, to *Receiver, m message) error {
 		return mesh.Permanent(err)
 	}
 	if err := client.DialAndSendWithContext(ctx, msg); err != nil && !msg.IsDelivered() {
-		return s.smtp.refused(err)
+		return s.smtp.sendError(err)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (s emailSink) client(ctx context.Context) (*mail.Client, error) {
 		// NoEnc variants are needed because the client cannot tell that our dialer's connection is encrypted, so we
 		// check that ourselves.
 		auth := mail.WithOpportunisticSMTPAuth(mail.SMTPAuthPlainNoEnc, mail.SMTPAuthLoginNoEnc)
-		if !s.smtp.private() {
+		if !s.smtp.canSendPassword() {
 			auth = mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover) // only mechanisms that do not send the password
 		}
 		opts = append(opts, auth, mail.WithUsername(s.smtp.Username), mail.WithPassword(s.smtp.Password))
@@ -145,30 +145,30 @@ func (s emailSink) dial(ctx context.Context, cfg *tls.Config) mail.DialContextFu
 		if err != nil {
 			return nil, err
 		}
-		return &endingConn{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
+		return &contextConn{conn, context.AfterFunc(ctx, func() { conn.Close() })}, nil
 	}
 }
 
-type endingConn struct {
+type contextConn struct {
 	net.Conn
 	stop func() bool
 }
 
-func (c *endingConn) Close() error {
+func (c *contextConn) Close() error {
 	c.stop()
 	return c.Conn.Close()
 }
 
-// refused converts a send error: it removes the password from the text, and marks 5xx replies as permanent.
-func (s *SMTP) refused(err error) error {
-	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) && !s.private() {
+// sendError converts a send error: it removes the password from the text, and marks 5xx replies as permanent.
+func (s *SMTP) sendError(err error) error {
+	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) && !s.canSendPassword() {
 		return errors.New("mail: the password is not sent without TLS: set --smtp-tls to starttls or tls")
 	}
 	if errors.Is(err, mail.ErrNoSupportedAuthDiscovered) {
 		return errors.New("mail: the server offers no login with a password: use a relay that does, or one that needs no --smtp-username")
 	}
 	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
-	why := reason(err.Error(), s.Password, encode(s.Password), encode("\x00"+s.Username+"\x00"+s.Password))
+	why := redactedReason(err.Error(), s.Password, encode(s.Password), encode("\x00"+s.Username+"\x00"+s.Password))
 	if send := (*mail.SendError)(nil); errors.As(err, &send) && !send.IsTemp() && send.ErrorCode() >= 500 {
 		return mesh.Permanent(fmt.Errorf("the mail server answered %d: %s", send.ErrorCode(), why))
 	}
@@ -178,8 +178,8 @@ func (s *SMTP) refused(err error) error {
 	return errors.New("mail: " + why)
 }
 
-// private reports whether a plain password may be sent: the connection uses TLS, or the server is on loopback.
-func (s *SMTP) private() bool {
+// canSendPassword reports whether a plain password may be sent: the connection uses TLS, or the server is on loopback.
+func (s *SMTP) canSendPassword() bool {
 	host, _, _ := net.SplitHostPort(s.Address)
 	return s.TLS != TLSNone || host == "localhost" || net.ParseIP(host).IsLoopback()
 }

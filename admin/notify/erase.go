@@ -28,21 +28,22 @@ func (e Erasure) bucket() mesh.Documents {
 // Find lists the keys of the documents that hold error texts of the aggregate.
 func (e Erasure) Find(ctx context.Context, _ sibling.Key) (keys []string, err error) {
 	err = e.bucket().All(ctx, ">", func(key string, data []byte, _ uint64) {
-		if erased, _ := e.without(key, data); erased != nil {
+		if erased, _ := e.redact(key, data); erased != nil {
 			keys = append(keys, key)
 		}
 	})
 	return keys, err
 }
 
-// Erase rewrites one document. A notifier that is sending it loses its compare-and-set, so it cannot store the text again.
+// Erase rewrites one document. A notifier that is sending it loses its compare-and-set, so it cannot store the text
+// again.
 func (e Erasure) Erase(ctx context.Context, _ sibling.Key, key string) error {
 	for range 10 {
 		data, revision, found, err := e.bucket().Get(ctx, key)
 		if err != nil || !found {
 			return err
 		}
-		erased, ttl := e.without(key, data)
+		erased, ttl := e.redact(key, data)
 		if erased == nil {
 			return nil
 		}
@@ -56,9 +57,9 @@ func (e Erasure) Erase(ctx context.Context, _ sibling.Key, key string) error {
 	return mesh.ErrConflict
 }
 
-// without returns the document with the aggregate's texts removed, and its TTL. It returns nil if there are no such
+// redact returns the document with the aggregate's texts removed, and its TTL. It returns nil if there are no such
 // texts.
-func (e Erasure) without(key string, data []byte) (document any, ttl time.Duration) {
+func (e Erasure) redact(key string, data []byte) (document any, ttl time.Duration) {
 	changed := false
 	switch {
 	case strings.HasPrefix(key, noticeKey), strings.HasPrefix(key, alertKey):

@@ -15,18 +15,18 @@ func QuickRetries() (restore func()) {
 
 // Waits counts what is not sent yet, by a view that is up to date.
 func (n *Notifier) Waits(ctx context.Context) (int, error) {
-	if err := n.view.agree(ctx, always); err != nil {
+	if err := n.view.catchUp(ctx, farFuture); err != nil {
 		return 0, err
 	}
-	return n.view.waits(), nil
+	return n.view.countWaiting(), nil
 }
 
 // LeaveClaimed stores what a notifier leaves that dies while it sends: a notice with a lease.
 func (n *Notifier) LeaveClaimed(ctx context.Context, r Rule, to Receiver, about Notification, lease time.Duration) error {
 	now := n.m.Now().UTC()
-	about.complete(now)
+	about.fillDefaults(now)
 	left := notice{State: stateSending, RuleID: r.ID, Receiver: &to, message: message{Notification: &about}, CreatedAt: now, DedupeUntil: now.Add(r.DedupeWindow),
-		Attempts: 1, LeaseUntil: now.Add(lease), key: noticeOf(&r, to, about.Key)}
+		Attempts: 1, LeaseUntil: now.Add(lease), key: noticeKeyFor(&r, to, about.Key)}
 	data, err := json.Marshal(left)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (n *Notifier) LeaveClaimed(ctx context.Context, r Rule, to Receiver, about 
 
 // SurveyByHand leaves surveys to the test, on its clock. Call it before Run.
 func (n *Notifier) SurveyByHand(clock func() time.Time) {
-	n.surveyEvery, n.surveyClock = 0, clock
+	n.surveyInterval, n.surveyClock = 0, clock
 }
 
 // Survey looks once for what needs a person.

@@ -19,16 +19,16 @@ import (
 )
 
 const (
-	// feedLookBack is how far back a new durable starts. It is within every dedupe window, so failures that a previous durable reported
-	// are not reported again.
-	feedLookBack = leastWindow
-	// feedMostAge is the maximum age of a failure that is still reported, for example after all notifiers were down.
-	feedMostAge = 24 * time.Hour
+	// feedLookBack is how far back a new durable starts. It is within every dedupe window, so failures that a previous
+	// durable reported are not reported again.
+	feedLookBack = minDedupeWindow
+	// feedMaxAge is the maximum age of a failure that is still reported, for example after all notifiers were down.
+	feedMaxAge = 24 * time.Hour
 
-	feedAckWait    = 15 * time.Second
-	feedAckPending = 1000
-	feedAhead      = 100 // messages that one notifier pulls ahead
-	feedLook       = 5 * time.Second
+	feedAckWait       = 15 * time.Second
+	feedAckPending    = 1000
+	feedPrefetch      = 100 // messages that one notifier pulls ahead
+	feedCheckInterval = 5 * time.Second
 )
 
 // A feed reads failures from the documents of one bucket. All notifiers of a mesh share one durable for it, so reading
@@ -38,13 +38,13 @@ type feed struct {
 	bucket string
 	keys   string // pattern of the keys to read
 	// decode extracts a failure from a document; ok is false if it has none. If the failure has been resolved since,
-	// mended is when it first occurred; otherwise mended is zero.
-	decode func(key string, data []byte) (about Notification, mended time.Time, ok bool)
+	// firstFailedAt is when it first occurred; otherwise firstFailedAt is zero.
+	decode func(key string, data []byte) (about Notification, firstFailedAt time.Time, ok bool)
 }
 
 func (n *Notifier) feeds() []feed {
 	return []feed{
-		{n, n.m.Names.FailuresBucket(), ">", ofRecord}, {n, n.m.Names.CommandsBucket(), ">", ofCommand}, {n, n.m.Names.FloorsBucket(), "endpoint.>", ofEndpoint},
+		{n, n.m.Names.FailuresBucket(), ">", decodeEventFailure}, {n, n.m.Names.CommandsBucket(), ">", decodeCommandFailure}, {n, n.m.Names.FloorsBucket(), "endpoint.>", decodeDisabledEndpoint},
 	}
 }
 
@@ -71,13 +71,13 @@ func (f feed) follow(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("notify: make the durable on bucket %s: %w", f.bucket, err)
 	}
-	batch := streamread.Batch(c, feedAhead)
-	cc, err := c.Consume(func(msg jetstream.Msg) { f.take(ctx, msg) }, jetstream.PullMaxMessages(batch))
+	batch := streamread.Batch(c, feedPrefetch)
+	cc, err := c.Consume(func(msg jetstream.Msg) { f.handleAndAck(ctx, msg) }, jetstream.PullMaxMessages(batch))
 	if err != nil {
 		return fmt.Errorf("notify: read bucket %s: %w", f.bucket, err)
 	}
 	defer func() { cc.Drain(); <-cc.Closed() }()
-	look := time.NewTicker(feedLook)
+	look := time.NewTicker(feedCheckInterval)
 	defer look.Stop()
 	for {
 		select {
@@ -97,8 +97,8 @@ func (f feed) follow(ctx context.Context) error {
 	}
 }
 
-// take handles a message, and acks it once its notices are stored.
-func (f feed) take(ctx context.Context, msg jetstream.Msg) {
+// handleAndAck handles a message, and acks it once its notices are stored.
+func (f feed) handleAndAck(ctx context.Context, msg jetstream.Msg) {
 	if ctx.Err() != nil {
 		_ = msg.Nak() // leave it to another notifier
 		return
@@ -113,18 +113,18 @@ func (f feed) take(ctx context.Context, msg jetstream.Msg) {
 
 func (f feed) handle(ctx context.Context, msg jetstream.Msg) error {
 	meta, err := msg.Metadata()
-	if err != nil || (&streamread.Message{Header: msg.Headers()}).Deleted() || f.n.m.Now().Sub(meta.Timestamp) > feedMostAge {
+	if err != nil || (&streamread.Message{Header: msg.Headers()}).Deleted() || f.n.m.Now().Sub(meta.Timestamp) > feedMaxAge {
 		return nil
 	}
-	about, mended, ok := f.decode(strings.TrimPrefix(msg.Subject(), f.subject("")), msg.Data())
+	about, firstFailedAt, ok := f.decode(strings.TrimPrefix(msg.Subject(), f.subject("")), msg.Data())
 	if !ok {
 		return nil
 	}
 	// Make sure that the view has every rule that was created before the failure.
-	if err := f.n.view.agree(ctx, meta.Timestamp); err != nil {
+	if err := f.n.view.catchUp(ctx, meta.Timestamp); err != nil {
 		return err
 	}
-	return f.n.notify(ctx, about, mended, false)
+	return f.n.notify(ctx, about, firstFailedAt, false)
 }
 
 // firstFailure returns the first and last failed attempts. ok is false if there are none, or older ones were dropped.
@@ -144,10 +144,10 @@ func firstFailure(attempts []mesh.Attempt, retries int) (first, last mesh.Attemp
 
 // Failures that an operator set by hand are not reported.
 
-func ofRecord(_ string, data []byte) (about Notification, mended time.Time, ok bool) {
+func decodeEventFailure(_ string, data []byte) (about Notification, firstFailedAt time.Time, ok bool) {
 	var r mesh.Record
 	if json.Unmarshal(data, &r) != nil || r.Status == mesh.RecordFailed && r.Marked {
-		return about, mended, false
+		return about, firstFailedAt, false
 	}
 	about = Notification{
 		Source: SourceDispatchFailed, At: r.UpdatedAt, OutboxID: r.Source, BusinessID: r.EventID, Subscription: r.Subscription, Consumer: r.Consumer, Type: r.EventType,
@@ -157,13 +157,13 @@ func ofRecord(_ string, data []byte) (about Notification, mended time.Time, ok b
 	if r.Status == mesh.RecordFailed && r.Exhausted {
 		about.givenUp = fmt.Sprintf("%s.%d", r.Subscription, r.Generation)
 	}
-	return about.of(r.Status == mesh.RecordFailed, r.Attempts)
+	return about.withAttempts(r.Status == mesh.RecordFailed, r.Attempts)
 }
 
-func ofCommand(_ string, data []byte) (about Notification, mended time.Time, ok bool) {
+func decodeCommandFailure(_ string, data []byte) (about Notification, firstFailedAt time.Time, ok bool) {
 	var c command.Command
 	if json.Unmarshal(data, &c) != nil || c.Status == command.StatusFailed && c.Marked {
-		return about, mended, false
+		return about, firstFailedAt, false
 	}
 	about = Notification{
 		Source: SourceCommandFailed, At: c.UpdatedAt, BusinessID: c.ID, Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
@@ -173,14 +173,14 @@ func ofCommand(_ string, data []byte) (about Notification, mended time.Time, ok 
 	if c.Status == command.StatusFailed && c.Exhausted {
 		about.givenUp = fmt.Sprint(c.RetryCount)
 	}
-	return about.of(c.Status == command.StatusFailed, c.Attempts)
+	return about.withAttempts(c.Status == command.StatusFailed, c.Attempts)
 }
 
-// ofEndpoint reports a webhook endpoint each time it is disabled, automatically or by an operator.
-func ofEndpoint(key string, data []byte) (about Notification, mended time.Time, ok bool) {
+// decodeDisabledEndpoint reports a webhook endpoint each time it is disabled, automatically or by an operator.
+func decodeDisabledEndpoint(key string, data []byte) (about Notification, firstFailedAt time.Time, ok bool) {
 	var st webhook.State
 	if json.Unmarshal(data, &st) != nil || !st.Disabled {
-		return about, mended, false
+		return about, firstFailedAt, false
 	}
 	subscription, endpoint, _ := strings.Cut(strings.TrimPrefix(key, "endpoint."), ".")
 	if id, made := endpoints.IDOf(subscription); made {
@@ -194,20 +194,20 @@ func ofEndpoint(key string, data []byte) (about Notification, mended time.Time, 
 		Source: SourceEndpointDisabled, Key: fmt.Sprintf("%s:%s:%s:%d", SourceEndpointDisabled, subscription, endpoint, st.ChangedAt.UnixMilli()), At: st.ChangedAt,
 		BusinessID: endpoint, Subscription: subscription, Status: "disabled", ErrorCode: "endpoint_disabled",
 		ErrorMessage: fmt.Sprintf("disabled by %s%s. Its events wait until it is enabled.", st.ChangedBy, why),
-	}, mended, true
+	}, firstFailedAt, true
 }
 
-// of completes the notification for a document's current failure or, if failed is false, for an earlier failure that
-// has been resolved.
-func (n Notification) of(failed bool, attempts []mesh.Attempt) (about Notification, mended time.Time, ok bool) {
+// withAttempts completes the notification for a document's current failure or, if failed is false, for an earlier
+// failure that has been resolved.
+func (n Notification) withAttempts(failed bool, attempts []mesh.Attempt) (about Notification, firstFailedAt time.Time, ok bool) {
 	if !failed {
 		first, last, known := firstFailure(attempts, n.RetryCount)
 		if !known || n.RetryCount == 0 {
-			return n, mended, false
+			return n, firstFailedAt, false
 		}
-		mended = first.StartedAt.Add(first.Duration)
+		firstFailedAt = first.StartedAt.Add(first.Duration)
 		n.At, n.ErrorCode, n.ErrorMessage = last.StartedAt.Add(last.Duration), last.ErrorCode, last.ErrorMessage
 	}
 	n.NoHandler = n.ErrorCode == mesh.CodeNoHandler
-	return n, mended, true
+	return n, firstFailedAt, true
 }

@@ -17,17 +17,17 @@ import (
 
 const (
 	findingsKey     = "findings." // followed by findings.Key
-	findingsStale   = 3 * time.Minute
+	findingsMaxAge  = 3 * time.Minute
 	findingsTTL     = 7 * 24 * time.Hour // after this, the findings of a decommissioned database expire
 	findingsTimeout = 20 * time.Second
-	mostGroups      = 300 // limit on groups of failed events: the document must fit a NATS message
+	maxGroups       = 300 // limit on groups of failed events: the document must fit a NATS message
 
-	relayAfter      = time.Minute     // how long a missing relay is tolerated
-	relayStuckAfter = 5 * time.Minute // age of the oldest unpublished event at which a relay counts as stuck
+	relayMissingAfter = time.Minute     // how long a missing relay is tolerated
+	relayStuckAfter   = 5 * time.Minute // age of the oldest unpublished event at which a relay counts as stuck
 )
 
-// findings are the problems in one outbox's tables. Notifiers share them through the bucket, so that a consumer that fails for
-// the events of ten databases is one incident.
+// findings are the problems in one outbox's tables. Notifiers share them through the bucket, so that a consumer that
+// fails for the events of ten databases is one incident.
 type findings struct {
 	Key      string    `json:"key"`  // digest of Home and the source id: cloned servers may share a Home
 	Home     string    `json:"home"` // digest of server, database and schema
@@ -36,10 +36,10 @@ type findings struct {
 	Original []string  `json:"original,omitempty"` // if this outbox is a copy, the source ids of the original
 	At       time.Time `json:"at"`
 	Problems []problem `json:"problems,omitempty"`
-	Partial  bool      `json:"partial,omitempty"` // groups beyond mostGroups were left out
+	Partial  bool      `json:"partial,omitempty"` // groups beyond maxGroups were left out
 }
 
-func (f *findings) stale(now time.Time) bool { return now.Sub(f.At) > findingsStale }
+func (f *findings) stale(now time.Time) bool { return now.Sub(f.At) > findingsMaxAge }
 
 // replacedBy reports whether other is the same outbox under a new key, because it was restored elsewhere, recreated, or
 // assigned its first source id.
@@ -55,7 +55,7 @@ func (f *findings) replacedBy(other *findings, now time.Time) bool {
 
 // readFindings loads the findings of all outboxes.
 func (s *survey) readFindings(ctx context.Context) error {
-	if err := s.view.agree(ctx, always); err != nil {
+	if err := s.view.catchUp(ctx, farFuture); err != nil {
 		return err
 	}
 	var all []*findings
@@ -72,7 +72,7 @@ func (s *survey) readFindings(ctx context.Context) error {
 	return nil
 }
 
-func (s *survey) inOutboxes(source string) (found result) {
+func (s *survey) outboxProblems(source string) (found surveyResult) {
 	for _, o := range s.outboxes {
 		for _, p := range o.Problems {
 			if p.Source != source {
@@ -124,8 +124,8 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 	if err != nil || len(groups) == 0 {
 		return err
 	}
-	if len(groups) > mostGroups {
-		groups, f.Partial = groups[:mostGroups], groups[mostGroups].Exhausted > 0
+	if len(groups) > maxGroups {
+		groups, f.Partial = groups[:maxGroups], groups[maxGroups].Exhausted > 0
 	}
 	samples, err := s.samples(ctx, groups)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, error) {
 	skipped := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed }
 	byError, _, err := s.cfg.Schema.FailureGroups(ctx, s.cfg.DB, outbox.GroupFilter{})
-	if byError = slices.DeleteFunc(byError, skipped); err != nil || len(byError) <= mostGroups || byError[mostGroups].Exhausted == 0 {
+	if byError = slices.DeleteFunc(byError, skipped); err != nil || len(byError) <= maxGroups || byError[maxGroups].Exhausted == 0 {
 		return byError, err
 	}
 	samples := map[[2]string]string{}
@@ -206,10 +206,10 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 		var name string
 		var c Cause
 		_, err = pgx.ForEachRow(rows, []any{&name, &c.Count, &c.Since, &c.Sample}, func() error {
-			c.Text, c.Sample, c.Since = counted(c.Count, "dead saga"), brief(c.Sample), c.Since.UTC()
+			c.Text, c.Sample, c.Since = pluralize(c.Count, "dead saga"), shortLine(c.Sample), c.Since.UTC()
 			c.Link = s.link(url.Values{"outcome": {saga.OutcomeDead}, "name": {name}}, "sagas")
 			f.Problems = append(f.Problems, problem{
-				Cause: c, Source: SourceSagaDead, Key: "saga " + name, Name: brief(name), Type: name,
+				Cause: c, Source: SourceSagaDead, Key: "saga " + name, Name: shortLine(name), Type: name,
 				Advice: "fix the step and replay the sagas, or undo the step by hand and skip it.\njetmesh sagas ls --outcome dead",
 			})
 			return nil
@@ -221,7 +221,7 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 	return nil
 }
 
-// findWaiting lists consumers whose events wait in the table. survey.subscriptions later drops the consumers that have
+// findWaiting lists consumers whose events wait in the table. subscriptionProblems later drops the consumers that have
 // an owner.
 func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 	waiting, err := s.cfg.Schema.WaitingConsumers(ctx, s.db())
@@ -233,7 +233,7 @@ func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < unservedAfter,
 			Advice: "start a service that handles this consumer. If its name is a mistake, skip the events.\njetmesh events ls --status pending --consumer " + w.Consumer,
 			Cause: Cause{
-				Text: counted(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
+				Text: pluralize(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
 				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),
 			},
 		})
@@ -257,9 +257,9 @@ func (s *survey) findRelay(ctx context.Context, f *findings) error {
 	default:
 		return nil
 	}
-	p.Text += ": " + counted(p.Count, "event") + " waiting in Postgres."
+	p.Text += ": " + pluralize(p.Count, "event") + " waiting in Postgres."
 	p.Advice += "\njetmesh doctor"
-	p.Early = s.now.Sub(s.seen.since("relay", s.now)) < relayAfter
+	p.Early = s.now.Sub(s.conditions.since("relay", s.now)) < relayMissingAfter
 	f.Problems = append(f.Problems, p)
 	return nil
 }

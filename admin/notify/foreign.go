@@ -24,8 +24,8 @@ func oneLine(s string) string {
 	}, s)
 }
 
-// brief shortens untrusted text, such as a handler's error, to one line of a message.
-func brief(s string) string { return clip.Text(oneLine(s), 300) }
+// shortLine shortens untrusted text, such as a handler's error, to one line of a message.
+func shortLine(s string) string { return clip.Text(oneLine(s), 300) }
 
 var (
 	linkMarkup = strings.NewReplacer("<", "< ", "](", "] (", "://", ": //", "www.", "www .")
@@ -63,8 +63,8 @@ func chatText(m message) string {
 	return b.String()
 }
 
-// reason shortens a server's error response to one line, and masks any secrets that it echoes.
-func reason(text string, secrets ...string) string {
+// redactedReason shortens a server's error response to one line, and masks any secrets that it echoes.
+func redactedReason(text string, secrets ...string) string {
 	slices.SortFunc(secrets, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest first: one secret may contain another
 	for _, secret := range secrets {
 		if secret == "" {

@@ -27,7 +27,7 @@ func slackMessage(a *Alert) object {
 		}
 		blocks = append(blocks, section(text))
 	}
-	blocks = append(blocks, section(chatEscaper.Replace(a.closing())), object{"type": "context", "elements": []object{plain(a.signature())}})
+	blocks = append(blocks, section(chatEscaper.Replace(a.closingText())), object{"type": "context", "elements": []object{plain(a.signature())}})
 	return object{"text": chatEscaper.Replace(withoutMarkup(a.Title)), "blocks": blocks}
 }
 
@@ -48,7 +48,7 @@ func teamsMessage(a *Alert) object {
 			body = append(body, object{"type": "ActionSet", "actions": []object{{"type": "Action.OpenUrl", "title": "Open in the console", "url": c.Link}}})
 		}
 	}
-	write(a.closing(), "Default")
+	write(a.closingText(), "Default")
 	write(a.signature(), "Lighter")
 	card := object{"$schema": "http://adaptivecards.io/schemas/adaptive-card.json", "type": "AdaptiveCard", "version": "1.2", "body": body}
 	return object{"type": "message", "attachments": []object{{"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": nil, "content": card}}}

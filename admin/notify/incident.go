@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// mostIncidents limits the open incidents per rule and source. Further problems share the incident othersKey, so
+	// maxIncidents limits the open incidents per rule and source. Further problems share the incident othersKey, so
 	// that a network failure that hits 10,000 endpoints causes only 11 messages.
-	mostIncidents = 10
-	othersKey     = "*"
-	mostReported  = 20_000 // limit on the cause ids that an incident stores
+	maxIncidents      = 10
+	othersKey         = "*"
+	maxReportedCauses = 20_000 // limit on the cause ids that an incident stores
 
-	overAfter      = time.Minute      // an incident is resolved after this long without any problem
-	overAfterEarly = 15 * time.Minute // or after this long with only early problems, such as replayed events that fail again
+	resolveAfter      = time.Minute      // an incident is resolved after this long without any problem
+	resolveAfterEarly = 15 * time.Minute // used instead while early problems remain, such as replayed events that fail again
 )
 
 // An incident is the state of one problem, as last reported to people.
@@ -41,7 +41,7 @@ type incidents struct {
 
 // advance updates the incidents with the result of a survey. blank holds the fields that all new alerts share. The
 // caller must have queued the previous alerts.
-func (d *incidents) advance(r *Rule, blank Alert, found result) {
+func (d *incidents) advance(r *Rule, blank Alert, found surveyResult) {
 	maps.DeleteFunc(d.Open, func(_ string, in *incident) bool { return in.Alert.State == AlertOver })
 	groups := map[string][]*problem{}
 	for i := range found.problems {
@@ -52,14 +52,14 @@ func (d *incidents) advance(r *Rule, blank Alert, found result) {
 	for _, key := range slices.Sorted(maps.Keys(groups)) {
 		switch {
 		case d.Open[key] != nil:
-		case d.Open[othersKey] != nil || len(d.Open) >= mostIncidents:
+		case d.Open[othersKey] != nil || len(d.Open) >= maxIncidents:
 			groups[othersKey] = append(groups[othersKey], groups[key]...)
 		case slices.ContainsFunc(groups[key], (*problem).needsPerson):
 			d.Open[key] = &incident{Name: groups[key][0].Name}
 		}
 	}
 	if d.Open[othersKey] == nil && slices.ContainsFunc(groups[othersKey], (*problem).needsPerson) {
-		d.Open[othersKey] = &incident{Name: wordings[blank.Source].others}
+		d.Open[othersKey] = &incident{Name: wordings[blank.Source].othersName}
 	}
 	filter := r.Consumer + " " + r.Type
 	for key, in := range d.Open {
@@ -82,7 +82,7 @@ func (in *incident) advance(next Alert, problems []*problem, window time.Duratio
 		present[id], all, partial = true, all+p.Count, partial || p.stale
 		if p.needsPerson() {
 			urgent, next.Count = append(urgent, p), next.Count+p.Count
-			newCause = newCause || !in.Reported[id] && len(in.Reported) < mostReported
+			newCause = newCause || !in.Reported[id] && len(in.Reported) < maxReportedCauses
 		}
 	}
 	if next.Count > in.Count {
@@ -105,7 +105,7 @@ func (in *incident) advance(next Alert, problems []*problem, window time.Duratio
 	case in.Alert == nil:
 		next.State = AlertBegan
 	case len(urgent) == 0:
-		if gone := now.Sub(in.GoneAt); partial || gone < overAfter || len(problems) > 0 && gone < overAfterEarly {
+		if gone := now.Sub(in.GoneAt); partial || gone < resolveAfter || len(problems) > 0 && gone < resolveAfterEarly {
 			return
 		}
 		next.State = AlertOver
@@ -128,7 +128,7 @@ func (in *incident) raise(a *Alert, problems []*problem) {
 		a.Since = in.Alert.Since
 	}
 	reported := map[string]bool{}
-	for _, p := range problems[:min(len(problems), mostReported)] {
+	for _, p := range problems[:min(len(problems), maxReportedCauses)] {
 		reported[p.causeID()] = true
 		if p.Since.Before(a.Since) {
 			a.Since = p.Since

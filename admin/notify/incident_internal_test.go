@@ -14,7 +14,7 @@ import (
 // play surveys each minute of five hours. The script says from which minute on what is found.
 func play(script map[int][]problem) (alerts []string) {
 	d, began := incidents{Open: map[string]*incident{}}, time.Now()
-	var found result
+	var found surveyResult
 	for minute := range 300 {
 		if problems, changes := script[minute]; changes {
 			found.problems = problems
@@ -63,7 +63,7 @@ func TestWhenAnIncidentAlerts(t *testing.T) {
 	for i := range 10_000 {
 		flood = append(flood, failedEvents(strconv.Itoa(i), "t", "", 1, time.Now()))
 	}
-	if got := play(script{0: flood, 1: flood[5000:], 5: nil}); len(got) != 2*(mostIncidents+1) {
+	if got := play(script{0: flood, 1: flood[5000:], 5: nil}); len(got) != 2*(maxIncidents+1) {
 		t.Errorf("10,000 failing consumers made %d alerts", len(got))
 	}
 }
@@ -85,7 +85,7 @@ func TestLaneKeepsAnIncidentInOrderAndObeysRetryAfter(t *testing.T) {
 	if v.next(to.id(), now.Add(30*time.Minute)) != nil || v.next(to.id(), now.Add(2*time.Hour)) != began {
 		t.Error("Retry-After must hold the lane until its time")
 	}
-	for header, want := range map[string]time.Duration{"": 0, "-1": 0, "soon": 0, "7": 7 * time.Second, "99999999999999999999": mostRetryAfter} {
+	for header, want := range map[string]time.Duration{"": 0, "-1": 0, "soon": 0, "7": 7 * time.Second, "99999999999999999999": maxRetryAfter} {
 		if got := retryAfter(header); got != want {
 			t.Errorf("Retry-After %q is %s", header, got)
 		}
@@ -107,12 +107,12 @@ func TestNoticesOfOlderServersAreSentButPageNobody(t *testing.T) {
 func TestFirstFailuresLeaveRoomForGiveUps(t *testing.T) {
 	t.Parallel()
 	v, to := newView(mesh.Documents{}), Receiver{Kind: KindSubject}
-	for givenUp, want := range []int{mostOnWay, givenUpReserve} {
-		for v.waits() <= want && !v.full(to.id(), givenUp == 1) {
-			v.set(&notice{Receiver: &to, key: strconv.Itoa(v.waits()), revision: 1})
+	for givenUp, want := range []int{maxWaitingPerLane, givenUpReserve} {
+		for v.countWaiting() <= want && !v.isFull(to.id(), givenUp == 1) {
+			v.set(&notice{Receiver: &to, key: strconv.Itoa(v.countWaiting()), revision: 1})
 		}
-		if v.waits() != want {
-			t.Errorf("full at %d, want %d", v.waits(), want)
+		if v.countWaiting() != want {
+			t.Errorf("full at %d, want %d", v.countWaiting(), want)
 		}
 	}
 }

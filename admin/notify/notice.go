@@ -68,9 +68,9 @@ type notice struct {
 	revision uint64
 }
 
-// noticeOf returns the bucket key of the notice for a rule, receiver and dedupe key. The key is a digest, so it does
-// not reveal the target.
-func noticeOf(r *Rule, to Receiver, dedupe string) string {
+// noticeKeyFor returns the bucket key of the notice for a rule, receiver and dedupe key. The key is a digest, so it
+// does not reveal the target.
+func noticeKeyFor(r *Rule, to Receiver, dedupe string) string {
 	if to.forPeople() {
 		return alertKey + digest(r.ID, to.id(), dedupe)
 	}
@@ -83,18 +83,18 @@ func digest(parts ...string) string {
 }
 
 func newNotice(r *Rule, to Receiver, dedupe string, now time.Time, window time.Duration) *notice {
-	return &notice{State: stateWaiting, RuleID: r.ID, Receiver: &to, CreatedAt: now.UTC(), DedupeUntil: now.Add(window).UTC(), key: noticeOf(r, to, dedupe)}
+	return &notice{State: stateWaiting, RuleID: r.ID, Receiver: &to, CreatedAt: now.UTC(), DedupeUntil: now.Add(window).UTC(), key: noticeKeyFor(r, to, dedupe)}
 }
 
 func decodeNotice(key string, data []byte, revision uint64) (*notice, bool) {
 	n := &notice{key: key, revision: revision}
-	if json.Unmarshal(data, n) != nil || !n.over() && (n.Receiver == nil || n.message == message{}) {
+	if json.Unmarshal(data, n) != nil || !n.finished() && (n.Receiver == nil || n.message == message{}) {
 		return nil, false
 	}
 	return n, true
 }
 
-func (n *notice) over() bool { return n.State == stateSent || n.State == stateFailed }
+func (n *notice) finished() bool { return n.State == stateSent || n.State == stateFailed }
 
 // backoff is a variable only so that tests can shorten it. Its base gives the first retries the same mean delay as on
 // older servers.
@@ -123,8 +123,8 @@ func (n *notice) expired(now time.Time) bool {
 	return age > giveUpAfter || n.isTest() && age > testTimeout
 }
 
-// due returns when the notice must next be processed; zero means never.
-func (n *notice) due() time.Time {
+// dueAt returns when the notice must next be processed; zero means never.
+func (n *notice) dueAt() time.Time {
 	switch n.State {
 	case stateWaiting:
 		return n.NextAt
@@ -141,7 +141,7 @@ func (n *notice) lane() string { return n.Receiver.id() }
 // than its retries can take.
 func (n *notice) ttl(now time.Time) time.Duration {
 	ttl := n.DedupeUntil.Sub(now)
-	if !n.over() {
+	if !n.finished() {
 		ttl = max(ttl, 0) + giveUpAfter + time.Hour
 	}
 	return max(ttl, time.Second)

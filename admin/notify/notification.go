@@ -38,12 +38,12 @@ type Notification struct {
 }
 
 const (
-	mostOfText  = 2048
-	consolePath = "/outbox"
+	maxTextBytes = 2048
+	consolePath  = "/outbox"
 )
 
-// complete fills in defaults, and truncates long fields.
-func (n *Notification) complete(now time.Time) {
+// fillDefaults fills in defaults, and truncates long fields.
+func (n *Notification) fillDefaults(now time.Time) {
 	if n.Key == "" {
 		n.Key = strings.Join([]string{n.Source, n.Consumer, n.Type, n.BusinessID, n.ErrorCode}, ":")
 	}
@@ -55,7 +55,7 @@ func (n *Notification) complete(now time.Time) {
 	}
 	for _, text := range []*string{&n.Key, &n.Link, &n.OutboxID, &n.BusinessID, &n.Subscription, &n.Consumer, &n.Type, &n.AggregateType,
 		&n.AggregateID, &n.IdempotencyKey, &n.Status, &n.TraceID, &n.ErrorCode, &n.ErrorMessage} {
-		*text = clip.Text(*text, mostOfText)
+		*text = clip.Text(*text, maxTextBytes)
 	}
 }
 

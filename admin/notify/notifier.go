@@ -63,10 +63,10 @@ type Notifier struct {
 
 	ownViews []func(context.Context) error
 
-	surveying   sync.Mutex
-	seen        sightings
-	surveyEvery time.Duration
-	surveyClock func() time.Time
+	surveying      sync.Mutex
+	conditions     conditionTracker
+	surveyInterval time.Duration
+	surveyClock    func() time.Time
 
 	mu     sync.Mutex
 	busy   map[string]bool      // lanes that are sending
@@ -74,15 +74,15 @@ type Notifier struct {
 }
 
 const (
-	leaseRoom   = 20 * time.Second // how much longer a lease lasts than the attempt's timeout
-	endTime     = 5 * time.Second  // time to record sent notices when Run ends
-	giveUpAfter = 24 * time.Hour   // older notices are no longer sent
-	mostOnWay   = 1000             // unsent notices in one lane
-	mostTold    = 50_000           // all notices, including sent ones kept for deduplication
-	mostLanes   = 64               // lanes that send concurrently
+	leaseMargin       = 20 * time.Second // how much longer a lease lasts than the attempt's timeout
+	shutdownTimeout   = 5 * time.Second  // time to record sent notices when Run ends
+	giveUpAfter       = 24 * time.Hour   // older notices are no longer sent
+	maxWaitingPerLane = 1000             // unsent notices in one lane
+	maxNotices        = 50_000           // all notices, including sent ones kept for deduplication
+	maxLanes          = 64               // lanes that send concurrently
 
-	// givenUpReserve is extra room for final failures beyond mostOnWay and mostTold, shared by all lanes. It keeps
-	// failures that will be retried from crowding them out.
+	// givenUpReserve is extra room for final failures beyond maxWaitingPerLane and maxNotices, shared by all lanes. It
+	// keeps failures that will be retried from crowding them out.
 	givenUpReserve = 10_000
 
 	overdueAttempts = 8 // a notice counts as overdue after these, about two minutes
@@ -110,14 +110,14 @@ func New(cfg Config) (*Notifier, error) {
 	if cfg.Timeout < 100*time.Millisecond || cfg.Timeout > time.Minute {
 		wrong("timeout", "must be 100ms to 1m, not %s", cfg.Timeout)
 	}
-	errs = append(errs, cfg.SMTP.complete(), cfg.Schema.Check())
+	errs = append(errs, cfg.SMTP.normalize(), cfg.Schema.Check())
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
 	n := &Notifier{
 		Rules: NewRules(cfg.Mesh), cfg: cfg, m: cfg.Mesh, log: cfg.Logger, view: newView(mesh.Documents{Mesh: cfg.Mesh, Bucket: cfg.Mesh.Names.RulesBucket()}), busy: map[string]bool{},
-		sinks:       map[string]sink{KindSubject: subjectSink{cfg.Mesh}, KindWebhook: webhookSink{cfg.HTTP}, KindEmail: emailSink{cfg.SMTP}},
-		surveyEvery: surveyEvery, surveyClock: cfg.Mesh.Now, warned: map[string]time.Time{},
+		sinks:          map[string]sink{KindSubject: subjectSink{cfg.Mesh}, KindWebhook: webhookSink{cfg.HTTP}, KindEmail: emailSink{cfg.SMTP}},
+		surveyInterval: surveyInterval, surveyClock: cfg.Mesh.Now, warned: map[string]time.Time{},
 	}
 	if cfg.Failures == nil {
 		n.cfg.Failures = mesh.NewView(n.m)
@@ -127,7 +127,7 @@ func New(cfg Config) (*Notifier, error) {
 		n.cfg.Commands = command.NewView(n.m, n.log)
 		n.ownViews = append(n.ownViews, n.cfg.Commands.Run)
 	}
-	n.meter = newMeters(n.view.waits)
+	n.meter = newMeters(n.view.countWaiting)
 	return n, nil
 }
 
@@ -141,22 +141,22 @@ func (n *Notifier) Run(ctx context.Context) error {
 		n.view.follow(ctx, func(err error) { n.logFault(err, "cannot watch notification rules; retrying") })
 	})
 	for _, of := range n.feeds() {
-		wg.Go(func() { n.keep(ctx, "cannot read failures for notifications; retrying", of.follow) })
+		wg.Go(func() { n.runWithRetry(ctx, "cannot read failures for notifications; retrying", of.follow) })
 	}
 	errs := make([]error, len(n.ownViews))
 	for i, run := range n.ownViews {
 		wg.Go(func() { errs[i] = run(ctx) })
 	}
-	if n.surveyEvery > 0 { // 0 in tests that trigger surveys themselves
-		wg.Go(func() { n.watch(ctx) })
+	if n.surveyInterval > 0 { // 0 in tests that trigger surveys themselves
+		wg.Go(func() { n.runSurveys(ctx) })
 	}
-	wg.Go(func() { n.send(ctx) })
+	wg.Go(func() { n.runLanes(ctx) })
 	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// keep calls round repeatedly until ctx ends. It logs errors and backs off after them.
-func (n *Notifier) keep(ctx context.Context, what string, round func(context.Context) error) {
+// runWithRetry calls round repeatedly until ctx ends. It logs errors and backs off after them.
+func (n *Notifier) runWithRetry(ctx context.Context, what string, round func(context.Context) error) {
 	for b := retry.Start(100*time.Millisecond, 10*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		if err := round(ctx); err == nil {
 			b.Pause = 0
@@ -184,29 +184,30 @@ func (n *Notifier) notifyNow(ctx context.Context, about Notification, people boo
 	if !slices.Contains(Sources(), about.Source) {
 		return &mesh.FieldError{Field: "source", Reason: fmt.Sprintf("is unknown: %.80q", about.Source)}
 	}
-	if err := n.view.agree(ctx, always); err != nil {
+	if err := n.view.catchUp(ctx, farFuture); err != nil {
 		return err
 	}
 	return n.notify(ctx, about, time.Time{}, people)
 }
 
-// notify stores a notice for each receiver. For a failure that is already resolved, mended is when it first occurred. Only rules
-// whose dedupe window covers that time report it, since only they remember whether they did so before.
-func (n *Notifier) notify(ctx context.Context, about Notification, mended time.Time, people bool) error {
+// notify stores a notice for each receiver. For a failure that is already resolved, firstFailedAt is when it first
+// occurred. Only rules whose dedupe window covers that time report it, since only they remember whether they did so
+// before.
+func (n *Notifier) notify(ctx context.Context, about Notification, firstFailedAt time.Time, people bool) error {
 	now := n.m.Now()
-	about.complete(now.UTC())
+	about.fillDefaults(now.UTC())
 	if n.cfg.ConsoleURL != "" && about.Link == consolePath {
 		about.Link = n.cfg.ConsoleURL + consolePath + "?id=" + url.QueryEscape(about.BusinessID)
 	}
-	for _, r := range n.view.matching(func(r *Rule) bool { return r.matches(&about) }) {
-		if !mended.IsZero() && !now.Before(mended.Add(r.DedupeWindow)) {
+	for _, r := range n.view.matchingRules(func(r *Rule) bool { return r.matches(&about) }) {
+		if !firstFailedAt.IsZero() && !now.Before(firstFailedAt.Add(r.DedupeWindow)) {
 			continue
 		}
 		for _, to := range r.Receivers {
 			if to.forPeople() && !people {
 				continue
 			}
-			if err := n.create(ctx, &r, to, about, now); err != nil {
+			if err := n.createNotice(ctx, &r, to, about, now); err != nil {
 				return err
 			}
 		}
@@ -214,15 +215,15 @@ func (n *Notifier) notify(ctx context.Context, about Notification, mended time.T
 	return nil
 }
 
-func (n *Notifier) create(ctx context.Context, r *Rule, to Receiver, about Notification, now time.Time) error {
+func (n *Notifier) createNotice(ctx context.Context, r *Rule, to Receiver, about Notification, now time.Time) error {
 	usual := about.Key
 	about.Key = n.dedupeKey(r, to, &about, now)
 	it := newNotice(r, to, about.Key, now, r.DedupeWindow)
 	it.GivenUp = about.givenUp
 	_, id, _ := strings.Cut(it.key, ".")
 	about.ID, it.Notification = fmt.Sprintf("%s-%x", id, now.Unix()), &about
-	if known, _ := n.view.known(it.key, now); !known && n.view.full(it.lane(), it.GivenUp != "") {
-		if n.meter.count(to.Kind, outcomeDropped); n.rarely("full") {
+	if known, _ := n.view.isDuplicate(it.key, now); !known && n.view.isFull(it.lane(), it.GivenUp != "") {
+		if n.meter.count(to.Kind, outcomeDropped); n.shouldWarn("full") {
 			n.log.Warn().Str("rule", r.Name).Str("sink", to.Kind).Msg("dropping notifications: too many are waiting or were sent recently")
 		}
 		return nil
@@ -244,9 +245,9 @@ func (n *Notifier) dedupeKey(r *Rule, to Receiver, about *Notification, now time
 	if about.givenUp == "" {
 		return about.Key
 	}
-	usual, own := noticeOf(r, to, about.Key), about.Key+":given-up:"+about.givenUp
-	taken, _ := n.view.known(usual, now)
-	if repeated, _ := n.view.known(noticeOf(r, to, own), now); repeated || taken && n.view.givenUp(usual) != about.givenUp {
+	usual, own := noticeKeyFor(r, to, about.Key), about.Key+":given-up:"+about.givenUp
+	taken, _ := n.view.isDuplicate(usual, now)
+	if repeated, _ := n.view.isDuplicate(noticeKeyFor(r, to, own), now); repeated || taken && n.view.givenUp(usual) != about.givenUp {
 		return own
 	}
 	return about.Key
@@ -254,15 +255,15 @@ func (n *Notifier) dedupeKey(r *Rule, to Receiver, about *Notification, now time
 
 // queue stores a new notice, unless a notice with the same key is waiting or was sent within its dedupe window.
 func (n *Notifier) queue(ctx context.Context, it *notice) (queued bool, err error) {
-	known, revision := n.view.known(it.key, it.CreatedAt)
+	known, revision := n.view.isDuplicate(it.key, it.CreatedAt)
 	if known {
 		return false, nil
 	}
 	return n.putDocument(ctx, it.key, it, revision, it.ttl(it.CreatedAt))
 }
 
-// rarely returns true at most once a minute for each topic, to keep warnings from flooding the log.
-func (n *Notifier) rarely(topic string) bool {
+// shouldWarn returns true at most once a minute for each topic, to keep warnings from flooding the log.
+func (n *Notifier) shouldWarn(topic string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if time.Since(n.warned[topic]) < time.Minute {

@@ -37,7 +37,7 @@ func (r *Rule) selects(p *problem) bool {
 }
 
 // A wording holds the alert titles for one source. In broken, %[1]s is a name and %[2]s a count of units.
-type wording struct{ unit, broken, over, others string }
+type wording struct{ unit, openTitle, resolvedTitle, othersName string }
 
 var wordings = map[string]wording{
 	SourceDispatchFailed:       {"event", "%[2]s exhausted in %[1]s", "%s has no exhausted events", "other consumers"},
@@ -48,18 +48,18 @@ var wordings = map[string]wording{
 	SourceRelayStalled:         {"", "Events in %[1]s are not being published", "events in %s no longer wait for a relay", "other outboxes"},
 }
 
-const mostCauses = 5 // causes listed in one alert
+const maxListedCauses = 5 // causes listed in one alert
 
 // describe fills in the alert's title, causes and advice. Causes that were not reported before come first.
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
 	w, shown := wordings[a.Source], oneLine(name)
 	if a.State == AlertOver {
-		a.Title = "Resolved: " + fmt.Sprintf(w.over, shown)
-		a.Advice = "It started on " + moment(a.Since) + ". No action is needed."
+		a.Title = "Resolved: " + fmt.Sprintf(w.resolvedTitle, shown)
+		a.Advice = "It started on " + formatTime(a.Since) + ". No action is needed."
 		return
 	}
 	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Still open: "}[a.State]
-	a.Title = prefix + fmt.Sprintf(w.broken, shown, counted(a.Count, w.unit))
+	a.Title = prefix + fmt.Sprintf(w.openTitle, shown, pluralize(a.Count, w.unit))
 
 	slices.SortFunc(problems, func(p, q *problem) int { return cmp.Or(q.Count-p.Count, strings.Compare(p.Name, q.Name)) })
 	var fresh, known []*problem
@@ -70,7 +70,7 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 			fresh = append(fresh, p)
 		}
 	}
-	listed := append(fresh, known...)[:min(len(problems), mostCauses)]
+	listed := append(fresh, known...)[:min(len(problems), maxListedCauses)]
 	for _, p := range listed {
 		c := p.Cause
 		if p.Name != name {
@@ -88,16 +88,16 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 }
 
 func sampleOf(aggregateType, aggregateID, failure string) string {
-	return brief(clip.Text(aggregateType+" "+aggregateID, 100) + ": " + failure)
+	return shortLine(clip.Text(aggregateType+" "+aggregateID, 100) + ": " + failure)
 }
 
-// sightings tracks how long each condition has held, across this process's consecutive surveys.
-type sightings struct{ before, now map[string]time.Time }
+// conditionTracker tracks how long each condition has held, across this process's consecutive surveys.
+type conditionTracker struct{ before, now map[string]time.Time }
 
 // begin starts a survey, and forgets the conditions that the last one did not see.
-func (s *sightings) begin() { s.before, s.now = s.now, map[string]time.Time{} }
+func (s *conditionTracker) begin() { s.before, s.now = s.now, map[string]time.Time{} }
 
-func (s *sightings) since(condition string, now time.Time) time.Time {
+func (s *conditionTracker) since(condition string, now time.Time) time.Time {
 	s.now[condition] = cmp.Or(s.before[condition], now)
 	return s.now[condition]
 }

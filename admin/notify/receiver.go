@@ -18,7 +18,8 @@ const (
 	KindEmail   = "email"   // sends mail to the address in target
 )
 
-// Formats of a webhook. Chats and pagers are formats, not kinds, because older servers on the same mesh crash on an unknown kind.
+// Formats of a webhook. Chats and pagers are formats, not kinds, because older servers on the same mesh crash on an
+// unknown kind.
 const (
 	FormatJSON      = "json"      // a [Notification] for each failure
 	FormatAlert     = "alert"     // an [Alert] as JSON
@@ -33,14 +34,15 @@ type Receiver struct {
 	Kind   string `json:"kind"`
 	Target string `json:"target,omitempty"`
 	Format string `json:"format,omitempty"` // only for webhooks; default json
-	// Secret signs webhooks in the formats json and alert, see [webhook.Verify]. For PagerDuty it is the integration key.
+	// Secret signs webhooks in the formats json and alert, see [webhook.Verify]. For PagerDuty it is the integration
+	// key.
 	Secret string `json:"secret,omitempty"`
 }
 
 const (
-	mostTarget   = 1024
-	pagerDutyURL = "https://events.pagerduty.com/v2/enqueue"
-	hidden       = "…"
+	maxTargetBytes = 1024
+	pagerDutyURL   = "https://events.pagerduty.com/v2/enqueue"
+	mask           = "…"
 )
 
 var integrationKey = regexp.MustCompile(`^[A-Za-z0-9]{32}$`)
@@ -59,12 +61,12 @@ func (to Receiver) id() string {
 	return digest(to.Kind, to.Target, to.Format, to.Secret)
 }
 
-func (to *Receiver) complete() (field, reason string) {
+func (to *Receiver) normalize() (field, reason string) {
 	switch {
-	case len(to.Target) > mostTarget:
-		return "target", fmt.Sprintf("must be at most %d bytes", mostTarget)
+	case len(to.Target) > maxTargetBytes:
+		return "target", fmt.Sprintf("must be at most %d bytes", maxTargetBytes)
 	case to.Kind == KindWebhook:
-		return to.completeWebhook()
+		return to.normalizeWebhook()
 	case to.Format != "":
 		return "format", "is only for webhooks"
 	case to.Secret != "":
@@ -84,19 +86,19 @@ func (to *Receiver) complete() (field, reason string) {
 	return "", ""
 }
 
-// completeWebhook fills in a webhook's defaults and validates it. Its errors never quote a value, which may be secret.
-func (to *Receiver) completeWebhook() (field, reason string) {
+// normalizeWebhook fills in a webhook's defaults and validates it. Its errors never quote a value, which may be secret.
+func (to *Receiver) normalizeWebhook() (field, reason string) {
 	if to.Format = cmp.Or(to.Format, FormatJSON); to.Format == FormatPagerDuty {
 		to.Target = cmp.Or(to.Target, pagerDutyURL)
 	}
-	if strings.Contains(to.Target, hidden) {
+	if strings.Contains(to.Target, mask) {
 		return "target", "is partly masked, and matches no existing receiver: give the whole URL"
 	}
 	u, err := url.Parse(to.Target)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.Fragment != "" {
 		return "target", "must be an http or https URL, without a user or a fragment"
 	}
-	if to.Secret == hidden {
+	if to.Secret == mask {
 		return "secret", "must be given again when the URL or the format changes"
 	}
 	switch to.Format {
@@ -122,20 +124,20 @@ func (to *Receiver) completeWebhook() (field, reason string) {
 // its scheme and host, because chat services put their secret into the path.
 func (to Receiver) Shown() Receiver {
 	if u, err := url.Parse(to.Target); to.Kind == KindWebhook {
-		to.Target = hidden
+		to.Target = mask
 		if err == nil {
-			to.Target = u.Scheme + "://" + u.Host + "/" + hidden
+			to.Target = u.Scheme + "://" + u.Host + "/" + mask
 		}
 	}
 	if to.Secret != "" {
-		to.Secret = hidden
+		to.Secret = mask
 	}
 	return to
 }
 
-// keepHidden restores the stored target and secret of receivers that a client sent back in masked form. Older clients
-// omit the secret instead.
-func (r *Rule) keepHidden(old []Receiver) {
+// restoreMasked restores the stored target and secret of receivers that a client sent back in masked form. Older
+// clients omit the secret instead.
+func (r *Rule) restoreMasked(old []Receiver) {
 	taken := make([]bool, len(old))
 	for _, sameFormat := range []bool{true, false} {
 		for i := range r.Receivers {
@@ -144,7 +146,7 @@ func (r *Rule) keepHidden(old []Receiver) {
 				if taken[j] || to.Kind != KindWebhook || o.Kind != KindWebhook || o.Shown().Target != to.Target || sameFormat && o.Format != cmp.Or(to.Format, FormatJSON) {
 					continue
 				}
-				if to.Target, taken[j] = o.Target, true; sameFormat && (to.Secret == "" || to.Secret == hidden) {
+				if to.Target, taken[j] = o.Target, true; sameFormat && (to.Secret == "" || to.Secret == mask) {
 					to.Secret = o.Secret
 				}
 				break

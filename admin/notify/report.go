@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	incidentsKey     = "incidents."        // followed by the rule's id and the source
-	incidentsTTL     = 30 * 24 * time.Hour // so that the incidents of deleted rules expire
-	incidentsRefresh = 24 * time.Hour
-	alertRemembered  = 7 * 24 * time.Hour // prevents a repeat even if no survey recorded the alert's delivery
+	incidentsKey      = "incidents."        // followed by the rule's id and the source
+	incidentsTTL      = 30 * 24 * time.Hour // so that the incidents of deleted rules expire
+	incidentsRefresh  = 24 * time.Hour
+	alertDedupeWindow = 7 * 24 * time.Hour // prevents a repeat even if no survey recorded the alert's delivery
 )
 
 // report advances the incidents of a rule and source. An alert is stored in its incident before it is queued, and every
 // survey queues it again until it is delivered. So it survives both a crash and a receiver that is down for days.
-func (n *Notifier) report(ctx context.Context, r *Rule, source string, found result, now time.Time) error {
+func (n *Notifier) report(ctx context.Context, r *Rule, source string, found surveyResult, now time.Time) error {
 	key := incidentsKey + r.ID + "." + source
 	stored := n.view.document(key)
 	d := incidents{Open: map[string]*incident{}}
@@ -57,7 +57,7 @@ func (n *Notifier) queueAlerts(ctx context.Context, r *Rule, d *incidents) error
 			if !to.forPeople() || slices.Contains(in.Delivered, to.id()) {
 				continue
 			}
-			it := newNotice(r, to, in.Alert.ID, n.m.Now(), alertRemembered)
+			it := newNotice(r, to, in.Alert.ID, n.m.Now(), alertDedupeWindow)
 			it.Alert = in.Alert
 			if n.view.sent(it.key) {
 				in.Delivered = append(in.Delivered, to.id())

@@ -30,19 +30,19 @@ type Rule struct {
 }
 
 const (
-	mostReceivers = 10
-	defaultWindow = time.Hour
-	leastWindow   = time.Minute
-	mostWindow    = 7 * 24 * time.Hour
+	maxReceivers        = 10
+	defaultDedupeWindow = time.Hour
+	minDedupeWindow     = time.Minute
+	maxDedupeWindow     = 7 * 24 * time.Hour
 )
 
 var (
-	name     = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
-	typeName = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
+	consumerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
+	typeName     = regexp.MustCompile(`^[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*$`)
 )
 
-// complete fills in defaults and reports invalid fields.
-func (r *Rule) complete() error {
+// normalize fills in defaults and reports invalid fields.
+func (r *Rule) normalize() error {
 	var errs []error
 	wrong := func(field, format string, args ...any) {
 		errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)})
@@ -53,24 +53,24 @@ func (r *Rule) complete() error {
 	if all := Sources(); !slices.Contains(all, r.Source) {
 		wrong("source", "must be one of %s, not %.80q", strings.Join(all, ", "), r.Source)
 	}
-	if r.Consumer != "" && !name.MatchString(r.Consumer) {
+	if r.Consumer != "" && !consumerName.MatchString(r.Consumer) {
 		wrong("consumer", "must be 1 to 64 of A-Z a-z 0-9 _ -")
 	}
 	if r.Type != "" && (len(r.Type) > 128 || !typeName.MatchString(r.Type)) {
 		wrong("type", "must be words of A-Z a-z 0-9 _ - joined by dots, at most 128 bytes")
 	}
 	if r.DedupeWindow == 0 {
-		r.DedupeWindow = defaultWindow
+		r.DedupeWindow = defaultDedupeWindow
 	}
-	if r.DedupeWindow < leastWindow || r.DedupeWindow > mostWindow {
-		wrong("dedupeWindow", "must be %s to %s, not %s", leastWindow, mostWindow, r.DedupeWindow)
+	if r.DedupeWindow < minDedupeWindow || r.DedupeWindow > maxDedupeWindow {
+		wrong("dedupeWindow", "must be %s to %s, not %s", minDedupeWindow, maxDedupeWindow, r.DedupeWindow)
 	}
-	if len(r.Receivers) > mostReceivers {
-		wrong("receivers", "must be at most %d, not %d", mostReceivers, len(r.Receivers))
+	if len(r.Receivers) > maxReceivers {
+		wrong("receivers", "must be at most %d, not %d", maxReceivers, len(r.Receivers))
 	}
-	for i := range r.Receivers[:min(len(r.Receivers), mostReceivers)] {
+	for i := range r.Receivers[:min(len(r.Receivers), maxReceivers)] {
 		to := &r.Receivers[i]
-		if field, reason := to.complete(); reason != "" {
+		if field, reason := to.normalize(); reason != "" {
 			wrong(fmt.Sprintf("receivers.%d.%s", i, field), "%s", reason)
 		} else if slices.ContainsFunc(r.Receivers[:i], func(o Receiver) bool { return o.id() == to.id() }) {
 			wrong(fmt.Sprintf("receivers.%d", i), "is listed twice")

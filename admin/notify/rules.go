@@ -17,8 +17,8 @@ import (
 // ErrNotFound means that the rule does not exist.
 var ErrNotFound = errors.New("notify: there is no such rule")
 
-// mostRules bounds the number of rules that each failure is matched against.
-const mostRules = 100
+// maxRules bounds the number of rules that each failure is matched against.
+const maxRules = 100
 
 const ruleKey = "rule."
 
@@ -42,11 +42,11 @@ func (s Rules) List(ctx context.Context) ([]Rule, error) {
 			list = append(list, r)
 		}
 	})
-	slices.SortFunc(list, older)
+	slices.SortFunc(list, compareByCreation)
 	return list, err
 }
 
-func older(a, b Rule) int {
+func compareByCreation(a, b Rule) int {
 	if n := a.CreatedAt.Compare(b.CreatedAt); n != 0 {
 		return n
 	}
@@ -77,7 +77,7 @@ func (s Rules) Get(ctx context.Context, id string) (Rule, error) {
 // Create stores a new rule and assigns its id. It reports invalid fields as joined [mesh.FieldError]s. A mesh can have
 // at most 100 rules.
 func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
-	if err := r.complete(); err != nil {
+	if err := r.normalize(); err != nil {
 		return Rule{}, err
 	}
 	id, err := uuid.NewV7()
@@ -91,8 +91,8 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 		if err != nil {
 			return nil, err
 		}
-		if len(all) >= mostRules {
-			return nil, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("cannot be added as rule %d: the limit is %d, remove one", len(all)+1, mostRules)}
+		if len(all) >= maxRules {
+			return nil, &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("cannot be added as rule %d: the limit is %d, remove one", len(all)+1, maxRules)}
 		}
 		return json.Marshal(r)
 	})
@@ -102,8 +102,8 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	return r, nil
 }
 
-// Update replaces the rule with r's id if its revision matches; revision 0 matches any. A webhook target in the masked form of
-// [Receiver.Shown] keeps its stored value.
+// Update replaces the rule with r's id if its revision matches; revision 0 matches any. A webhook target in the masked
+// form of [Receiver.Shown] keeps its stored value.
 func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	old, err := s.Get(ctx, r.ID)
 	if err != nil {
@@ -112,15 +112,16 @@ func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	if r.Revision != 0 && r.Revision != old.Revision {
 		return Rule{}, mesh.ErrConflict
 	}
-	r.keepHidden(old.Receivers)
-	if err := r.complete(); err != nil {
+	r.restoreMasked(old.Receivers)
+	if err := r.normalize(); err != nil {
 		return Rule{}, err
 	}
 	r.CreatedAt, r.UpdatedAt, r.UpdatedBy = old.CreatedAt, s.bucket.Mesh.Now().UTC(), by
 	return s.put(ctx, r, old.Revision)
 }
 
-// Remove deletes and returns a rule if its revision matches; revision 0 matches any. The rule's unsent notices are dropped.
+// Remove deletes and returns a rule if its revision matches; revision 0 matches any. The rule's unsent notices are
+// dropped.
 func (s Rules) Remove(ctx context.Context, id string, revision uint64) (Rule, error) {
 	old, err := s.Get(ctx, id)
 	if err != nil {

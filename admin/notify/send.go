@@ -14,20 +14,20 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-// send starts a goroutine for each lane that has due notices, until ctx ends.
-func (n *Notifier) send(ctx context.Context) {
+// runLanes starts a goroutine for each lane that has due notices, until ctx ends.
+func (n *Notifier) runLanes(ctx context.Context) {
 	var lanes sync.WaitGroup
 	defer lanes.Wait()
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		for _, lane := range n.view.lanes(n.m.Now()) {
-			if !n.begin(lane) {
+		for _, lane := range n.view.dueLanes(n.m.Now()) {
+			if !n.acquireLane(lane) {
 				continue
 			}
 			lanes.Go(func() {
-				defer n.end(lane)
-				n.work(ctx, lane)
+				defer n.releaseLane(lane)
+				n.drainLane(ctx, lane)
 			})
 		}
 		select {
@@ -40,24 +40,24 @@ func (n *Notifier) send(ctx context.Context) {
 	}
 }
 
-func (n *Notifier) begin(lane string) bool {
+func (n *Notifier) acquireLane(lane string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.busy[lane] || len(n.busy) >= mostLanes {
+	if n.busy[lane] || len(n.busy) >= maxLanes {
 		return false
 	}
 	n.busy[lane] = true
 	return true
 }
 
-func (n *Notifier) end(lane string) {
+func (n *Notifier) releaseLane(lane string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.busy, lane)
 }
 
-// work sends a lane's due notices one by one. After a failure the lane yields its slot to other lanes.
-func (n *Notifier) work(ctx context.Context, lane string) {
+// drainLane sends a lane's due notices one by one. After a failure the lane yields its slot to other lanes.
+func (n *Notifier) drainLane(ctx context.Context, lane string) {
 	for ctx.Err() == nil {
 		due := n.view.next(lane, n.m.Now())
 		if due == nil || !n.deliver(ctx, *due) {
@@ -68,44 +68,44 @@ func (n *Notifier) work(ctx context.Context, lane string) {
 
 // deliver makes one attempt to send a notice. It reports whether the lane may continue with its next notice.
 func (n *Notifier) deliver(ctx context.Context, it notice) bool {
-	if err := n.view.agree(ctx, time.Time{}); err != nil {
+	if err := n.view.catchUp(ctx, time.Time{}); err != nil {
 		return false
 	}
 	r, read := n.view.rule(it.RuleID)
 	to := receiverOf(&r, &it)
-	switch now, missing := n.m.Now(), n.missing(it.Receiver.Kind); {
+	switch now, missing := n.m.Now(), n.missingSetting(it.Receiver.Kind); {
 	case !read:
 		return false
 	case to == nil:
 		return n.finish(ctx, it, stateFailed, outcomeDropped)
 	case it.isTest() && it.expired(now): // Test has already returned an error to its caller
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
-	case it.expired(now) || n.spent(&it):
-		n.failed(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
+	case it.expired(now) || n.outOfAttempts(&it):
+		n.logGiveUp(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	case missing != nil: // left to a notifier that can send it
-		if now.Sub(it.CreatedAt) > unclaimedAfter && now.Sub(it.due()) > unclaimedAfter && n.rarely("unclaimed") {
+		if now.Sub(it.CreatedAt) > unclaimedAfter && now.Sub(it.dueAt()) > unclaimedAfter && n.shouldWarn("unclaimed") {
 			n.meter.count(to.Kind, outcomeOverdue)
 			n.log.Warn().Err(missing).Str("rule", r.Name).Str("sink", to.Kind).Msg("a notification waits for an admin server that can send it")
 		}
 		return false
 	}
 	it.State, it.Attempts = stateSending, it.Attempts+1
-	it.LeaseUntil, it.NextAt = n.m.Now().Add(n.cfg.Timeout+leaseRoom).UTC(), time.Time{}
+	it.LeaseUntil, it.NextAt = n.m.Now().Add(n.cfg.Timeout+leaseMargin).UTC(), time.Time{}
 	// Claim the notice. The lease has a margin, so a slow reply from NATS still leaves time to send.
 	if err := n.store(ctx, &it, it.revision); err != nil {
-		return errors.Is(err, mesh.ErrConflict) && n.lost(ctx) // another notifier claimed it
+		return errors.Is(err, mesh.ErrConflict) && n.syncAfterConflict(ctx) // another notifier claimed it
 	}
-	f, err := n.try(ctx, &r, to, it.message)
+	f, err := n.attemptSend(ctx, &r, to, it.message)
 	if f == nil {
-		n.keepLog(&it, nil)
+		n.recordOutcome(&it, nil)
 		return n.finish(ctx, it, stateSent, outcomeSent)
 	}
 	if !it.planRetry(*f, n.cfg.Attempts, n.m.Now().UTC()) {
-		n.failed(&r, &it, err)
+		n.logGiveUp(&r, &it, err)
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	}
-	if n.rarely(it.lane()) {
+	if n.shouldWarn(it.lane()) {
 		n.log.Warn().Err(err).Str("rule", r.Name).Str("sink", to.Kind).Str("receiver", to.Shown().Target).Int("attempt", it.Attempts).
 			Msg("a notification was not sent, and is retried")
 	}
@@ -133,15 +133,17 @@ func receiverOf(r *Rule, it *notice) *Receiver {
 	return to
 }
 
-func (n *Notifier) spent(it *notice) bool { return n.cfg.Attempts > 0 && it.Attempts >= n.cfg.Attempts }
-
-// lost waits for the view to catch up after a write conflict, and reports whether it has.
-func (n *Notifier) lost(ctx context.Context) bool {
-	return n.view.agree(ctx, always) == nil
+func (n *Notifier) outOfAttempts(it *notice) bool {
+	return n.cfg.Attempts > 0 && it.Attempts >= n.cfg.Attempts
 }
 
-// try makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
-func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) (f *mesh.Failure, err error) {
+// syncAfterConflict waits for the view to catch up after a write conflict, and reports whether it has.
+func (n *Notifier) syncAfterConflict(ctx context.Context) bool {
+	return n.view.catchUp(ctx, farFuture) == nil
+}
+
+// attemptSend makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
+func (n *Notifier) attemptSend(ctx context.Context, r *Rule, to *Receiver, m message) (f *mesh.Failure, err error) {
 	if m.Alert == nil && to.forPeople() {
 		m.Alert = n.alertOf(m.Notification, r)
 	}
@@ -162,8 +164,8 @@ func (n *Notifier) try(ctx context.Context, r *Rule, to *Receiver, m message) (f
 // Answer is the receiver.
 func LogOf(ruleID string) string { return "notify_" + ruleID }
 
-// keepLog records a notification's final outcome for operators.
-func (n *Notifier) keepLog(it *notice, err error) {
+// recordOutcome records a notification's final outcome for operators.
+func (n *Notifier) recordOutcome(it *notice, err error) {
 	if it.Notification == nil {
 		return // an alert belongs to no single event
 	}
@@ -177,8 +179,8 @@ func (n *Notifier) keepLog(it *notice, err error) {
 	endpoints.Attempts{Mesh: n.m}.Note(LogOf(it.RuleID), a)
 }
 
-func (n *Notifier) failed(r *Rule, it *notice, err error) {
-	n.keepLog(it, err)
+func (n *Notifier) logGiveUp(r *Rule, it *notice, err error) {
+	n.recordOutcome(it, err)
 	key := it.id()
 	if it.Notification != nil {
 		key = it.Notification.Key
@@ -206,8 +208,8 @@ func (n *Notifier) finish(ctx context.Context, it notice, state, outcome string)
 			return true
 		case errors.Is(err, mesh.ErrConflict):
 			// Either an earlier try succeeded and its reply was lost, or another notifier took over the notice.
-			return n.lost(ctx)
-		case n.m.Now().After(until), n.m.Conn().IsClosed(), ctx.Err() != nil && time.Since(began) > endTime:
+			return n.syncAfterConflict(ctx)
+		case n.m.Now().After(until), n.m.Conn().IsClosed(), ctx.Err() != nil && time.Since(began) > shutdownTimeout:
 			if state == stateSent {
 				n.log.Warn().Err(err).Str("rule", it.RuleID).Str("sink", kind).Msg("cannot record that a notification was sent; it may be sent again")
 			}

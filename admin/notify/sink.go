@@ -14,14 +14,14 @@ import (
 // A sink sends messages to one kind of receiver. Its errors contain no secrets. A [mesh.PermanentError] means that a
 // retry would fail too.
 type sink interface {
-	missing() error // names the setting that this process lacks for sending; nil if it can send
+	missingSetting() error // names the setting that this process lacks for sending; nil if it can send
 	send(ctx context.Context, to *Receiver, m message) error
 }
 
-// missing returns why this process cannot send to a kind of receiver, or nil if it can.
-func (n *Notifier) missing(kind string) error {
+// missingSetting returns why this process cannot send to a kind of receiver, or nil if it can.
+func (n *Notifier) missingSetting(kind string) error {
 	if s, known := n.sinks[kind]; known {
-		return s.missing()
+		return s.missingSetting()
 	}
 	return fmt.Errorf("this server does not know receivers of the kind %q", kind)
 }
@@ -29,7 +29,7 @@ func (n *Notifier) missing(kind string) error {
 // subjectSink publishes to the stream MESH_NOTIFICATIONS, which drops duplicates within an hour.
 type subjectSink struct{ m *mesh.Mesh }
 
-func (subjectSink) missing() error { return nil }
+func (subjectSink) missingSetting() error { return nil }
 
 func (s subjectSink) send(ctx context.Context, to *Receiver, m message) error {
 	n := m.Notification

@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	surveyEvery   = 15 * time.Second
-	surveyTimeout = time.Minute
+	surveyInterval = 15 * time.Second
+	surveyTimeout  = time.Minute
 
 	unservedAfter = 2 * time.Minute // longer than a restart or a deploy
 	failingAfter  = 5 * time.Minute // how long an endpoint may fail without a success before an alert
 )
 
-// A result holds the problems that a survey found for one source.
-type result struct {
+// A surveyResult holds the problems that a survey found for one source.
+type surveyResult struct {
 	problems []problem
 	partial  bool // problems may be missing, so no incident may be resolved
 }
@@ -42,15 +42,15 @@ type survey struct {
 	states    func() ([]webhook.Known, error)
 }
 
-// watch runs surveys periodically until ctx ends.
-func (n *Notifier) watch(ctx context.Context) {
+// runSurveys runs surveys periodically until ctx ends.
+func (n *Notifier) runSurveys(ctx context.Context) {
 	for failures := 0; ; {
 		if err := n.survey(ctx); err == nil {
 			failures = 0
 		} else if failures++; failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
 			logging.Retry(n.log, err).Msg("cannot check the mesh for problems; alerts may be late")
 		}
-		if retry.Sleep(ctx, n.surveyEvery) != nil {
+		if retry.Sleep(ctx, n.surveyInterval) != nil {
 			return
 		}
 	}
@@ -63,11 +63,11 @@ func (n *Notifier) survey(ctx context.Context) error {
 	defer n.surveying.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
-	n.seen.begin()
-	if err := n.view.agree(ctx, always); err != nil {
+	n.conditions.begin()
+	if err := n.view.catchUp(ctx, farFuture); err != nil {
 		return err
 	}
-	rules := n.view.matching(func(r *Rule) bool { return r.Enabled && slices.ContainsFunc(r.Receivers, Receiver.forPeople) })
+	rules := n.view.matchingRules(func(r *Rule) bool { return r.Enabled && slices.ContainsFunc(r.Receivers, Receiver.forPeople) })
 	if len(rules) == 0 {
 		return nil
 	}
@@ -85,9 +85,9 @@ func (n *Notifier) survey(ctx context.Context) error {
 	if err := s.readFindings(ctx); err != nil {
 		return err
 	}
-	for source, find := range map[string]func(context.Context) (result, error){
-		SourceDispatchFailed: s.events, SourceCommandFailed: s.commands, SourceSagaDead: s.sagas,
-		SourceEndpointDisabled: s.webhooks, SourceSubscriptionUnserved: s.subscriptions, SourceRelayStalled: s.relays,
+	for source, find := range map[string]func(context.Context) (surveyResult, error){
+		SourceDispatchFailed: s.eventProblems, SourceCommandFailed: s.commandProblems, SourceSagaDead: s.sagaProblems,
+		SourceEndpointDisabled: s.webhookProblems, SourceSubscriptionUnserved: s.subscriptionProblems, SourceRelayStalled: s.relayProblems,
 	} {
 		wanted := slices.DeleteFunc(slices.Clone(rules), func(r Rule) bool { return !r.covers(source) })
 		if len(wanted) == 0 {
@@ -109,10 +109,10 @@ func (s *survey) link(filter url.Values, path ...string) string {
 	return consoleurl.Page(s.cfg.ConsoleURL, filter, path...)
 }
 
-// events finds failed events in the outboxes' findings. For taps, and for outboxes that no notifier reads, it uses the
-// failure records.
-func (s *survey) events(ctx context.Context) (result, error) {
-	found := s.inOutboxes(SourceDispatchFailed)
+// eventProblems finds failed events in the outboxes' findings. For taps, and for outboxes that no notifier reads, it
+// uses the failure records.
+func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
+	found := s.outboxProblems(SourceDispatchFailed)
 	var covered []string
 	for _, o := range s.outboxes {
 		if found.partial = found.partial || o.Partial; !o.stale(s.now) {
@@ -134,7 +134,7 @@ func (s *survey) events(ctx context.Context) (result, error) {
 		p := failedEvents(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
 		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
 		p.Advice = "fix the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
-		p.Sample, p.sample = brief(g.Error), func() string { return s.recordSample(g) }
+		p.Sample, p.sample = shortLine(g.Error), func() string { return s.recordSample(g) }
 		if _, isHook := endpoints.IDOf(g.Subscription); isHook {
 			made, err := s.endpoints()
 			if err != nil {
@@ -157,7 +157,7 @@ func (s *survey) events(ctx context.Context) (result, error) {
 func failedEvents(consumer, eventType, fingerprint string, exhausted int, since time.Time) problem {
 	return problem{
 		Source: SourceDispatchFailed, Key: consumer, Name: consumer, ID: cmp.Or(fingerprint, eventType), Consumers: []string{consumer}, Type: eventType,
-		Early: exhausted == 0, Cause: Cause{Text: counted(exhausted, "event") + " of type " + eventType, Count: exhausted, Since: since.UTC()},
+		Early: exhausted == 0, Cause: Cause{Text: pluralize(exhausted, "event") + " of type " + eventType, Count: exhausted, Since: since.UTC()},
 	}
 }
 
@@ -171,7 +171,7 @@ func (s *survey) recordSample(g *mesh.FailureGroup) string {
 	return ""
 }
 
-func (s *survey) commands(context.Context) (found result, err error) {
+func (s *survey) commandProblems(context.Context) (found surveyResult, err error) {
 	if s.cfg.Commands.Freshness().Stale {
 		return found, errors.New("the commands have not been read from NATS")
 	}
@@ -181,7 +181,7 @@ func (s *survey) commands(context.Context) (found result, err error) {
 			Key: c.Consumer, Name: c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
 			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --consumer " + c.Consumer,
 			Cause: Cause{
-				Text: counted(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
+				Text: pluralize(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(c.ErrorMessage, c.ErrorCode)),
 				Link:   s.link(url.Values{"status": {"failed"}, "consumer": {c.Consumer}, "commandType": {c.Type}}, "commands"),
 			},
@@ -190,16 +190,18 @@ func (s *survey) commands(context.Context) (found result, err error) {
 	return found, nil
 }
 
-func (s *survey) sagas(context.Context) (result, error) { return s.inOutboxes(SourceSagaDead), nil }
+func (s *survey) sagaProblems(context.Context) (surveyResult, error) {
+	return s.outboxProblems(SourceSagaDead), nil
+}
 
-// relays finds stalled relays. It also reports outboxes that no notifier can read, which means that Postgres or the
-// servers that run the relay are down.
-func (s *survey) relays(context.Context) (result, error) {
-	found := s.inOutboxes(SourceRelayStalled)
+// relayProblems finds stalled relays. It also reports outboxes that no notifier can read, which means that Postgres or
+// the servers that run the relay are down.
+func (s *survey) relayProblems(context.Context) (surveyResult, error) {
+	found := s.outboxProblems(SourceRelayStalled)
 	for _, o := range s.outboxes {
 		if o.stale(s.now) {
 			found.problems = append(found.problems, problem{
-				Key: o.Key, Name: o.Name, ID: "unread", Early: s.now.Sub(s.seen.since("unread "+o.Key, s.now)) < relayAfter,
+				Key: o.Key, Name: o.Name, ID: "unread", Early: s.now.Sub(s.conditions.since("unread "+o.Key, s.now)) < relayMissingAfter,
 				Advice: "check this Postgres and its jetmesh serve.\njetmesh doctor",
 				Cause:  Cause{Text: "No admin server can read this outbox, so its relay is probably down as well.", Since: o.At, Link: s.link(nil, "")},
 			})
@@ -208,8 +210,9 @@ func (s *survey) relays(context.Context) (result, error) {
 	return found, nil
 }
 
-// webhooks finds endpoints that are failing or were disabled automatically. It ignores those that a person disabled.
-func (s *survey) webhooks(context.Context) (found result, err error) {
+// webhookProblems finds endpoints that are failing or were disabled automatically. It ignores those that a person
+// disabled.
+func (s *survey) webhookProblems(context.Context) (found surveyResult, err error) {
 	states, err := s.states()
 	if err != nil {
 		return found, err
@@ -219,7 +222,7 @@ func (s *survey) webhooks(context.Context) (found result, err error) {
 		p := problem{Key: id, Name: "endpoint " + id, Cause: Cause{Count: 1}}
 		switch {
 		case st.Disabled && st.ChangedBy == "jetmesh":
-			p.ID, p.Since, p.Text = "disabled", st.ChangedAt, brief("It was disabled, and its events wait: "+st.Reason)
+			p.ID, p.Since, p.Text = "disabled", st.ChangedAt, shortLine("It was disabled, and its events wait: "+st.Reason)
 			p.Advice = "ask the endpoint's owner to fix it. Then test and enable it on its page in the console."
 		case !st.Disabled && !st.FailingSince.IsZero():
 			p.ID, p.Since, p.Text = "failing", st.FailingSince, "Every request is failing."
@@ -252,13 +255,13 @@ func (s *survey) webhooks(context.Context) (found result, err error) {
 	return found, nil
 }
 
-// subscriptions finds durables with a backlog that no process reads, and consumers with events and no owner.
-func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
+// subscriptionProblems finds durables with a backlog that no process reads, and consumers with events and no owner.
+func (s *survey) subscriptionProblems(ctx context.Context) (found surveyResult, err error) {
 	durables, err := s.m.Durables(ctx)
 	if err != nil {
 		return found, err
 	}
-	attended, err := s.attended(ctx)
+	attended, err := s.servedSubscriptions(ctx)
 	if err != nil {
 		return found, err
 	}
@@ -271,14 +274,14 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 			continue
 		}
 		// Older processes do not register, and a busy process has no pull waiting. So any progress restarts the clock.
-		since := s.seen.since(fmt.Sprintln("unserved", d.Name, d.Delivered, d.Answered), s.now)
+		since := s.conditions.since(fmt.Sprintln("unserved", d.Name, d.Delivered, d.Answered), s.now)
 		if attended[d.Subscription] {
 			continue
 		}
 		p := problem{
 			Key: d.Subscription, Name: d.Subscription, Consumers: d.Consumers, Early: s.now.Sub(since) < unservedAfter,
 			Advice: "start the service that runs the subscription. If it is permanently gone:\njetmesh subs rm " + d.Subscription,
-			Cause:  Cause{Text: counted(int(d.Lag()), "event") + " in the stream", Count: int(d.Lag()), Since: since, Link: s.link(nil, "subscriptions", d.Subscription)},
+			Cause:  Cause{Text: pluralize(int(d.Lag()), "event") + " in the stream", Count: int(d.Lag()), Since: since, Link: s.link(nil, "subscriptions", d.Subscription)},
 		}
 		if _, isHook := endpoints.IDOf(d.Subscription); isHook || len(d.Consumers) == 1 && d.Subscription == endpoints.RouterOf(d.Consumers[0]) {
 			if d.Pending == 0 {
@@ -289,7 +292,7 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 		}
 		found.problems = append(found.problems, p)
 	}
-	for _, p := range s.inOutboxes(SourceSubscriptionUnserved).problems {
+	for _, p := range s.outboxProblems(SourceSubscriptionUnserved).problems {
 		if !owned[p.Key] {
 			found.problems = append(found.problems, p)
 		}
@@ -297,9 +300,9 @@ func (s *survey) subscriptions(ctx context.Context) (found result, err error) {
 	return found, nil
 }
 
-// attended returns the subscriptions that a process is running, or that wait for a disabled or failing webhook
-// endpoint.
-func (s *survey) attended(ctx context.Context) (map[string]bool, error) {
+// servedSubscriptions returns the subscriptions that a process is running, or that wait for a disabled or failing
+// webhook endpoint.
+func (s *survey) servedSubscriptions(ctx context.Context) (map[string]bool, error) {
 	processes, err := upkeep.Processes(ctx, s.m)
 	if err != nil {
 		return nil, err

@@ -15,8 +15,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// agreeTimeout bounds the wait for the view to catch up.
-const agreeTimeout = 3 * time.Second
+// syncTimeout bounds the wait for the view to catch up.
+const syncTimeout = 3 * time.Second
 
 // idleSyncInterval is long, because a caller that needs a current view asks the stream's leader at once.
 const idleSyncInterval = 30 * time.Second
@@ -25,37 +25,37 @@ const idleSyncInterval = 30 * time.Second
 type view struct {
 	bucket mesh.Documents
 
-	mu      sync.Mutex
-	mirror  *mirror.Mirror[contents]
-	agreed  chan struct{} // closed and replaced each time the mirror is synced
-	look    chan struct{} // signals that the stream's leader should be asked at once
-	changed chan struct{} // signals that a notice may be due
+	mu          sync.Mutex
+	mirror      *mirror.Mirror[contents]
+	synced      chan struct{} // closed and replaced each time the mirror is synced
+	syncRequest chan struct{} // signals that the stream's leader should be asked at once
+	changed     chan struct{} // signals that a notice may be due
 }
 
 // contents is the view's copy of the bucket.
 type contents struct {
 	rules     map[string]Rule
 	waiting   map[string]map[string]*notice // unsent notices, by lane and key
-	told      map[string]told               // all notices, by key
+	notices   map[string]noticeSummary      // all notices, by key
 	documents map[string]document           // incidents and findings by key
 }
 
-type told struct {
-	revision uint64
-	until    time.Time
-	lane     string // empty once the notice is sent or has failed
-	sent     bool
-	givenUp  string
+type noticeSummary struct {
+	revision    uint64
+	dedupeUntil time.Time
+	lane        string // empty once the notice is sent or has failed
+	sent        bool
+	givenUp     string
 }
 
 type document struct {
 	data     []byte // nil if the document does not exist
 	revision uint64
-	seen     time.Time
+	seenAt   time.Time
 }
 
 func newView(b mesh.Documents) *view {
-	v := &view{bucket: b, agreed: make(chan struct{}), look: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+	v := &view{bucket: b, synced: make(chan struct{}), syncRequest: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 	v.mirror = mirror.New(mirror.Config[contents]{Lock: &v.mu, New: newContents, Strict: true})
 	return v
 }
@@ -63,15 +63,15 @@ func newView(b mesh.Documents) *view {
 func newContents() *contents {
 	return &contents{
 		rules: map[string]Rule{}, waiting: map[string]map[string]*notice{},
-		told: map[string]told{}, documents: map[string]document{},
+		notices: map[string]noticeSummary{}, documents: map[string]document{},
 	}
 }
 
-func (v *view) wake() { tell(v.changed) }
+func (v *view) wake() { signal(v.changed) }
 
-func tell(who chan struct{}) {
+func signal(ch chan struct{}) {
 	select {
-	case who <- struct{}{}:
+	case ch <- struct{}{}:
 	default:
 	}
 }
@@ -81,19 +81,19 @@ func (v *view) follow(ctx context.Context, failed func(error)) {
 	bucket := kv.Open(v.bucket.Mesh.JetStream(), v.bucket.Bucket)
 	// Notifier.Run goes on until ctx ends, even if the connection is closed.
 	_ = v.mirror.Follow(ctx, bucket.Source(">"), streamread.Follower{
-		Every: idleSyncInterval, Look: v.look, Failed: failed,
-		Take: func(msg *streamread.Message) { v.take(bucket.Key(msg.Subject), msg) },
+		Every: idleSyncInterval, Look: v.syncRequest, Failed: failed,
+		Take: func(msg *streamread.Message) { v.apply(bucket.Key(msg.Subject), msg) },
 		Current: func(at streamread.Moment) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.mirror.Synced(at)
-			close(v.agreed)
-			v.agreed = make(chan struct{})
+			close(v.synced)
+			v.synced = make(chan struct{})
 		},
 	})
 }
 
-func (v *view) take(key string, msg *streamread.Message) {
+func (v *view) apply(key string, msg *streamread.Message) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	c := v.mirror.Data()
@@ -107,7 +107,7 @@ func (v *view) take(key string, msg *streamread.Message) {
 			delete(c.rules, strings.TrimPrefix(key, ruleKey))
 		}
 	case strings.HasPrefix(key, incidentsKey), strings.HasPrefix(key, findingsKey):
-		d := document{revision: revision, seen: time.Now()}
+		d := document{revision: revision, seenAt: time.Now()}
 		if !msg.Deleted() {
 			d.data = slices.Clone(msg.Data)
 		}
@@ -130,23 +130,23 @@ func (v *view) set(n *notice) {
 }
 
 func (c *contents) set(n *notice) {
-	if c.told[n.key].revision >= n.revision {
+	if c.notices[n.key].revision >= n.revision {
 		return
 	}
 	c.drop(n.key)
-	t := told{revision: n.revision, until: n.DedupeUntil, sent: n.State == stateSent, givenUp: n.GivenUp}
-	if !n.over() {
+	t := noticeSummary{revision: n.revision, dedupeUntil: n.DedupeUntil, sent: n.State == stateSent, givenUp: n.GivenUp}
+	if !n.finished() {
 		t.lane = n.lane()
 		if c.waiting[t.lane] == nil {
 			c.waiting[t.lane] = map[string]*notice{}
 		}
 		c.waiting[t.lane][n.key] = n
 	}
-	c.told[n.key] = t
+	c.notices[n.key] = t
 }
 
 func (c *contents) drop(key string) {
-	t, ok := c.told[key]
+	t, ok := c.notices[key]
 	if !ok {
 		return
 	}
@@ -155,7 +155,7 @@ func (c *contents) drop(key string) {
 			delete(c.waiting, t.lane)
 		}
 	}
-	delete(c.told, key)
+	delete(c.notices, key)
 }
 
 // expire drops the entries that have expired on the server.
@@ -163,9 +163,9 @@ func (v *view) expire(now time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	c := v.mirror.Data()
-	maps.DeleteFunc(c.documents, func(_ string, d document) bool { return time.Since(d.seen) > incidentsTTL })
-	for key, t := range c.told {
-		if t.lane == "" && t.until.Add(2*time.Second).Before(now) {
+	maps.DeleteFunc(c.documents, func(_ string, d document) bool { return time.Since(d.seenAt) > incidentsTTL })
+	for key, t := range c.notices {
+		if t.lane == "" && t.dedupeUntil.Add(2*time.Second).Before(now) {
 			c.drop(key)
 		}
 	}
@@ -173,19 +173,19 @@ func (v *view) expire(now time.Time) {
 
 var errNotRead = errors.New("notify: the rules were not read yet")
 
-// agree waits until the view includes every write made before the call. It returns at once if the view is already
+// catchUp waits until the view includes every write made before the call. It returns at once if the view is already
 // synced past moment, by the server's clock.
-func (v *view) agree(ctx context.Context, moment time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*agreeTimeout)
+func (v *view) catchUp(ctx context.Context, moment time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*syncTimeout)
 	defer cancel()
 	for called := time.Now(); ; {
 		v.mu.Lock()
-		asOf, agreed := v.mirror.AsOf(), v.agreed
+		asOf, agreed := v.mirror.AsOf(), v.synced
 		v.mu.Unlock()
 		if !asOf.At.IsZero() && (asOf.Server.After(moment) || asOf.At.After(called)) {
 			return nil
 		}
-		tell(v.look)
+		signal(v.syncRequest)
 		select {
 		case <-ctx.Done():
 			return errors.Join(errNotRead, ctx.Err())
@@ -194,11 +194,11 @@ func (v *view) agree(ctx context.Context, moment time.Time) error {
 	}
 }
 
-// always makes agree ask the server, since no view is synced past this time.
-var always = time.Unix(1<<40, 0)
+// farFuture makes agree ask the server, since no view is synced past this time.
+var farFuture = time.Unix(1<<40, 0)
 
-// matching returns the rules for which keep is true, the oldest first.
-func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
+// matchingRules returns the rules for which keep is true, the oldest first.
+func (v *view) matchingRules(keep func(*Rule) bool) (list []Rule) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, r := range v.mirror.Data().rules {
@@ -206,41 +206,41 @@ func (v *view) matching(keep func(*Rule) bool) (list []Rule) {
 			list = append(list, r)
 		}
 	}
-	slices.SortFunc(list, older)
+	slices.SortFunc(list, compareByCreation)
 	return list
 }
 
-// known reports whether a notice with this key is waiting, or was sent within its dedupe window. If not, revision is
-// the one that a new notice must replace.
-func (v *view) known(key string, now time.Time) (known bool, revision uint64) {
+// isDuplicate reports whether a notice with this key is waiting, or was sent within its dedupe window. If not, revision
+// is the one that a new notice must replace.
+func (v *view) isDuplicate(key string, now time.Time) (known bool, revision uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	t := v.mirror.Data().told[key]
-	return t.lane != "" || t.sent && t.until.After(now), t.revision
+	t := v.mirror.Data().notices[key]
+	return t.lane != "" || t.sent && t.dedupeUntil.After(now), t.revision
 }
 
 func (v *view) sent(key string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.mirror.Data().told[key].sent
+	return v.mirror.Data().notices[key].sent
 }
 
 func (v *view) givenUp(key string) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.mirror.Data().told[key].givenUp
+	return v.mirror.Data().notices[key].givenUp
 }
 
-// full reports whether a lane has no room for another notice. Final failures (givenUp) may use the reserve.
-func (v *view) full(lane string, givenUp bool) bool {
-	reserve := givenUp && v.waits() < givenUpReserve
+// isFull reports whether a lane has no room for another notice. Final failures (givenUp) may use the reserve.
+func (v *view) isFull(lane string, givenUp bool) bool {
+	reserve := givenUp && v.countWaiting() < givenUpReserve
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	c := v.mirror.Data()
 	if reserve {
-		return len(c.told) >= mostTold+givenUpReserve
+		return len(c.notices) >= maxNotices+givenUpReserve
 	}
-	return len(c.told) >= mostTold || len(c.waiting[lane]) >= mostOnWay
+	return len(c.notices) >= maxNotices || len(c.waiting[lane]) >= maxWaitingPerLane
 }
 
 // rule returns the rule with an id, or a zero Rule if it was removed. read is false while the view is not synced.
@@ -267,13 +267,13 @@ func (v *view) documentsUnder(prefix string) (list [][]byte) {
 	return list
 }
 
-// lanes returns the lanes that have a due notice.
-func (v *view) lanes(now time.Time) (due []string) {
+// dueLanes returns the lanes that have a due notice.
+func (v *view) dueLanes(now time.Time) (due []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for lane, list := range v.mirror.Data().waiting {
 		for _, n := range list {
-			if !n.due().After(now) {
+			if !n.dueAt().After(now) {
 				due = append(due, lane)
 				break
 			}
@@ -298,7 +298,7 @@ func (v *view) next(lane string, now time.Time) (first *notice) {
 		}
 	}
 	for _, n := range c.waiting[lane] {
-		if n.due().After(now) || n.Alert != nil && n.Alert != heads[n.Alert.Incident] {
+		if n.dueAt().After(now) || n.Alert != nil && n.Alert != heads[n.Alert.Incident] {
 			continue
 		}
 		if first == nil || n.CreatedAt.Before(first.CreatedAt) {
@@ -308,8 +308,8 @@ func (v *view) next(lane string, now time.Time) (first *notice) {
 	return first
 }
 
-// waits counts the unsent notices.
-func (v *view) waits() (n int) {
+// countWaiting counts the unsent notices.
+func (v *view) countWaiting() (n int) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, list := range v.mirror.Data().waiting {

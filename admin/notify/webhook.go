@@ -27,8 +27,8 @@ type HTTPClient interface {
 type webhookSink struct{ client HTTPClient }
 
 const (
-	mostOfAnswer   = 64 << 10 // reading up to this much lets the connection be reused
-	mostRetryAfter = 6 * time.Hour
+	maxResponseBytes = 64 << 10 // reading up to this much lets the connection be reused
+	maxRetryAfter    = 6 * time.Hour
 )
 
 // A statusError is an HTTP response with a status other than 2xx.
@@ -45,7 +45,7 @@ func (e *statusError) Error() string {
 	return text
 }
 
-func (s webhookSink) missing() error {
+func (s webhookSink) missingSetting() error {
 	if s.client == nil {
 		return errors.New("this server sends no webhooks")
 	}
@@ -66,8 +66,8 @@ func (s webhookSink) send(ctx context.Context, to *Receiver, m message) error {
 		return fmt.Errorf("post: %w", err)
 	}
 	defer answer.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(answer.Body, mostOfAnswer))
-	why := func() string { return reason(string(body), to.secrets()...) }
+	body, _ := io.ReadAll(io.LimitReader(answer.Body, maxResponseBytes))
+	why := func() string { return redactedReason(string(body), to.secrets()...) }
 	switch status := answer.StatusCode; {
 	case to.Format == FormatTeams && bytes.Contains(body, []byte("endpoint returned HTTP error")):
 		return errors.New("the Teams connector could not post the message: " + why()) // Teams reports throttling with status 200
@@ -135,8 +135,8 @@ func sign(req *http.Request, secret, id string, body []byte) error {
 // retryAfter parses a Retry-After header, given as seconds or as a date. It returns 0 for an invalid value.
 func retryAfter(header string) time.Duration {
 	if at, err := http.ParseTime(header); err == nil {
-		return min(max(time.Until(at), 0), mostRetryAfter)
+		return min(max(time.Until(at), 0), maxRetryAfter)
 	}
 	seconds, _ := strconv.ParseUint(header, 10, 32) // on overflow, ParseUint returns the largest value
-	return min(time.Duration(seconds)*time.Second, mostRetryAfter)
+	return min(time.Duration(seconds)*time.Second, maxRetryAfter)
 }

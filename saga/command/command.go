@@ -50,11 +50,11 @@ type Command struct {
 	// TraceParent and TraceState are the W3C trace context of the caller that enqueued the command.
 	TraceParent string `json:"traceParent,omitempty"`
 	TraceState  string `json:"traceState,omitempty"`
-	// MaxRetries is how many failures exhaust the command; default 10, at most 1000. [mesh.NoRetries] and 1 mean one attempt,
-	// and are stored as 1.
+	// MaxRetries is how many failures exhaust the command; default 10, at most 1000. [mesh.NoRetries] and 1 mean one
+	// attempt, and are stored as 1.
 	MaxRetries int `json:"maxRetries"`
-	// NotBefore delays the command: it stays pending until the first sweep after this time, by the NATS server's clock. An
-	// operator's decision ends the delay.
+	// NotBefore delays the command: it stays pending until the first sweep after this time, by the NATS server's clock.
+	// An operator's decision ends the delay.
 	NotBefore time.Time `json:"notBefore,omitzero"`
 
 	// The following fields are set by this package, not by the caller.
@@ -124,7 +124,7 @@ func (c *Command) event() mesh.Event {
 func prepare(ctx context.Context, c Command) (Command, error) {
 	e := c.event()
 	e.Trace(ctx)
-	err := commandFields(e.Validate())
+	err := renameTypeField(e.Validate())
 	switch derived := CommandID(c.IdempotencyKey); {
 	case c.IdempotencyKey != "" && c.ID != "" && c.ID != derived:
 		err = errors.Join(err, &mesh.FieldError{Field: "id", Reason: "is derived from the idempotency key: leave it out"})
@@ -158,8 +158,8 @@ func prepare(ctx context.Context, c Command) (Command, error) {
 	}, nil
 }
 
-// commandFields changes the field name eventType to commandType in an event's validation errors.
-func commandFields(err error) error {
+// renameTypeField changes the field name eventType to commandType in an event's validation errors.
+func renameTypeField(err error) error {
 	switch e := err.(type) {
 	case nil:
 		return nil
@@ -171,7 +171,7 @@ func commandFields(err error) error {
 	case interface{ Unwrap() []error }:
 		var errs []error
 		for _, part := range e.Unwrap() {
-			errs = append(errs, commandFields(part))
+			errs = append(errs, renameTypeField(part))
 		}
 		return errors.Join(errs...)
 	}
@@ -192,8 +192,8 @@ func (c *Command) differs(from *Command) bool {
 // settled reports whether the command has succeeded or was skipped.
 func (c *Command) settled() bool { return c.Status == StatusSucceeded || c.Status == StatusSkipped }
 
-// due returns when the command next needs an executor, or zero if it is settled or exhausted.
-func (c *Command) due() time.Time {
+// dueAt returns when the command next needs an executor, or zero if it is settled or exhausted.
+func (c *Command) dueAt() time.Time {
 	switch c.Status {
 	case StatusPending:
 		if c.NotBefore.After(c.UpdatedAt) {
@@ -208,21 +208,21 @@ func (c *Command) due() time.Time {
 	return time.Time{}
 }
 
-// attempt returns the number of the last recorded attempt, or 0 if there is none.
-func (c *Command) attempt() int {
+// lastAttempt returns the number of the last recorded attempt, or 0 if there is none.
+func (c *Command) lastAttempt() int {
 	if len(c.Attempts) == 0 {
 		return 0
 	}
 	return c.Attempts[len(c.Attempts)-1].Number
 }
 
-const keptAttempts = 20
+const maxKeptAttempts = 20
 
 func (c *Command) addAttempt(a mesh.Attempt) {
-	a.Number = c.attempt() + 1
+	a.Number = c.lastAttempt() + 1
 	c.Attempts = append(c.Attempts[:len(c.Attempts):len(c.Attempts)], a)
-	if n := len(c.Attempts); n > keptAttempts {
-		c.Attempts = c.Attempts[n-keptAttempts:]
+	if n := len(c.Attempts); n > maxKeptAttempts {
+		c.Attempts = c.Attempts[n-maxKeptAttempts:]
 	}
 }
 

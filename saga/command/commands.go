@@ -18,7 +18,8 @@ type Commands struct {
 	// seconds. The process that settles a command applies its own setting, so give executors and operators the same
 	// value. Unsettled commands never expire.
 	Retention time.Duration
-	// ClaimTimeout is how long an operator holds a command after marking it running; default 10 min, from 1 s to 1000 h.
+	// ClaimTimeout is how long an operator holds a command after marking it running; default 10 min, from 1 s to 1000
+	// h.
 	ClaimTimeout time.Duration
 }
 
@@ -65,14 +66,14 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 				}
 			}
 			if stored.Status == StatusPending && !stored.NotBefore.After(now(c.Mesh)) {
-				err = hintError(s.hint(ctx, stored.Consumer, stored.Type, stored.ID))
+				err = hintError(s.publishHint(ctx, stored.Consumer, stored.Type, stored.ID))
 			}
 			return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: cmd.differs(&stored)}, err
 		}
 		if !errors.Is(err, ErrNotFound) {
 			return Enqueued{}, err
 		}
-		if fuller(bucket.CachedInfo(), refuseAbove) {
+		if fullerThan(bucket.CachedInfo(), refuseThreshold) {
 			return Enqueued{}, ErrFull
 		}
 		at := now(c.Mesh)
@@ -84,11 +85,11 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 		if err != nil {
 			return Enqueued{}, err
 		}
-		fault("stored")
+		reachFaultPoint("stored")
 		if cmd.NotBefore.After(at) { // no hint yet: an executor of the first release would run it at once
 			return Enqueued{Command: cmd, Revision: revision}, nil
 		}
-		return Enqueued{Command: cmd, Revision: revision}, hintError(s.hint(ctx, cmd.Consumer, cmd.Type, cmd.ID))
+		return Enqueued{Command: cmd, Revision: revision}, hintError(s.publishHint(ctx, cmd.Consumer, cmd.Type, cmd.ID))
 	}
 	return Enqueued{}, fmt.Errorf("command: enqueue %s: %w", cmd.ID, ErrConflict)
 }
@@ -110,7 +111,8 @@ func (c Commands) Get(ctx context.Context, id string) (Command, uint64, error) {
 // An Action records who makes a decision about a command, and why. Both are stored in the command.
 type Action struct {
 	By, Reason string
-	// ID of the job or request, if any. [Commands.ReplayMany] uses it to recognise targets that it has already replayed.
+	// ID of the job or request, if any. [Commands.ReplayMany] uses it to recognise targets that it has already
+	// replayed.
 	ID string
 	// Revision is the revision of the document on which the decision is based; 0 matches any. If the document has
 	// changed since, the decision fails with [ErrConflict].
@@ -125,35 +127,35 @@ type Action struct {
 // Running marks a pending or failed command as being executed by hand. When the claim timeout has passed, that counts
 // as a failed attempt, and executors may claim the command.
 func (c Commands) Running(ctx context.Context, id string, a Action) (Command, uint64, error) {
-	return c.do(ctx, opRunning, id, a)
+	return c.applyDecision(ctx, opRunning, id, a)
 }
 
 // Succeed marks a pending, running or failed command as done. A running handler may finish, but its result is dropped.
 func (c Commands) Succeed(ctx context.Context, id string, a Action) (Command, uint64, error) {
-	return c.do(ctx, opSucceed, id, a)
+	return c.applyDecision(ctx, opSucceed, id, a)
 }
 
 // Fail marks a pending, running or failed command as failed, with the same effect as a handler's error: retryCount
 // grows by one, and a retry follows while the budget lasts. The result of a running handler is dropped.
 func (c Commands) Fail(ctx context.Context, id string, a Action) (Command, uint64, error) {
-	return c.do(ctx, opFail, id, a)
+	return c.applyDecision(ctx, opFail, id, a)
 }
 
 // Replay makes a failed or skipped command pending again. Its retryCount stays.
 func (c Commands) Replay(ctx context.Context, id string, a Action) (Command, uint64, error) {
-	return c.do(ctx, opReplay, id, a)
+	return c.applyDecision(ctx, opReplay, id, a)
 }
 
 // Skip marks a pending or failed command as not needed. A running command is refused: mark it failed first.
 func (c Commands) Skip(ctx context.Context, id string, a Action) (Command, uint64, error) {
-	return c.do(ctx, opSkip, id, a)
+	return c.applyDecision(ctx, opSkip, id, a)
 }
 
-// do applies an operator's decision. It returns the current command even with a [StateError] or an outdated
+// applyDecision applies an operator's decision. It returns the current command even with a [StateError] or an outdated
 // Action.Revision.
-func (c Commands) do(ctx context.Context, op, id string, a Action) (Command, uint64, error) {
-	k := keeping{c.ClaimTimeout, c.Retention}
-	if err := errors.Join(k.complete(), a.check(op)); err != nil {
+func (c Commands) applyDecision(ctx context.Context, op, id string, a Action) (Command, uint64, error) {
+	k := lifetimes{c.ClaimTimeout, c.Retention}
+	if err := errors.Join(k.normalize(), a.check(op)); err != nil {
 		return Command{}, 0, err
 	}
 	s := store{c.Mesh}
@@ -176,9 +178,9 @@ func (c Commands) do(ctx context.Context, op, id string, a Action) (Command, uin
 		if err != nil {
 			return Command{}, 0, err
 		}
-		fault("decided")
-		if !next.due().IsZero() {
-			err = hintError(s.hint(ctx, next.Consumer, next.Type, id))
+		reachFaultPoint("decided")
+		if !next.dueAt().IsZero() {
+			err = hintError(s.publishHint(ctx, next.Consumer, next.Type, id))
 		}
 		return next, revision, err
 	}

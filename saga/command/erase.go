@@ -8,11 +8,12 @@ import (
 	"jetmesh/mesh"
 )
 
-// Erase removes a command's payload, headers, error texts and reason. A command that is not settled is skipped, and its running
-// handler is fenced. The key stays known, and the command cannot be replayed. To erase a whole aggregate use admin.Eraser.
+// Erase removes a command's payload, headers, error texts and reason. A command that is not settled is skipped, and its
+// running handler is fenced. The key stays known, and the command cannot be replayed. To erase a whole aggregate use
+// admin.Eraser.
 func (c Commands) Erase(ctx context.Context, id, by string) error {
-	s, k := store{c.Mesh}, keeping{c.ClaimTimeout, c.Retention}
-	if err := k.complete(); err != nil {
+	s, k := store{c.Mesh}, lifetimes{c.ClaimTimeout, c.Retention}
+	if err := k.normalize(); err != nil {
 		return err
 	}
 	for range 10 {
@@ -21,7 +22,7 @@ func (c Commands) Erase(ctx context.Context, id, by string) error {
 			return err
 		}
 		if cmd.UpdatedAt = now(c.Mesh); !cmd.settled() {
-			cmd.waits()
+			cmd.setPending()
 			if cmd, err = cmd.decide(opSkip, Action{By: by}, cmd.UpdatedAt, k); err != nil {
 				return err
 			}

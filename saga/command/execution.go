@@ -25,18 +25,18 @@ var ErrFenced = errors.New("command: the claim on the command was lost")
 
 // An execution is one run of a handler for a claimed command.
 type execution struct {
-	s        *served
+	runner   *consumerRunner
 	msg      jetstream.Msg
 	cmd      Command // the command when it was claimed; Epoch identifies the claim
 	revision uint64
 	log      zerolog.Logger
-	fenced   func() // cancels the handler; safe to call at any time, from any goroutine
-	failed   *mesh.Failure
+	fence    func() // cancels the handler; safe to call at any time, from any goroutine
+	failure  *mesh.Failure
 }
 
-func newExecution(s *served, msg jetstream.Msg, cmd Command, revision uint64) *execution {
+func newExecution(s *consumerRunner, msg jetstream.Msg, cmd Command, revision uint64) *execution {
 	return &execution{
-		s: s, msg: msg, cmd: cmd, revision: revision,
+		runner: s, msg: msg, cmd: cmd, revision: revision,
 		log: s.log.With().Str("command_id", cmd.ID).Str("type", cmd.Type).Str("trace_id", cmd.TraceID).Logger(),
 	}
 }
@@ -44,72 +44,72 @@ func newExecution(s *served, msg jetstream.Msg, cmd Command, revision uint64) *e
 // run calls the handler, renews the lease while it runs, and stores the result. It reports whether the caller may free
 // the concurrency slot. If too many handlers were abandoned, the next ones keep their slots until they return.
 func (e *execution) run(handling context.Context) (slot bool) {
-	x := e.s.x
-	handler, meters, _ := e.s.handler(e.cmd.Type)
+	x := e.runner.executor
+	handler, meters, _ := e.runner.handler(e.cmd.Type)
 	ctx, cancel := context.WithCancelCause(handling)
 	defer cancel(nil)
-	e.fenced = func() { cancel(ErrFenced) }
+	e.fence = func() { cancel(ErrFenced) }
 	x.mu.Lock()
-	x.at[e.cmd.ID] = e
+	x.executions[e.cmd.ID] = e
 	x.mu.Unlock()
 	defer func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		if x.at[e.cmd.ID] == e {
-			delete(x.at, e.cmd.ID)
+		if x.executions[e.cmd.ID] == e {
+			delete(x.executions, e.cmd.ID)
 		}
 	}()
 
 	began := time.Now()
 	meters.running.Inc()
 	done := make(chan struct{})
-	over := sync.OnceFunc(func() { // runs however the handler's goroutine ends
+	finish := sync.OnceFunc(func() { // runs however the handler's goroutine ends
 		meters.running.Dec()
 		meters.duration.Observe(time.Since(began).Seconds())
 		close(done)
 	})
 	claimed := e.cmd // a copy, because lease renewals change e.cmd
 	go func() {
-		defer over()
+		defer finish()
 		e.call(ctx, handler, claimed)
 	}()
 	if !e.await(handling, ctx, done) {
-		return e.giveUp(handling, meters, began, done)
+		return e.abandon(handling, meters, began, done)
 	}
-	fault("handled")
-	e.settle(handling, meters, e.failed, time.Since(began))
+	reachFaultPoint("handled")
+	e.settle(handling, meters, e.failure, time.Since(began))
 	return true
 }
 
 func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	event := cmd.event()
 	ctx = event.TraceContext(ctx)
-	if tracer := e.s.x.m.Tracer(); tracer != nil {
+	if tracer := e.runner.executor.m.Tracer(); tracer != nil {
 		options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
 			semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(cmd.Consumer), semconv.MessagingMessageID(cmd.ID),
 			semconv.MessagingOperationName("execute"), semconv.MessagingOperationTypeProcess,
 			attribute.String("jetmesh.command_id", cmd.ID), attribute.String("jetmesh.consumer", cmd.Consumer),
-			attribute.String("jetmesh.command_type", cmd.Type), attribute.String("jetmesh.trace_id", cmd.TraceID), attribute.Int("jetmesh.attempt", cmd.attempt()+1))}
+			attribute.String("jetmesh.command_type", cmd.Type), attribute.String("jetmesh.trace_id", cmd.TraceID), attribute.Int("jetmesh.attempt", cmd.lastAttempt()+1))}
 		writer, _ := event.SpanContext()
 		var span trace.Span
 		ctx, span = spans.Origin{Writer: writer, TraceID: cmd.TraceID, ID: cmd.ID}.Start(ctx, tracer, "execute "+cmd.Consumer, options...)
 		defer func() {
-			e.s.x.m.Engine(sibling.Only).RecordFailure(span, e.failed)
+			e.runner.executor.m.Engine(sibling.Only).RecordFailure(span, e.failure)
 			span.End()
 		}()
 	}
-	mesh.Try(ctx, e.s.x.cfg.Timeout, &e.failed, func(ctx context.Context) error {
-		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.attempt() + 1})
+	mesh.Try(ctx, e.runner.executor.cfg.Timeout, &e.failure, func(ctx context.Context) error {
+		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1})
 	})
 }
 
 // await keeps the hint in progress and renews the lease until the handler returns. It returns false if the handler
 // ignores its timeout or cancellation; the handler's goroutine then keeps running.
 func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) bool {
-	cfg := &e.s.x.cfg
+	cfg := &e.runner.executor.cfg
 	timeout := time.NewTimer(cfg.Timeout + abandonAfter)
 	defer timeout.Stop()
-	beat := time.NewTicker(min(cfg.AckWait, e.s.x.keep.claim) / 3)
+	beat := time.NewTicker(min(cfg.AckWait, e.runner.executor.lifetimes.claim) / 3)
 	defer beat.Stop()
 	ended, fenced := handling.Done(), ctx.Done()
 	for {
@@ -125,8 +125,8 @@ func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) b
 			ended, fenced = nil, nil
 			timeout.Reset(abandonAfter)
 		case <-beat.C:
-			e.s.answer(e.msg.InProgress())
-			if context.Cause(ctx) == nil && now(e.s.x.m).After(e.cmd.LeaseUntil.Add(-e.s.x.keep.claim*2/3)) {
+			e.runner.logAckError(e.msg.InProgress())
+			if context.Cause(ctx) == nil && now(e.runner.executor.m).After(e.cmd.LeaseUntil.Add(-e.runner.executor.lifetimes.claim*2/3)) {
 				e.extend(handling)
 			}
 		}
@@ -136,14 +136,14 @@ func (e *execution) await(handling, ctx context.Context, done <-chan struct{}) b
 // extend renews the lease. If the claim was lost, it cancels the handler.
 func (e *execution) extend(ctx context.Context) {
 	next := e.cmd
-	next.LeaseUntil = now(e.s.x.m).Add(e.s.x.keep.claim)
-	revision, err := e.s.x.s.put(ctx, next, e.revision)
+	next.LeaseUntil = now(e.runner.executor.m).Add(e.runner.executor.lifetimes.claim)
+	revision, err := e.runner.executor.store.put(ctx, next, e.revision)
 	switch {
 	case err == nil:
 		e.cmd.LeaseUntil, e.revision = next.LeaseUntil, revision
 	case errors.Is(err, ErrConflict):
 		if held, err := e.refresh(ctx); err == nil && !held {
-			e.fenced()
+			e.fence()
 		}
 	default:
 		logFault(e.log, err).Msg("the lease of a command cannot be extended, trying again")
@@ -153,7 +153,7 @@ func (e *execution) extend(ctx context.Context) {
 // refresh rereads the command after a write conflict, and reports whether the claim still holds. If it does, the
 // conflict came from a lease renewal whose reply was lost, or from a bridge that added an outbox.
 func (e *execution) refresh(ctx context.Context) (held bool, err error) {
-	cmd, revision, err := e.s.x.s.get(ctx, e.cmd.ID)
+	cmd, revision, err := e.runner.executor.store.get(ctx, e.cmd.ID)
 	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
@@ -169,17 +169,17 @@ func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 
 // settle stores the handler's result, and then acks or naks the hint.
 func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh.Failure, took time.Duration) {
-	x := e.s.x
+	x := e.runner.executor
 	if handling.Err() != nil && f != nil {
 		e.release(handling)
-		meters.uncounted()
+		meters.countInterrupted()
 		return
 	}
 	write := uuid.NewString()
 	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; {
-		next := e.cmd.ended(f, took, now(x.m), x.cfg.Backoff, x.keep.retention)
+		next := e.cmd.withResult(f, took, now(x.m), x.cfg.Backoff, x.lifetimes.retention)
 		storing, cancel := context.WithTimeout(context.WithoutCancel(handling), 3*writeTimeout)
-		_, err := x.s.write(storing, write, next, e.revision)
+		_, err := x.store.write(storing, write, next, e.revision)
 		held := false
 		if errors.Is(err, ErrConflict) {
 			if held, err = e.refresh(storing); err == nil && !held {
@@ -191,30 +191,30 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 			continue
 		}
 		if err == nil {
-			fault("settled")
+			reachFaultPoint("settled")
 			meters.count(&next)
 			if f != nil {
 				e.logFailure(&next)
 			}
-			e.s.later(e.msg, &next)
+			e.runner.ackOrDelay(e.msg, &next)
 			return
 		}
 		if errors.Is(err, ErrConflict) {
-			meters.uncounted()
+			meters.countInterrupted()
 			e.log.Warn().Bool("succeeded", f == nil).Msg("command handler finished after losing its claim; its result is dropped")
-			e.s.answer(e.msg.NakWithDelay(time.Second)) // the command may have to run again
+			e.runner.logAckError(e.msg.NakWithDelay(time.Second)) // the command may have to run again
 			return
 		}
 		if handling.Err() != nil || x.m.Conn().IsClosed() {
 			e.log.Warn().Err(err).Msg("cannot store the command's result; the command runs again when its lease expires")
-			meters.uncounted()
+			meters.countInterrupted()
 			return
 		}
 		if b.Pause >= time.Second {
 			logFault(e.log, err).Msg("cannot store the command's result, retrying")
 		}
 		if b.Wait(handling); handling.Err() == nil {
-			e.s.answer(e.msg.InProgress())
+			e.runner.logAckError(e.msg.InProgress())
 		}
 	}
 }
@@ -223,18 +223,18 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *mesh
 func (e *execution) release(handling context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handling), writeTimeout)
 	defer cancel()
-	_, err := e.s.x.s.put(ctx, e.cmd.released(now(e.s.x.m)), e.revision)
+	_, err := e.runner.executor.store.put(ctx, e.cmd.released(now(e.runner.executor.m)), e.revision)
 	if err != nil && !errors.Is(err, ErrConflict) {
 		e.log.Warn().Err(err).Msg("cannot release the command; it runs again when its lease expires")
 	}
-	e.s.answer(e.msg.Nak())
+	e.runner.logAckError(e.msg.Nak())
 }
 
-// giveUp records a timeout for a handler that does not return, and reports whether its slot is free. Up to Concurrency
+// abandon records a timeout for a handler that does not return, and reports whether its slot is free. Up to Concurrency
 // abandoned handlers may run without a slot; any further ones keep theirs.
-func (e *execution) giveUp(handling context.Context, meters *typeMeters, began time.Time, done <-chan struct{}) (slot bool) {
+func (e *execution) abandon(handling context.Context, meters *typeMeters, began time.Time, done <-chan struct{}) (slot bool) {
 	e.log.Error().Msg("command handler ignores its context and was abandoned; its goroutine still runs")
-	s := e.s
+	s := e.runner
 	s.mu.Lock()
 	free := s.abandoned < cap(s.slots)
 	s.abandoned++
@@ -248,7 +248,7 @@ func (e *execution) giveUp(handling context.Context, meters *typeMeters, began t
 			<-s.slots
 		}
 	}()
-	f := mesh.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", s.x.cfg.Timeout)
+	f := mesh.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", s.executor.cfg.Timeout)
 	e.settle(handling, meters, f, time.Since(began))
 	return free
 }

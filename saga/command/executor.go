@@ -42,18 +42,18 @@ type ExecutorConfig struct {
 // same consumer. Each needs handlers for all of that consumer's command types, because a command without a handler
 // fails.
 type Executor struct {
-	m      *mesh.Mesh
-	s      store
-	cfg    ExecutorConfig
-	keep   keeping
-	log    zerolog.Logger
-	flood  logging.Flood
-	meters meters
+	m         *mesh.Mesh
+	store     store
+	cfg       ExecutorConfig
+	lifetimes lifetimes
+	log       zerolog.Logger
+	flood     logging.Flood
+	meters    meters
 
-	mu       sync.Mutex
-	handlers []Handler
-	running  bool
-	at       map[string]*execution // running in this process, by command id
+	mu         sync.Mutex
+	handlers   []Handler
+	running    bool
+	executions map[string]*execution // running in this process, by command id
 }
 
 // abandonAfter is how long a handler has to return after its context has ended.
@@ -66,7 +66,7 @@ func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	if !logging.IsZero(cfg.Logger) {
 		log = cfg.Logger.With().Str("instance", m.Instance()).Logger()
 	}
-	return &Executor{m: m, s: store{m}, cfg: cfg, log: log, flood: logging.Flood{Log: log}, meters: newMeters(), at: map[string]*execution{}}
+	return &Executor{m: m, store: store{m}, cfg: cfg, log: log, flood: logging.Flood{Log: log}, meters: newMeters(), executions: map[string]*execution{}}
 }
 
 // Handle adds handlers. [Executor.Run] reports all invalid handlers at once. It panics when Run was
@@ -94,7 +94,7 @@ func (x *Executor) Run(ctx context.Context) error {
 		return errors.New("command: Run called twice")
 	}
 	x.running = true
-	served, err := x.served()
+	served, err := x.newRunners()
 	x.mu.Unlock()
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (x *Executor) Run(ctx context.Context) error {
 	sweeping, stopSweeping := context.WithCancel(handling)
 	var working, sweep sync.WaitGroup
 	w := newSweep(x.m, x.cfg.SweepInterval, x.log, func(consumer string) bool { return served[consumer] != nil })
-	w.seen = x.decided
+	w.onWrite = x.fenceOutdated
 	sweep.Go(func() { w.run(sweeping) })
 	for _, s := range served {
 		working.Go(func() { s.run(ctx, handling) })
@@ -129,41 +129,41 @@ func (x *Executor) Run(ctx context.Context) error {
 	return closedError(x.m.Conn())
 }
 
-// served validates the settings and handlers, and returns one runner for each consumer.
-func (x *Executor) served() (map[string]*served, error) {
+// newRunners validates the settings and handlers, and returns one runner for each consumer.
+func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	cfg := &x.cfg
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 16)
 	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Minute)
 	cfg.AckWait = cmp.Or(cfg.AckWait, 30*time.Second)
-	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, defaultSweep)
+	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, defaultSweepInterval)
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, 30*time.Second)
-	x.keep = keeping{cfg.ClaimTimeout, cfg.Retention}
-	errs := []error{x.keep.complete()}
+	x.lifetimes = lifetimes{cfg.ClaimTimeout, cfg.Retention}
+	errs := []error{x.lifetimes.normalize()}
 	check := func(ok bool, field, want string, got any) {
 		if !ok {
 			errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf("must be %s, not %v", want, got)})
 		}
 	}
-	const most = 1000 * time.Hour
+	const maxDuration = 1000 * time.Hour
 	check(cfg.Concurrency >= 1 && cfg.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", cfg.Concurrency)
-	check(cfg.Timeout > 0 && cfg.Timeout <= most, "timeout", "positive, at most 1000h", cfg.Timeout)
-	check(cfg.AckWait >= time.Second && cfg.AckWait <= most, "ackWait", "between 1s and 1000h", cfg.AckWait)
-	check(cfg.SweepInterval >= 10*time.Millisecond && cfg.SweepInterval <= most, "sweepInterval", "between 10ms and 1000h", cfg.SweepInterval)
+	check(cfg.Timeout > 0 && cfg.Timeout <= maxDuration, "timeout", "positive, at most 1000h", cfg.Timeout)
+	check(cfg.AckWait >= time.Second && cfg.AckWait <= maxDuration, "ackWait", "between 1s and 1000h", cfg.AckWait)
+	check(cfg.SweepInterval >= 10*time.Millisecond && cfg.SweepInterval <= maxDuration, "sweepInterval", "between 10ms and 1000h", cfg.SweepInterval)
 	check(cfg.DrainTimeout > 0, "drainTimeout", "positive", cfg.DrainTimeout)
 	errs = append(errs, cfg.Backoff.Validate())
-	by := map[string]*served{}
+	by := map[string]*consumerRunner{}
 	for _, h := range x.handlers {
 		errs = append(errs, h.err)
 		s := by[h.consumer]
 		if s == nil {
-			s = newServed(x, h.consumer)
+			s = newConsumerRunner(x, h.consumer)
 			by[h.consumer] = s
 		}
 		if _, taken := s.handlers[h.commandType]; taken {
 			errs = append(errs, &mesh.FieldError{Field: "handler", Reason: fmt.Sprintf("for %s %s is registered twice", h.consumer, h.commandType)})
 		}
 		s.handlers[h.commandType] = h
-		s.meters[h.commandType] = x.meters.of(h.consumer, h.commandType)
+		s.meters[h.commandType] = x.meters.forType(h.consumer, h.commandType)
 	}
 	if len(by) == 0 {
 		errs = append(errs, &mesh.FieldError{Field: "handler", Reason: "is missing: register a handler with Handle"})
@@ -172,7 +172,7 @@ func (x *Executor) served() (map[string]*served, error) {
 }
 
 // start verifies the topology and binds the durables. It waits while the server cannot be reached.
-func (x *Executor) start(ctx context.Context, by map[string]*served) error {
+func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) error {
 	for b := retry.Start(50*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := x.m.EnsureTopology(ctx)
 		for _, consumer := range slices.Sorted(maps.Keys(by)) {
@@ -193,7 +193,8 @@ func (x *Executor) start(ctx context.Context, by map[string]*served) error {
 	return nil
 }
 
-// logDenied logs denied acks of hints, which no caller waits for. The hints keep being redelivered, and nothing is lost.
+// logDenied logs denied acks of hints, which no caller waits for. The hints keep being redelivered, and nothing is
+// lost.
 func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 	var last atomic.Int64
 	return func(e *mesh.PermissionError) bool {
@@ -208,11 +209,11 @@ func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 	}
 }
 
-// decided cancels the command's running handler if a write with a newer epoch has replaced its claim.
-func (x *Executor) decided(id string, epoch uint64) {
+// fenceOutdated cancels the command's running handler if a write with a newer epoch has replaced its claim.
+func (x *Executor) fenceOutdated(id string, epoch uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if e := x.at[id]; e != nil && epoch > e.cmd.Epoch {
-		e.fenced()
+	if e := x.executions[id]; e != nil && epoch > e.cmd.Epoch {
+		e.fence()
 	}
 }

@@ -9,7 +9,7 @@ func SetFaultPoint(fn func(name string)) { faultPoint = fn }
 func (x *Executor) AtWork() int {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return len(x.at)
+	return len(x.executions)
 }
 
 // EndLease lets the lease of a running command end now.

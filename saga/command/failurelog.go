@@ -10,14 +10,14 @@ import (
 // level, and summarised later.
 func (e *execution) logFailure(cmd *Command) {
 	cause := func(entry *zerolog.Event) {
-		entry.Int("attempt", cmd.attempt()).Str("error_code", cmd.ErrorCode).Str(zerolog.ErrorFieldName, cmd.ErrorMessage)
+		entry.Int("attempt", cmd.lastAttempt()).Str("error_code", cmd.ErrorCode).Str(zerolog.ErrorFieldName, cmd.ErrorMessage)
 	}
 	if cmd.NextRetryAt.IsZero() {
 		e.log.Error().Func(cause).Msg("handler failed permanently, the command waits for an operator")
 		return
 	}
 	level := zerolog.DebugLevel
-	if e.s.x.flood.First(logging.Failure{Consumer: cmd.Consumer, Type: cmd.Type, ID: cmd.ID, Code: cmd.ErrorCode, Text: cmd.ErrorMessage}) {
+	if e.runner.executor.flood.First(logging.Failure{Consumer: cmd.Consumer, Type: cmd.Type, ID: cmd.ID, Code: cmd.ErrorCode, Text: cmd.ErrorMessage}) {
 		level = zerolog.WarnLevel
 	}
 	e.log.WithLevel(level).Func(cause).Time("next_try", cmd.NextRetryAt).Msg("handler failed, the command will be retried")

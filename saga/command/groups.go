@@ -3,30 +3,30 @@ package command
 import "slices"
 
 // groups indexes commands by trace id and by aggregate id, oldest first, so that filtered lists need no full scan.
-type groups map[group][]*viewed
+type groups map[group][]*entry
 
 // A group is a key of the index. Only one of its fields is set.
 type group struct{ traceID, aggregateID string }
 
-func groupsOf(c *viewed) [2]group {
+func groupsOf(c *entry) [2]group {
 	return [2]group{{traceID: c.TraceID}, {aggregateID: c.AggregateID}}
 }
 
-func (g groups) add(c *viewed) {
+func (g groups) add(c *entry) {
 	for _, key := range groupsOf(c) {
 		list := g[key]
 		at := len(list)
-		if at > 0 && older(list[at-1], c) > 0 {
-			at, _ = slices.BinarySearchFunc(list, c, older)
+		if at > 0 && compareByCreation(list[at-1], c) > 0 {
+			at, _ = slices.BinarySearchFunc(list, c, compareByCreation)
 		}
 		g[key] = slices.Insert(list, at, c)
 	}
 }
 
-func (g groups) remove(c *viewed) {
+func (g groups) remove(c *entry) {
 	for _, key := range groupsOf(c) {
 		list := g[key]
-		at, found := slices.BinarySearchFunc(list, c, older)
+		at, found := slices.BinarySearchFunc(list, c, compareByCreation)
 		if !found {
 			continue
 		}

@@ -51,15 +51,15 @@ func OnRaw(consumer, commandType string, fn func(context.Context, Delivery[[]byt
 	if commandType == mesh.AnyType {
 		e.Type = "any"
 	}
-	h := Handler{consumer: consumer, commandType: commandType, fn: fn, err: commandFields(e.Validate())}
+	h := Handler{consumer: consumer, commandType: commandType, fn: fn, err: renameTypeField(e.Validate())}
 	if fn == nil {
 		h.err = errors.Join(h.err, &mesh.FieldError{Field: "handler", Reason: fmt.Sprintf("for %s %s is nil", consumer, commandType)})
 	}
 	return h
 }
 
-// refused reports whether err is a validation error, which no retry can fix.
-func refused(err error) bool {
+// isInvalid reports whether err is a validation error, which no retry can fix.
+func isInvalid(err error) bool {
 	field, key := (*mesh.FieldError)(nil), (*mesh.KeyError)(nil)
 	return errors.As(err, &field) || errors.As(err, &key)
 }

@@ -70,7 +70,7 @@ type typeMeters struct {
 	running  prometheus.Gauge
 }
 
-func (m *meters) of(consumer, commandType string) *typeMeters {
+func (m *meters) forType(consumer, commandType string) *typeMeters {
 	t := &typeMeters{duration: m.duration.WithLabelValues(consumer, commandType), running: m.running.WithLabelValues(consumer, commandType)}
 	for i, outcome := range attemptOutcomes {
 		t.outcomes[i] = m.outcomes.WithLabelValues(consumer, commandType, outcome)
@@ -90,4 +90,4 @@ func (t *typeMeters) count(c *Command) {
 	}
 }
 
-func (t *typeMeters) uncounted() { t.outcomes[attemptUncounted].Inc() }
+func (t *typeMeters) countInterrupted() { t.outcomes[attemptUncounted].Inc() }

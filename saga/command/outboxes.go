@@ -52,13 +52,13 @@ func outboxesOf(header string) []string {
 	return slices.DeleteFunc(strings.Fields(header), func(id string) bool { return uuid.Validate(id) != nil })
 }
 
-// standing returns the outcome that reports a command's state to its outbox.
-func standing(id, state string) mesh.Outcome {
+// statusOutcome returns the outcome that reports a command's state to its outbox.
+func statusOutcome(id, state string) mesh.Outcome {
 	return mesh.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
 }
 
-// tell publishes outcomes to an outbox.
-func (s store) tell(ctx context.Context, outbox string, outcomes []mesh.Outcome) error {
+// publishOutcomes publishes outcomes to an outbox.
+func (s store) publishOutcomes(ctx context.Context, outbox string, outcomes []mesh.Outcome) error {
 	data, err := mesh.OutcomeBatch{Instance: s.m.Instance(), Outcomes: outcomes}.Encode()
 	if err != nil {
 		return err
@@ -72,97 +72,97 @@ func (s store) tell(ctx context.Context, outbox string, outcomes []mesh.Outcome)
 }
 
 const (
-	toldAgain = 24 * time.Hour         // a new sweep reports commands again that settled within this time
-	newsMost  = 200_000                // further reports are dropped until a new sweep starts
-	newsStep  = 1000                   // reports taken from the queue at once
-	newsBatch = 100                    // reports per message; fits the smallest max_payload
-	newsPause = 100 * time.Millisecond // delay between pages, so that reports gather into full messages
+	reportWindow     = 24 * time.Hour         // a new sweep reports commands again that settled within this time
+	maxQueuedReports = 200_000                // further reports are dropped until a new sweep starts
+	reportPageSize   = 1000                   // reports taken from the queue at once
+	reportBatchSize  = 100                    // reports per message; fits the smallest max_payload
+	reportPause      = 100 * time.Millisecond // delay between pages, so that reports gather into full messages
 )
 
-// A teller reports the states of commands to their outboxes, in the order of the bucket's writes.
-type teller struct {
-	s   store
-	log zerolog.Logger
+// A reporter reports the states of commands to their outboxes, in the order of the bucket's writes.
+type reporter struct {
+	store store
+	log   zerolog.Logger
 
-	mu      sync.Mutex
-	news    []news
-	telling uint64    // stream sequence of the first report being published; 0 if none is
-	dropped time.Time // when a report was last dropped because the queue was full
-	more    chan struct{}
+	mu          sync.Mutex
+	queue       []statusReport
+	inFlightSeq uint64    // stream sequence of the first report being published; 0 if none is
+	droppedAt   time.Time // when a report was last dropped because the queue was full
+	wake        chan struct{}
 }
 
-type news struct {
-	seq       uint64 // stream sequence of the command's document
-	id, state string
-	outboxes  []string
-	unknown   bool // the message has no outboxes header, so the document must be read
+type statusReport struct {
+	seq         uint64 // stream sequence of the command's document
+	id, state   string
+	outboxes    []string
+	needsLookup bool // the message has no outboxes header, so the document must be read
 }
 
-func newTeller(s store, log zerolog.Logger) *teller {
-	return &teller{s: s, log: log, more: make(chan struct{}, 1)}
+func newReporter(s store, log zerolog.Logger) *reporter {
+	return &reporter{store: s, log: log, wake: make(chan struct{}, 1)}
 }
 
 // add queues a report for a message of the bucket, unless the command is known to have no outbox.
-func (t *teller) add(id, state string, msg *streamread.Message) {
-	n := news{seq: msg.Seq, id: id, state: state, outboxes: outboxesOf(msg.Header.Get(hdrOutboxes)), unknown: len(msg.Header.Values(hdrOutboxes)) == 0}
-	if !n.unknown && len(n.outboxes) == 0 {
+func (t *reporter) add(id, state string, msg *streamread.Message) {
+	n := statusReport{seq: msg.Seq, id: id, state: state, outboxes: outboxesOf(msg.Header.Get(hdrOutboxes)), needsLookup: len(msg.Header.Values(hdrOutboxes)) == 0}
+	if !n.needsLookup && len(n.outboxes) == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.news) < newsMost {
-		t.news = append(t.news, n)
+	if len(t.queue) < maxQueuedReports {
+		t.queue = append(t.queue, n)
 	} else {
-		t.dropped = time.Now()
+		t.droppedAt = time.Now()
 	}
 	select {
-	case t.more <- struct{}{}:
+	case t.wake <- struct{}{}:
 	default:
 	}
 }
 
 // next removes and returns the oldest page of reports. Call it only after the previous page was published.
-func (t *teller) next() []news {
+func (t *reporter) next() []statusReport {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := min(len(t.news), newsStep)
-	next := t.news[:n:n]
-	if t.news = t.news[n:]; len(t.news) == 0 {
-		t.news = nil
+	n := min(len(t.queue), reportPageSize)
+	next := t.queue[:n:n]
+	if t.queue = t.queue[n:]; len(t.queue) == 0 {
+		t.queue = nil
 	}
-	if t.telling = 0; n > 0 {
-		t.telling = next[0].seq
+	if t.inFlightSeq = 0; n > 0 {
+		t.inFlightSeq = next[0].seq
 	}
 	return next
 }
 
-// told returns the stream sequence up to which all reports were published; taken is the last sequence that the sweep
-// has read. It returns 0 while a dropped report is recent enough for a new sweep to repeat it.
-func (t *teller) told(taken uint64) uint64 {
+// reportedSeq returns the stream sequence up to which all reports were published; lastSeq is the last sequence that the
+// sweep has read. It returns 0 while a dropped report is recent enough for a new sweep to repeat it.
+func (t *reporter) reportedSeq(lastSeq uint64) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case time.Since(t.dropped) < toldAgain:
+	case time.Since(t.droppedAt) < reportWindow:
 		return 0
-	case t.telling > 0:
-		return t.telling - 1
-	case len(t.news) > 0:
-		return t.news[0].seq - 1
+	case t.inFlightSeq > 0:
+		return t.inFlightSeq - 1
+	case len(t.queue) > 0:
+		return t.queue[0].seq - 1
 	}
-	return taken
+	return lastSeq
 }
 
 // run publishes queued reports until ctx ends.
-func (t *teller) run(ctx context.Context) {
+func (t *reporter) run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.more:
+		case <-t.wake:
 		}
 		for next := t.next(); len(next) > 0 && ctx.Err() == nil; next = t.next() {
-			for b := retry.Start(newsPause, 10*time.Second); ; b.Wait(ctx) {
-				err := t.tell(ctx, next)
+			for b := retry.Start(reportPause, 10*time.Second); ; b.Wait(ctx) {
+				err := t.publish(ctx, next)
 				if err == nil || ctx.Err() != nil {
 					break
 				}
@@ -170,32 +170,32 @@ func (t *teller) run(ctx context.Context) {
 					logFault(t.log, err).Msg("cannot report finished commands to their outboxes, retrying")
 				}
 			}
-			retry.Sleep(ctx, newsPause)
+			retry.Sleep(ctx, reportPause)
 		}
 	}
 }
 
-func (t *teller) tell(ctx context.Context, all []news) error {
+func (t *reporter) publish(ctx context.Context, all []statusReport) error {
 	by := map[string][]mesh.Outcome{}
 	for i := range all {
 		n := &all[i]
-		if n.unknown {
-			c, _, err := t.s.get(ctx, n.id)
+		if n.needsLookup {
+			c, _, err := t.store.get(ctx, n.id)
 			if mesh.Unreachable(err) {
 				return err
 			}
 			if err != nil && !errors.Is(err, ErrNotFound) {
 				t.log.Debug().Err(err).Str("command_id", n.id).Msg("cannot read the command; its status is not reported to its outbox")
 			}
-			n.outboxes, n.unknown = c.Outboxes, false
+			n.outboxes, n.needsLookup = c.Outboxes, false
 		}
 		for _, outbox := range n.outboxes {
-			by[outbox] = append(by[outbox], standing(n.id, n.state))
+			by[outbox] = append(by[outbox], statusOutcome(n.id, n.state))
 		}
 	}
 	for outbox, outcomes := range by {
-		for part := range slices.Chunk(outcomes, newsBatch) {
-			if err := t.s.tell(ctx, outbox, part); err != nil {
+		for part := range slices.Chunk(outcomes, reportBatchSize) {
+			if err := t.store.publishOutcomes(ctx, outbox, part); err != nil {
 				return err
 			}
 		}

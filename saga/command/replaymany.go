@@ -16,8 +16,8 @@ type Target struct {
 	Status string // the decision is refused if the command no longer has this status; "" matches any
 }
 
-// decisionsAtOnce limits the concurrent decisions of one call of DecideMany.
-const decisionsAtOnce = 16
+// decisionConcurrency limits the concurrent decisions of one call of DecideMany.
+const decisionConcurrency = 16
 
 // ReplayMany calls [Commands.Replay] for each target, and returns an error or nil for each. With an [Action.ID], the
 // call is safe to repeat after an error or a crash: commands that it has already replayed are left alone, without an
@@ -30,7 +30,7 @@ func (c Commands) ReplayMany(ctx context.Context, targets []Target, a Action) []
 func (c Commands) DecideMany(ctx context.Context, op string, targets []Target, a Action) []error {
 	errs := make([]error, len(targets))
 	var doing errgroup.Group
-	doing.SetLimit(decisionsAtOnce)
+	doing.SetLimit(decisionConcurrency)
 	for i, t := range targets {
 		doing.Go(func() error {
 			errs[i] = c.decideTarget(ctx, op, t, a)
@@ -53,7 +53,7 @@ func (c Commands) decideTarget(ctx context.Context, op string, t Target, a Actio
 			return &StateError{Op: op, CommandID: t.ID, Status: cmd.Status}
 		}
 		a.Revision = revision
-		if _, _, err := c.do(ctx, op, t.ID, a); !errors.Is(err, ErrConflict) {
+		if _, _, err := c.applyDecision(ctx, op, t.ID, a); !errors.Is(err, ErrConflict) {
 			return err
 		}
 	}

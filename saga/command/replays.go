@@ -4,7 +4,7 @@ import "jetmesh/mesh"
 
 // Replays tallies the commands by their [Command].DecisionID.
 func (v *View) Replays() (map[string]*mesh.Replays, mesh.Freshness) {
-	l := v.rlock()
+	l := v.rlockSorted()
 	defer v.mu.RUnlock()
 	jobs := map[string]*mesh.Replays{}
 	for _, c := range l.order {

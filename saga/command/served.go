@@ -24,49 +24,49 @@ const maxAckPending = 100_000
 // pullExpiry is how long a pull request for hints stays open.
 const pullExpiry = 5 * time.Second
 
-// A served pulls the hints of one consumer and executes its commands.
-type served struct {
-	x        *Executor
-	consumer string
-	log      zerolog.Logger
-	handlers map[string]Handler // by command type
-	meters   map[string]*typeMeters
-	other    *typeMeters // metrics for command types without a handler
-	slots    chan struct{}
-	durable  jetstream.Consumer
-	working  sync.WaitGroup
+// A consumerRunner pulls the hints of one consumer and executes its commands.
+type consumerRunner struct {
+	executor        *Executor
+	consumer        string
+	log             zerolog.Logger
+	handlers        map[string]Handler // by command type
+	meters          map[string]*typeMeters
+	noHandlerMeters *typeMeters // metrics for command types without a handler
+	slots           chan struct{}
+	durable         jetstream.Consumer
+	inFlight        sync.WaitGroup
 
 	mu        sync.Mutex
 	abandoned int // handlers that ignored their timeout and are still running
 }
 
-func newServed(x *Executor, consumer string) *served {
-	return &served{
-		x: x, consumer: consumer, log: x.log.With().Str("consumer", consumer).Logger(),
-		handlers: map[string]Handler{}, meters: map[string]*typeMeters{}, other: x.meters.of(consumer, noHandler),
+func newConsumerRunner(x *Executor, consumer string) *consumerRunner {
+	return &consumerRunner{
+		executor: x, consumer: consumer, log: x.log.With().Str("consumer", consumer).Logger(),
+		handlers: map[string]Handler{}, meters: map[string]*typeMeters{}, noHandlerMeters: x.meters.forType(consumer, noHandler),
 		slots: make(chan struct{}, max(x.cfg.Concurrency, 1)),
 	}
 }
 
 // handler returns the handler for a command type. It falls back to the consumer's handler for AnyType.
-func (s *served) handler(commandType string) (Handler, *typeMeters, bool) {
+func (s *consumerRunner) handler(commandType string) (Handler, *typeMeters, bool) {
 	for _, t := range []string{commandType, mesh.AnyType} {
 		if h, ok := s.handlers[t]; ok {
 			return h, s.meters[t], true
 		}
 	}
-	return Handler{}, s.other, false
+	return Handler{}, s.noHandlerMeters, false
 }
 
 // bind looks up the consumer's durable, creates it if it is missing, and checks its configuration.
-func (s *served) bind(ctx context.Context) error {
-	names := s.x.m.Names
+func (s *consumerRunner) bind(ctx context.Context) error {
+	names := s.executor.m.Names
 	want := jetstream.ConsumerConfig{
 		Durable: names.ExecutorDurable(s.consumer), Description: "wakes the executors of commands for " + s.consumer,
 		FilterSubject: names.CommandFilter(s.consumer), DeliverPolicy: jetstream.DeliverAllPolicy, AckPolicy: jetstream.AckExplicitPolicy,
-		AckWait: s.x.cfg.AckWait, MaxDeliver: -1, MaxAckPending: maxAckPending,
+		AckWait: s.executor.cfg.AckWait, MaxDeliver: -1, MaxAckPending: maxAckPending,
 	}
-	stream, err := s.x.m.Open(ctx, names.CommandsStream())
+	stream, err := s.executor.m.Open(ctx, names.CommandsStream())
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (s *served) bind(ctx context.Context) error {
 }
 
 // run pulls hints until ctx ends. It returns when every handler has returned or was abandoned.
-func (s *served) run(ctx, handling context.Context) {
-	defer s.working.Wait()
+func (s *consumerRunner) run(ctx, handling context.Context) {
+	defer s.inFlight.Wait()
 	for ctx.Err() == nil {
 		err := s.pull(ctx, handling)
 		if err == nil || ctx.Err() != nil {
@@ -101,10 +101,10 @@ func (s *served) run(ctx, handling context.Context) {
 }
 
 // pull asks for as many hints as there are free slots.
-func (s *served) pull(ctx, handling context.Context) error {
+func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	if s.durable == nil {
 		if err := s.bind(ctx); errors.Is(err, jetstream.ErrStreamNotFound) {
-			return errors.Join(err, s.x.m.EnsureTopology(ctx)) // the stream was lost, for example with a server's disk
+			return errors.Join(err, s.executor.m.EnsureTopology(ctx)) // the stream was lost, for example with a server's disk
 		} else if err != nil {
 			return err
 		}
@@ -134,9 +134,9 @@ func (s *served) pull(ctx, handling context.Context) error {
 	defer cancel()
 	pulling, deny := context.WithCancelCause(pulling)
 	defer deny(nil)
-	names := s.x.m.Names
+	names := s.executor.m.Names
 	subject := jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + names.CommandsStream() + "." + names.ExecutorDurable(s.consumer)
-	defer s.x.m.Engine(sibling.Only).OnDenied(func(e *mesh.PermissionError) bool {
+	defer s.executor.m.Engine(sibling.Only).OnDenied(func(e *mesh.PermissionError) bool {
 		if e.Subject == subject {
 			deny(e)
 		}
@@ -148,8 +148,8 @@ func (s *served) pull(ctx, handling context.Context) error {
 	}
 	for msg := range batch.Messages() {
 		free--
-		s.working.Add(1)
-		go s.heed(handling, msg)
+		s.inFlight.Add(1)
+		go s.handleHint(handling, msg)
 	}
 	err = batch.Error()
 	if denied := (*mesh.PermissionError)(nil); errors.As(context.Cause(pulling), &denied) {
@@ -161,9 +161,9 @@ func (s *served) pull(ctx, handling context.Context) error {
 	return nil
 }
 
-// heed claims and executes the hinted command if it is due, and then acks or naks the hint.
-func (s *served) heed(handling context.Context, msg jetstream.Msg) {
-	defer s.working.Done()
+// handleHint claims and executes the hinted command if it is due, and then acks or naks the hint.
+func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg) {
+	defer s.inFlight.Done()
 	slot := true
 	defer func() {
 		if slot {
@@ -174,42 +174,42 @@ func (s *served) heed(handling context.Context, msg jetstream.Msg) {
 	cmd, revision, err := s.claim(handling, id)
 	switch {
 	case errors.Is(err, ErrNotFound):
-		s.answer(msg.Ack())
+		s.logAckError(msg.Ack())
 	case err != nil:
 		if handling.Err() == nil {
 			logFault(s.log, err).Str("command_id", id).Msg("a command cannot be claimed, trying again later")
 		}
-		s.answer(msg.NakWithDelay(2 * time.Second))
+		s.logAckError(msg.NakWithDelay(2 * time.Second))
 	case revision == 0:
-		s.later(msg, &cmd)
+		s.ackOrDelay(msg, &cmd)
 	default:
-		fault("claimed")
+		reachFaultPoint("claimed")
 		e := newExecution(s, msg, cmd, revision)
 		slot = e.run(handling)
 	}
 }
 
 // claim claims the command if it is due. It returns revision 0 if this process must not execute the command now.
-func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) {
+func (s *consumerRunner) claim(ctx context.Context, id string) (Command, uint64, error) {
 	for range 10 {
-		cmd, revision, err := s.x.s.get(ctx, id)
+		cmd, revision, err := s.executor.store.get(ctx, id)
 		if err != nil {
 			return Command{}, 0, err
 		}
-		at := now(s.x.m)
+		at := now(s.executor.m)
 		if claimable, _ := cmd.claimable(at); !claimable || cmd.Consumer != s.consumer {
 			return cmd, 0, nil
 		}
 		if ctx.Err() != nil {
 			return cmd, 0, ctx.Err()
 		}
-		next := cmd.claim(s.x.m.Instance(), at, s.x.keep.claim)
+		next := cmd.claim(s.executor.m.Instance(), at, s.executor.lifetimes.claim)
 		_, meters, ok := s.handler(cmd.Type)
 		if next.Status == StatusRunning && !ok {
 			f := mesh.Failed(mesh.CodeNoHandler, "the executors of consumer %s have no handler for command type %s", cmd.Consumer, cmd.Type)
-			next = next.ended(f, 0, at, s.x.cfg.Backoff, s.x.keep.retention)
+			next = next.withResult(f, 0, at, s.executor.cfg.Backoff, s.executor.lifetimes.retention)
 		}
-		revision, err = s.take(ctx, next, revision)
+		revision, err = s.storeClaim(ctx, next, revision)
 		if errors.Is(err, ErrConflict) {
 			continue
 		}
@@ -230,33 +230,34 @@ func (s *served) claim(ctx context.Context, id string) (Command, uint64, error) 
 	return Command{}, 0, ErrConflict
 }
 
-// take stores a claim. While NATS does not reply, it retries for up to half a lease: if the write succeeded unnoticed,
-// the command would wait until the lease expires, and lose an attempt.
-func (s *served) take(ctx context.Context, next Command, revision uint64) (uint64, error) {
-	until := now(s.x.m).Add(s.x.keep.claim / 2)
+// storeClaim stores a claim. While NATS does not reply, it retries for up to half a lease: if the write succeeded
+// unnoticed, the command would wait until the lease expires, and lose an attempt.
+func (s *consumerRunner) storeClaim(ctx context.Context, next Command, revision uint64) (uint64, error) {
+	until := now(s.executor.m).Add(s.executor.lifetimes.claim / 2)
 	write := uuid.NewString()
 	for b := retry.Start(50*time.Millisecond, time.Second); ; b.Wait(ctx) {
 		// Shutdown must not cancel the write: if the claim was stored, it has to be released.
-		stored, err := s.x.s.write(context.WithoutCancel(ctx), write, next, revision)
-		if err == nil || errors.Is(err, ErrConflict) || !mesh.Unreachable(err) || ctx.Err() != nil || now(s.x.m).After(until) {
+		stored, err := s.executor.store.write(context.WithoutCancel(ctx), write, next, revision)
+		if err == nil || errors.Is(err, ErrConflict) || !mesh.Unreachable(err) || ctx.Err() != nil || now(s.executor.m).After(until) {
 			return stored, err
 		}
 		logFault(s.log, err).Str("command_id", next.ID).Msg("NATS did not confirm the claim on a command, retrying")
 	}
 }
 
-// later naks a hint until its command is due, or acks it if this consumer has nothing more to do.
-func (s *served) later(msg jetstream.Msg, cmd *Command) {
-	at := cmd.due()
+// ackOrDelay naks a hint until its command is due, or acks it if this consumer has nothing more to do.
+func (s *consumerRunner) ackOrDelay(msg jetstream.Msg, cmd *Command) {
+	at := cmd.dueAt()
 	if at.IsZero() || cmd.Consumer != s.consumer {
-		s.answer(msg.Ack())
+		s.logAckError(msg.Ack())
 		return
 	}
-	s.answer(msg.NakWithDelay(min(max(at.Sub(now(s.x.m)), time.Millisecond), time.Hour)))
+	s.logAckError(msg.NakWithDelay(min(max(at.Sub(now(s.executor.m)), time.Millisecond), time.Hour)))
 }
 
-// answer logs a failed ack or nak. The failure is harmless: the hint is redelivered and checked against the document.
-func (s *served) answer(err error) {
+// logAckError logs a failed ack or nak. The failure is harmless: the hint is redelivered and checked against the
+// document.
+func (s *consumerRunner) logAckError(err error) {
 	if err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
 		s.log.Debug().Err(err).Msg("cannot ack or nak a command hint")
 	}

@@ -65,10 +65,10 @@ var ErrConflict = errors.New("command: the command was changed concurrently")
 // five such attempts in a row the code is [mesh.CodeCrashLoop], and the command is exhausted.
 const CodeClaimExpired = "claim_expired"
 
-const lostMost = 5
+const maxLostClaims = 5
 
 // decide returns the command with an operator's decision applied.
-func (c Command) decide(op string, a Action, now time.Time, k keeping) (Command, error) {
+func (c Command) decide(op string, a Action, now time.Time, k lifetimes) (Command, error) {
 	if !slices.Contains(allowedFrom[op], c.Status) {
 		return c, &StateError{Op: op, CommandID: c.ID, Status: c.Status}
 	}
@@ -83,29 +83,29 @@ func (c Command) decide(op string, a Action, now time.Time, k keeping) (Command,
 		c.lock(a.By, now, k.claim)
 		c.Status, c.NextRetryAt, c.Exhausted, c.Lost = StatusRunning, time.Time{}, false, 0
 	case opSucceed:
-		c.succeeded(now, k.retention)
+		c.setSucceeded(now, k.retention)
 	case opFail:
 		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
 		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
-		c.failed(mesh.Failed(a.ErrorCode, "%s", a.ErrorMessage), now, mesh.Backoff{})
+		c.setFailed(mesh.Failed(a.ErrorCode, "%s", a.ErrorMessage), now, mesh.Backoff{})
 		c.Lost, c.Marked = 0, true
 	case opReplay:
-		c.waits()
+		c.setPending()
 		if a.ResetRetries {
 			c.RetriesBefore = c.RetryCount
 		}
 		c.Lost = 0
 	case opSkip:
-		c.waits()
+		c.setPending()
 		c.Status = StatusSkipped
-		c.settledAt(now, k.retention)
+		c.setSettled(now, k.retention)
 	}
 	return c, nil
 }
 
 // claimable reports whether an executor may claim the command now, and returns when it is due; zero means never.
 func (c *Command) claimable(now time.Time) (bool, time.Time) {
-	at := c.due()
+	at := c.dueAt()
 	if c.Status == StatusPending {
 		return !c.NotBefore.After(now), at
 	}
@@ -120,11 +120,11 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 	if c.Status == StatusRunning {
 		c.Lost++
 		f := mesh.Failed(CodeClaimExpired, "%s claimed the command and did not renew the lease, which expired at %s", c.LockedBy, c.LeaseUntil.Format(time.RFC3339))
-		if c.Lost >= lostMost {
+		if c.Lost >= maxLostClaims {
 			f.Code, f.Permanent = mesh.CodeCrashLoop, true
 		}
 		c.addAttempt(mesh.Attempt{Instance: c.LockedBy, StartedAt: c.LockedAt, Duration: now.Sub(c.LockedAt), ErrorCode: f.Code, ErrorMessage: f.Text})
-		c.failed(f, now, mesh.Backoff{})
+		c.setFailed(f, now, mesh.Backoff{})
 		if c.Exhausted {
 			return c
 		}
@@ -134,14 +134,14 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 	return c
 }
 
-// ended returns the running command with the result of its attempt applied; a nil f means success.
-func (c Command) ended(f *mesh.Failure, took time.Duration, now time.Time, b mesh.Backoff, retention time.Duration) Command {
+// withResult returns the running command with the result of its attempt applied; a nil f means success.
+func (c Command) withResult(f *mesh.Failure, took time.Duration, now time.Time, b mesh.Backoff, retention time.Duration) Command {
 	a := mesh.Attempt{Instance: c.LockedBy, StartedAt: c.LockedAt, Duration: took}
 	c.UpdatedAt, c.Lost = now, 0
 	if f == nil {
-		c.succeeded(now, retention)
+		c.setSucceeded(now, retention)
 	} else {
-		c.failed(f, now, b)
+		c.setFailed(f, now, b)
 		a.ErrorCode, a.ErrorMessage = c.ErrorCode, c.ErrorMessage
 	}
 	c.addAttempt(a)
@@ -152,29 +152,29 @@ func (c Command) ended(f *mesh.Failure, took time.Duration, now time.Time, b mes
 func (c Command) released(now time.Time) Command {
 	c.Epoch++
 	c.UpdatedAt = now
-	c.waits()
+	c.setPending()
 	return c
 }
 
-// waits makes the command pending, and clears its lock, retry time and expiry.
-func (c *Command) waits() {
+// setPending makes the command pending, and clears its lock, retry time and expiry.
+func (c *Command) setPending() {
 	c.Status, c.NextRetryAt, c.Exhausted = StatusPending, time.Time{}, false
 	c.SettledAt, c.ExpiresAt = time.Time{}, time.Time{}
 	c.unlock()
 }
 
-func (c *Command) succeeded(now time.Time, retention time.Duration) {
-	c.waits()
+func (c *Command) setSucceeded(now time.Time, retention time.Duration) {
+	c.setPending()
 	c.Status, c.ErrorCode, c.ErrorMessage, c.Lost = StatusSucceeded, "", "", 0
-	c.settledAt(now, retention)
+	c.setSettled(now, retention)
 }
 
-func (c *Command) settledAt(now time.Time, retention time.Duration) {
+func (c *Command) setSettled(now time.Time, retention time.Duration) {
 	c.SettledAt, c.ExpiresAt = now, now.Add(retention)
 }
 
-// failed records a failure and plans the retry, by the same rules as for events.
-func (c *Command) failed(f *mesh.Failure, now time.Time, b mesh.Backoff) {
+// setFailed records a failure and plans the retry, by the same rules as for events.
+func (c *Command) setFailed(f *mesh.Failure, now time.Time, b mesh.Backoff) {
 	r := mesh.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
 	r.FailWith(f, b)
 	c.Marked = false

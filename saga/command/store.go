@@ -19,8 +19,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// keeping holds the length of a claim's lease, and the retention of settled commands.
-type keeping struct{ claim, retention time.Duration }
+// lifetimes holds the length of a claim's lease, and the retention of settled commands.
+type lifetimes struct{ claim, retention time.Duration }
 
 const (
 	defaultClaimTimeout = 10 * time.Minute
@@ -28,7 +28,7 @@ const (
 	defaultRetention = 30 * 24 * time.Hour
 )
 
-func (k *keeping) complete() error {
+func (k *lifetimes) normalize() error {
 	k.claim = cmp.Or(k.claim, defaultClaimTimeout)
 	k.retention = cmp.Or(k.retention, defaultRetention)
 	var errs []error
@@ -41,8 +41,8 @@ func (k *keeping) complete() error {
 	return errors.Join(errs...)
 }
 
-// documentRoom is the part of max_payload that is reserved for a document's NATS headers.
-const documentRoom = 2 << 10
+// headerReserve is the part of max_payload that is reserved for a document's NATS headers.
+const headerReserve = 2 << 10
 
 // writeTimeout is short, because a server that dies never replies, and repeating a write is safe.
 const writeTimeout = 2 * time.Second
@@ -71,8 +71,8 @@ func (s store) open(ctx context.Context) (jetstream.Stream, error) {
 // source selects all documents in the bucket.
 func (s store) source() streamread.Source { return s.bucket().Source("*") }
 
-// last returns the newest message for a command id, or nil if there is none.
-func (s store) last(ctx context.Context, stream jetstream.Stream, id string) (*jetstream.RawStreamMsg, error) {
+// lastMessage returns the newest message for a command id, or nil if there is none.
+func (s store) lastMessage(ctx context.Context, stream jetstream.Stream, id string) (*jetstream.RawStreamMsg, error) {
 	msg, err := stream.GetLastMsgForSubject(ctx, s.bucket().Subject(id))
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
@@ -96,7 +96,7 @@ func (s store) get(ctx context.Context, id string) (Command, uint64, error) {
 }
 
 func (s store) getFrom(ctx context.Context, stream jetstream.Stream, id string) (c Command, revision uint64, err error) {
-	msg, err := s.last(ctx, stream, id)
+	msg, err := s.lastMessage(ctx, stream, id)
 	if err != nil {
 		return Command{}, 0, err
 	}
@@ -105,12 +105,12 @@ func (s store) getFrom(ctx context.Context, stream jetstream.Stream, id string) 
 	}
 	doc := struct {
 		*Command
-		Was was `json:"was"`
+		Was trimmedFields `json:"was"`
 	}{Command: &c}
 	if err := json.Unmarshal(msg.Data, &doc); err != nil {
 		return Command{}, 0, fmt.Errorf("command: decode command %s: %w", id, err)
 	}
-	doc.Was.recall(&c)
+	doc.Was.restore(&c)
 	c.Outboxes = outboxesOf(c.Headers[outboxesKey])
 	c.Headers = withOutboxes(c.Headers, nil)
 	return c, msg.Sequence, nil
@@ -123,7 +123,7 @@ func (s store) put(ctx context.Context, c Command, revision uint64) (uint64, err
 
 // write is put with a write id, so that a retry can recognise an earlier try whose reply was lost.
 func (s store) write(ctx context.Context, write string, c Command, revision uint64) (uint64, error) {
-	data, err := c.encode(int(s.m.Conn().MaxPayload()) - documentRoom)
+	data, err := c.encode(int(s.m.Conn().MaxPayload()) - headerReserve)
 	if err != nil {
 		return 0, err
 	}
@@ -149,7 +149,7 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	var last *jetstream.RawStreamMsg
 	stream, lookErr := s.open(ctx)
 	if lookErr == nil {
-		last, lookErr = s.last(ctx, stream, c.ID)
+		last, lookErr = s.lastMessage(ctx, stream, c.ID)
 	}
 	switch {
 	case lookErr != nil:
@@ -162,8 +162,8 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 	return 0, fmt.Errorf("command: write command %s: %w", c.ID, err)
 }
 
-// hint publishes the message that wakes an executor for a command.
-func (s store) hint(ctx context.Context, consumer, commandType, id string) error {
+// publishHint publishes the message that wakes an executor for a command.
+func (s store) publishHint(ctx context.Context, consumer, commandType, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	_, err := s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.m.Names.CommandSubject(consumer, commandType), Data: []byte(id)})
@@ -184,7 +184,7 @@ func (i *index) settled() bool { return i.status == StatusSucceeded || i.status 
 
 func indexOf(c *Command) string {
 	var due int64
-	if at := c.due(); !at.IsZero() {
+	if at := c.dueAt(); !at.IsZero() {
 		due = at.UnixNano()
 	}
 	return fmt.Sprintf("%s %s %s %d %d", c.Status, c.Consumer, c.Type, c.Epoch, due)

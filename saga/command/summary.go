@@ -37,20 +37,21 @@ type Summary struct {
 	LastUpdatedAt                         time.Time
 }
 
-// Summarize counts the failed and skipped commands that match, by consumer, type, aggregate type and status. A failed command
-// is retryable while another attempt is planned. Skipped ones count until some seconds after they are forgotten.
+// Summarize counts the failed and skipped commands that match, by consumer, type, aggregate type and status. A failed
+// command is retryable while another attempt is planned. Skipped ones count until some seconds after they are
+// forgotten.
 func (v *View) Summarize(f Filter) ([]Summary, mesh.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	tally := &v.mirror.Data().tally
-	if f.byCommand() {
+	if f.splitsGroups() {
 		tally = &mesh.Tally{}
-		for c := range v.counted(f.matches) {
+		for c := range v.tallyEntries(f.matches) {
 			tally.Add(c)
 		}
 	}
 	is := func(want, got string) bool { return want == "" || want == got }
-	groups := tally.Summaries(v.counted(nil), func(k *mesh.TallyKey) bool {
+	groups := tally.Summaries(v.tallyEntries(nil), func(k *mesh.TallyKey) bool {
 		return is(f.Status, k.Status) && is(f.Consumer, k.Consumer) && is(f.Type, k.Type) && is(f.AggregateType, k.AggregateType)
 	})
 	list := make([]Summary, len(groups))
@@ -69,7 +70,7 @@ type ExhaustedGroup struct {
 
 // Exhausted groups the commands that have no retries left by consumer and type.
 func (v *View) Exhausted() []ExhaustedGroup {
-	l := v.rlock()
+	l := v.rlockSorted()
 	defer v.mu.RUnlock()
 	var groups []ExhaustedGroup
 	at := map[[2]string]int{}
@@ -94,23 +95,23 @@ func (v *View) Exhausted() []ExhaustedGroup {
 	return groups
 }
 
-// byCommand reports whether the filter can match only some commands of a summary group.
-func (f *Filter) byCommand() bool {
+// splitsGroups reports whether the filter can match only some commands of a summary group.
+func (f *Filter) splitsGroups() bool {
 	return f.AggregateID != "" || f.IdempotencyKey != "" || f.TraceID != "" || !f.CreatedFrom.IsZero() || !f.CreatedTo.IsZero()
 }
 
-// counted yields the commands that match, in the form that a tally counts. A nil matches selects all commands.
-func (v *View) counted(matches func(*Command) bool) iter.Seq[mesh.Counted] {
+// tallyEntries yields the commands that match, in the form that a tally counts. A nil matches selects all commands.
+func (v *View) tallyEntries(matches func(*Command) bool) iter.Seq[mesh.Counted] {
 	return func(yield func(mesh.Counted) bool) {
 		for _, c := range v.mirror.Data().order {
-			if (matches == nil || matches(&c.Command)) && !yield(c.counted()) {
+			if (matches == nil || matches(&c.Command)) && !yield(c.tallyEntry()) {
 				return
 			}
 		}
 	}
 }
 
-func (c *viewed) counted() mesh.Counted {
+func (c *entry) tallyEntry() mesh.Counted {
 	return mesh.Counted{
 		TallyKey:  mesh.TallyKey{Consumer: c.Consumer, Type: c.Type, AggregateType: c.AggregateType, Status: c.Status},
 		Exhausted: c.Exhausted, UpdatedAt: c.UpdatedAt,

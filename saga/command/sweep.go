@@ -36,7 +36,7 @@ type Sweeper struct {
 
 // Run sweeps until ctx ends. It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (s Sweeper) Run(ctx context.Context) error {
-	s.Interval = cmp.Or(s.Interval, defaultSweep)
+	s.Interval = cmp.Or(s.Interval, defaultSweepInterval)
 	if s.Interval < 10*time.Millisecond {
 		return &mesh.FieldError{Field: "sweepInterval", Reason: fmt.Sprintf("must be at least 10ms, not %s", s.Interval)}
 	}
@@ -44,129 +44,129 @@ func (s Sweeper) Run(ctx context.Context) error {
 	defer stop()
 	w := newSweep(s.Mesh, s.Interval, logging.Or(s.Logger, *s.Mesh.Logger()), func(string) bool { return true })
 	var trimming sync.WaitGroup
-	trimming.Go(func() { (&trimmer{w: w}).run(ctx) })
+	trimming.Go(func() { (&trimmer{sweep: w}).run(ctx) })
 	w.run(ctx)
 	trimming.Wait()
 	return closedError(s.Mesh.Conn())
 }
 
 const (
-	defaultSweep = 10 * time.Second
-	sweepGrace   = 2 * time.Second // time for the original hint to reach an executor
-	sweepMost    = 1000            // hints per consumer in one sweep
-	againMost    = 10 * time.Minute
+	defaultSweepInterval = 10 * time.Second
+	sweepGrace           = 2 * time.Second // time for the original hint to reach an executor
+	maxSweepHints        = 1000            // hints per consumer in one sweep
+	maxHintPause         = 10 * time.Minute
 )
 
 // A sweep tracks the commands that will need an executor. It reads only the headers of their documents.
 type sweep struct {
-	s        store
+	store    store
 	interval time.Duration
 	log      zerolog.Logger
 	serves   func(consumer string) bool
-	seen     func(id string, epoch uint64) // called for every write of a document; may be nil
+	onWrite  func(id string, epoch uint64) // called for every write of a document; may be nil
 
-	teller *teller
+	reporter *reporter
 
 	mu      sync.Mutex
-	current bool   // the whole bucket has been read
-	taken   uint64 // stream sequence of the last document read
+	synced  bool   // the whole bucket has been read
+	lastSeq uint64 // stream sequence of the last document read
 	open    map[string]*openCommand
 }
 
 type openCommand struct {
 	index
-	again time.Time     // earliest time for the next hint
-	pause time.Duration // delay after the next hint; doubles each time
+	nextHintAt time.Time     // earliest time for the next hint
+	pause      time.Duration // delay after the next hint; doubles each time
 }
 
 func newSweep(m *mesh.Mesh, interval time.Duration, log zerolog.Logger, serves func(string) bool) *sweep {
-	return &sweep{s: store{m}, interval: interval, log: log, serves: serves, teller: newTeller(store{m}, log)}
+	return &sweep{store: store{m}, interval: interval, log: log, serves: serves, reporter: newReporter(store{m}, log)}
 }
 
 func (w *sweep) run(ctx context.Context) {
 	var watching sync.WaitGroup
-	watching.Go(func() { w.teller.run(ctx) })
+	watching.Go(func() { w.reporter.run(ctx) })
 	watching.Go(func() {
-		documents := w.s.source()
+		documents := w.store.source()
 		documents.HeadersOnly = true
 		documents.Follow(ctx, streamread.Follower{
-			Begin: w.begin, Take: w.take, Every: mirror.MaxAge,
+			Begin: w.reset, Take: w.apply, Every: mirror.MaxAge,
 			Current: func(streamread.Moment) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
-				w.current = true
+				w.synced = true
 			},
 			Failed: func(err error) { logFault(w.log, err).Msg("cannot watch commands, retrying") },
 		})
 	})
 	defer watching.Wait()
 	for range retry.Every(ctx, w.interval) {
-		if err := w.hint(ctx); err != nil && ctx.Err() == nil {
+		if err := w.publishHints(ctx); err != nil && ctx.Err() == nil {
 			logFault(w.log, err).Msg("cannot publish hints for waiting commands")
 		}
 	}
 }
 
-// begin clears the state before the bucket is read from its start.
-func (w *sweep) begin() {
+// reset clears the state before the bucket is read from its start.
+func (w *sweep) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.open, w.current = map[string]*openCommand{}, false
+	w.open, w.synced = map[string]*openCommand{}, false
 }
 
-func (w *sweep) take(msg *streamread.Message) {
-	id := w.s.bucket().Key(msg.Subject)
+func (w *sweep) apply(msg *streamread.Message) {
+	id := w.store.bucket().Key(msg.Subject)
 	i, ok := parseIndex(msg.Header)
-	if ok && w.seen != nil {
-		w.seen(id, i.epoch)
+	if ok && w.onWrite != nil {
+		w.onWrite(id, i.epoch)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.taken = msg.Seq
+	w.lastSeq = msg.Seq
 	if ok && w.serves(i.consumer) {
-		w.tell(id, &i, msg)
+		w.reportStatus(id, &i, msg)
 	}
 	if !ok || i.due.IsZero() || !w.serves(i.consumer) {
 		delete(w.open, id)
 		return
 	}
-	w.open[id] = &openCommand{index: i, again: i.due.Add(sweepGrace), pause: w.interval}
+	w.open[id] = &openCommand{index: i, nextHintAt: i.due.Add(sweepGrace), pause: w.interval}
 }
 
-// told returns the stream sequence up to which all documents were reported to their outboxes, or 0 if unknown.
-func (w *sweep) told() uint64 {
+// reportedSeq returns the stream sequence up to which all documents were reported to their outboxes, or 0 if unknown.
+func (w *sweep) reportedSeq() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.current {
+	if !w.synced {
 		return 0
 	}
-	return w.teller.told(w.taken)
+	return w.reporter.reportedSeq(w.lastSeq)
 }
 
-// tell queues a report of the command's state for its outboxes, if they may not know that state.
-func (w *sweep) tell(id string, i *index, msg *streamread.Message) {
+// reportStatus queues a report of the command's state for its outboxes, if they may not know that state.
+func (w *sweep) reportStatus(id string, i *index, msg *streamread.Message) {
 	_, known := w.open[id]
 	switch {
 	case i.settled():
-		if now(w.s.m).Sub(msg.Time) < toldAgain {
-			w.teller.add(id, sibling.CommandEnded, msg)
+		if now(w.store.m).Sub(msg.Time) < reportWindow {
+			w.reporter.add(id, sibling.CommandEnded, msg)
 		}
-	case !w.current: // repeat the bridge's report, which a relay of the first release may have ignored
-		w.teller.add(id, sibling.CommandMade, msg)
+	case !w.synced: // repeat the bridge's report, which a relay of the first release may have ignored
+		w.reporter.add(id, sibling.CommandMade, msg)
 	case !known && i.epoch > 1: // it may have been skipped and then replayed, which takes two epochs
-		w.teller.add(id, sibling.CommandOpen, msg)
+		w.reporter.add(id, sibling.CommandOpen, msg)
 	}
 }
 
-// hint publishes hints for due commands. It skips consumers that have undelivered hints: their executors are busy or
-// down, so a late command does not mean that its hint was lost.
-func (w *sweep) hint(ctx context.Context) error {
-	now := now(w.s.m)
+// publishHints publishes hints for due commands. It skips consumers that have undelivered hints: their executors are
+// busy or down, so a late command does not mean that its hint was lost.
+func (w *sweep) publishHints(ctx context.Context) error {
+	now := now(w.store.m)
 	due := map[string]map[string]*openCommand{}
 	w.mu.Lock()
-	if w.current {
+	if w.synced {
 		for id, c := range w.open {
-			if byID := due[c.consumer]; !c.again.After(now) && len(byID) < sweepMost {
+			if byID := due[c.consumer]; !c.nextHintAt.After(now) && len(byID) < maxSweepHints {
 				if byID == nil {
 					byID = map[string]*openCommand{}
 					due[c.consumer] = byID
@@ -184,12 +184,12 @@ func (w *sweep) hint(ctx context.Context) error {
 			continue
 		}
 		for id, c := range byID {
-			if err := w.s.hint(ctx, c.consumer, c.commandType, id); err != nil {
+			if err := w.store.publishHint(ctx, c.consumer, c.commandType, id); err != nil {
 				errs = append(errs, err)
 				break
 			}
 			w.mu.Lock()
-			c.again, c.pause = now.Add(c.pause), retry.Next(c.pause, 0, againMost)
+			c.nextHintAt, c.pause = now.Add(c.pause), retry.Next(c.pause, 0, maxHintPause)
 			w.mu.Unlock()
 		}
 	}
@@ -198,7 +198,7 @@ func (w *sweep) hint(ctx context.Context) error {
 
 // idle reports whether the consumer's durable exists and has no undelivered hints.
 func (w *sweep) idle(ctx context.Context, consumer string) (bool, error) {
-	c, err := w.s.m.JetStream().Consumer(ctx, w.s.m.Names.CommandsStream(), w.s.m.Names.ExecutorDurable(consumer))
+	c, err := w.store.m.JetStream().Consumer(ctx, w.store.m.Names.CommandsStream(), w.store.m.Names.ExecutorDurable(consumer))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return false, nil
 	}

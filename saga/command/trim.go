@@ -16,43 +16,43 @@ import (
 
 // Thresholds, as fractions of the bucket's size limit.
 const (
-	trimAbove   = 0.5 // above this, succeeded commands lose payload and attempts, the oldest first
-	refuseAbove = 0.9 // above this, new commands are refused: existing documents need room to grow
+	trimThreshold   = 0.5 // above this, succeeded commands lose payload and attempts, the oldest first
+	refuseThreshold = 0.9 // above this, new commands are refused: existing documents need room to grow
 )
 
 // ErrFull means that the bucket of commands has no room for new commands. Existing commands are still executed.
 var ErrFull = errors.New("command: the bucket of compensation commands is 90% full and takes no new commands: execute or skip waiting commands, or enlarge the bucket")
 
-// fuller reports whether a bucket uses more than the given fraction of its size limit.
-func fuller(info *jetstream.StreamInfo, share float64) bool {
-	most := info.Config.MaxBytes
-	return most > 0 && float64(info.State.Bytes) > share*float64(most)
+// fullerThan reports whether a bucket uses more than the given fraction of its size limit.
+func fullerThan(info *jetstream.StreamInfo, share float64) bool {
+	limit := info.Config.MaxBytes
+	return limit > 0 && float64(info.State.Bytes) > share*float64(limit)
 }
 
 // A trimmer frees space in the bucket by reducing succeeded commands. One pass in stream order is enough, because a
 // command that settles later is rewritten at the end of the stream.
 type trimmer struct {
-	w       *sweep
+	sweep   *sweep
 	created time.Time // creation time of the stream, to detect that it was recreated
 	next    uint64    // stream sequence at which trimming continues
 }
 
 const (
-	trimPage   = 200 // documents read between checks of the bucket's size
-	trimAtOnce = 16
+	trimPageSize    = 200 // documents read between checks of the bucket's size
+	trimConcurrency = 16
 )
 
 func (t *trimmer) run(ctx context.Context) {
-	for range retry.Every(ctx, t.w.interval) {
+	for range retry.Every(ctx, t.sweep.interval) {
 		if err := t.trim(ctx); err != nil && ctx.Err() == nil {
-			logFault(t.w.log, err).Msg("cannot trim succeeded commands, retrying")
+			logFault(t.sweep.log, err).Msg("cannot trim succeeded commands, retrying")
 		}
 	}
 }
 
 // trim reduces commands until the bucket is below the threshold or no command is left to trim.
 func (t *trimmer) trim(ctx context.Context) error {
-	stream, err := t.w.s.open(ctx)
+	stream, err := t.sweep.store.open(ctx)
 	if err != nil {
 		return err
 	}
@@ -60,27 +60,27 @@ func (t *trimmer) trim(ctx context.Context) error {
 	if !info.Created.Equal(t.created) || info.State.LastSeq < t.next {
 		t.created, t.next = info.Created, 1
 	}
-	for told := t.w.told(); t.next <= told && fuller(info, trimAbove); {
+	for reported := t.sweep.reportedSeq(); t.next <= reported && fullerThan(info, trimThreshold); {
 		var ids []string
-		next, looked := told+1, 0
-		documents := t.w.s.source()
+		next, scanned := reported+1, 0
+		documents := t.sweep.store.source()
 		documents.HeadersOnly = true
-		err := documents.Between(ctx, t.next, told+1, func(msg *streamread.Message) bool {
+		err := documents.Between(ctx, t.next, reported+1, func(msg *streamread.Message) bool {
 			if i, ok := parseIndex(msg.Header); ok && i.status == StatusSucceeded {
-				ids = append(ids, t.w.s.bucket().Key(msg.Subject))
+				ids = append(ids, t.sweep.store.bucket().Key(msg.Subject))
 			}
-			if looked++; looked == trimPage {
+			if scanned++; scanned == trimPageSize {
 				next = msg.Seq + 1
 			}
-			return looked < trimPage
+			return scanned < trimPageSize
 		})
 		if err != nil {
 			return fmt.Errorf("command: look for commands that succeeded: %w", err)
 		}
 		var trimming errgroup.Group
-		trimming.SetLimit(trimAtOnce)
+		trimming.SetLimit(trimConcurrency)
 		for _, id := range ids {
-			trimming.Go(func() error { return t.w.s.trim(ctx, stream, id) })
+			trimming.Go(func() error { return t.sweep.store.trim(ctx, stream, id) })
 		}
 		if err := trimming.Wait(); err != nil {
 			return err
@@ -103,7 +103,7 @@ func (s store) trim(ctx context.Context, stream jetstream.Stream, id string) err
 	if err != nil {
 		return err
 	}
-	data, err := c.remains()
+	data, err := c.encodeTrimmed()
 	if err != nil {
 		return fmt.Errorf("command: encode command %s: %w", id, err)
 	}

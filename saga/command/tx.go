@@ -82,7 +82,7 @@ func Bridge(c Commands) mesh.Subscription {
 			c.Mesh.Logger().Warn().Str("command_id", cmd.ID).Str("consumer", e.Command.Consumer).Str("type", e.Command.Type).Str("trace_id", cmd.TraceID).
 				Msg("a command written in a transaction reuses another command's key; the existing command is kept")
 		}
-		if refused(err) {
+		if isInvalid(err) {
 			return mesh.Permanent(err)
 		}
 		if errors.Is(err, ErrFull) {
@@ -95,7 +95,7 @@ func Bridge(c Commands) mesh.Subscription {
 		if e.Command.settled() {
 			state = sibling.CommandEnded
 		}
-		return store{c.Mesh}.tell(ctx, outbox, []mesh.Outcome{standing(cmd.ID, state)})
+		return store{c.Mesh}.publishOutcomes(ctx, outbox, []mesh.Outcome{statusOutcome(cmd.ID, state)})
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute

@@ -29,19 +29,19 @@ type View struct {
 	// before Run.
 	OnChange func(Command)
 
-	s   store
-	log zerolog.Logger
+	store store
+	log   zerolog.Logger
 
-	mu      sync.RWMutex
-	mirror  *mirror.Mirror[listing]
-	expired time.Time // when expired commands were last removed
+	mu         sync.RWMutex
+	mirror     *mirror.Mirror[listing]
+	lastExpiry time.Time // when expired commands were last removed
 }
 
 // A listing is a view's in-memory copy of the bucket.
 type listing struct {
-	by      map[string]*viewed
-	trimmed map[uuid.UUID]times
-	order   []*viewed // ordered by CreatedAt and id, if sorted is true
+	byID    map[string]*entry
+	trimmed map[uuid.UUID]trimmedTimes
+	order   []*entry // ordered by CreatedAt and id, if sorted is true
 	sorted  bool
 	groups  groups // index of order; valid only if sorted is true
 	tally   mesh.Tally
@@ -49,27 +49,28 @@ type listing struct {
 }
 
 func newListing() *listing {
-	return &listing{by: map[string]*viewed{}, trimmed: map[uuid.UUID]times{}, groups: groups{}, sorted: true}
+	return &listing{byID: map[string]*entry{}, trimmed: map[uuid.UUID]trimmedTimes{}, groups: groups{}, sorted: true}
 }
 
 // count returns the number of documents that the bucket should hold.
-func (l *listing) count() int { return len(l.by) + len(l.trimmed) }
+func (l *listing) count() int { return len(l.byID) + len(l.trimmed) }
 
-// times is all that a view keeps of a trimmed command, since there may be a million. Values are Unix nanoseconds.
-type times struct{ created, settled, expires int64 }
+// trimmedTimes is all that a view keeps of a trimmed command, since there may be a million. Values are Unix
+// nanoseconds.
+type trimmedTimes struct{ created, settled, expires int64 }
 
-type viewed struct {
+type entry struct {
 	Command
 	revision uint64
 }
 
-func older(a, b *viewed) int {
+func compareByCreation(a, b *entry) int {
 	return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), strings.Compare(a.ID, b.ID))
 }
 
 // NewView returns a view that is empty and stale until [View.Run] has read the bucket.
 func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
-	v := &View{s: store{m}, log: log}
+	v := &View{store: store{m}, log: log}
 	v.mirror = mirror.New(mirror.Config[listing]{Lock: &v.mu, New: newListing, Count: (*listing).count})
 	return v
 }
@@ -77,8 +78,8 @@ func NewView(m *mesh.Mesh, log zerolog.Logger) *View {
 // Run keeps the view up to date until ctx ends. After an error it retries with backoff, and the view reports itself as
 // stale meanwhile. Run returns [nats.ErrConnectionClosed] if the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
-	err := v.mirror.Follow(ctx, v.s.source(), streamread.Follower{
-		Take: v.take, Current: v.current,
+	err := v.mirror.Follow(ctx, v.store.source(), streamread.Follower{
+		Take: v.apply, Current: v.markSynced,
 		Failed: func(err error) { logFault(v.log, err).Msg("view of commands is stale, trying again") },
 	})
 	if err != nil {
@@ -87,82 +88,82 @@ func (v *View) Run(ctx context.Context) error {
 	return nil
 }
 
-func (v *View) take(msg *streamread.Message) {
-	id := v.s.bucket().Key(msg.Subject)
-	c := &viewed{revision: msg.Seq}
-	doc := listed{Command: &c.Command}
+func (v *View) apply(msg *streamread.Message) {
+	id := v.store.bucket().Key(msg.Subject)
+	c := &entry{revision: msg.Seq}
+	doc := listDocument{Command: &c.Command}
 	stored := !msg.Deleted() && json.Unmarshal(msg.Data, &doc) == nil && c.ID == id
-	doc.Was.recall(&c.Command)
+	doc.Was.restore(&c.Command)
 	trimmed := stored && c.Digest != ""
 	v.mu.Lock()
 	into := v.mirror.Target()
-	news := into.insert(id, c, stored && !trimmed)
-	into.remember(id, &c.Command, trimmed)
+	changed := into.insert(id, c, stored && !trimmed)
+	into.setTrimmed(id, &c.Command, trimmed)
 	v.mu.Unlock()
-	if news && v.OnChange != nil {
+	if changed && v.OnChange != nil {
 		v.OnChange(c.Command)
 	}
 }
 
-// remember adds the command to the trimmed commands, or removes it from them.
-func (l *listing) remember(id string, c *Command, trimmed bool) {
+// setTrimmed adds the command to the trimmed commands, or removes it from them.
+func (l *listing) setTrimmed(id string, c *Command, trimmed bool) {
 	key, err := uuid.Parse(id)
 	if err != nil {
 		return
 	}
 	if trimmed {
-		l.trimmed[key] = times{c.CreatedAt.UnixNano(), c.SettledAt.UnixNano(), c.ExpiresAt.UnixNano()}
+		l.trimmed[key] = trimmedTimes{c.CreatedAt.UnixNano(), c.SettledAt.UnixNano(), c.ExpiresAt.UnixNano()}
 	} else {
 		delete(l.trimmed, key)
 	}
 }
 
-// recall rebuilds an entry from the stored times of a trimmed command. It returns nil if the id is unknown.
-func (l *listing) recall(id string) *viewed {
+// trimmedEntry rebuilds an entry from the stored times of a trimmed command. It returns nil if the id is unknown.
+func (l *listing) trimmedEntry(id string) *entry {
 	key, _ := uuid.Parse(id) // an invalid id gives the zero UUID, which no command has
 	t, known := l.trimmed[key]
 	if !known {
 		return nil
 	}
 	settled := time.Unix(0, t.settled).UTC()
-	return &viewed{Command: Command{ID: id, Status: StatusSucceeded, CreatedAt: time.Unix(0, t.created).UTC(), UpdatedAt: settled, SettledAt: settled, ExpiresAt: time.Unix(0, t.expires).UTC()}}
+	return &entry{Command: Command{ID: id, Status: StatusSucceeded, CreatedAt: time.Unix(0, t.created).UTC(), UpdatedAt: settled, SettledAt: settled, ExpiresAt: time.Unix(0, t.expires).UTC()}}
 }
 
-// listed decodes a document without the large fields that lists do not show.
-type listed struct {
+// listDocument decodes a document without the large fields that lists do not show.
+type listDocument struct {
 	*Command
-	Payload  skipped `json:"payload"`
-	Headers  skipped `json:"headers"`
-	Attempts skipped `json:"attempts"`
-	Was      was     `json:"was"`
+	Payload  ignoredJSON   `json:"payload"`
+	Headers  ignoredJSON   `json:"headers"`
+	Attempts ignoredJSON   `json:"attempts"`
+	Was      trimmedFields `json:"was"`
 }
 
-type skipped struct{}
+type ignoredJSON struct{}
 
-func (*skipped) UnmarshalJSON([]byte) error { return nil }
+func (*ignoredJSON) UnmarshalJSON([]byte) error { return nil }
 
 // insert applies the write or removal of a command. It reports whether OnChange should be called.
-func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
-	news = stored && l.loaded
-	old := l.by[id]
+func (l *listing) insert(id string, c *entry, stored bool) (changed bool) {
+	changed = stored && l.loaded
+	old := l.byID[id]
 	if old != nil {
-		l.tally.Remove(old.counted())
+		l.tally.Remove(old.tallyEntry())
 	}
 	if stored {
-		l.tally.Add(c.counted())
+		l.tally.Add(c.tallyEntry())
 	}
 	switch {
 	case old == nil && !stored:
 	case old == nil:
-		l.by[id] = c
-		if n := len(l.order); l.sorted && n > 0 && older(l.order[n-1], c) > 0 {
+		l.byID[id] = c
+		if n := len(l.order); l.sorted && n > 0 && compareByCreation(l.order[n-1], c) > 0 {
 			if !l.loaded {
 				l.sorted = false // commands arrive in any order during a load, so sort once at its end
 			} else {
-				at, _ := slices.BinarySearchFunc(l.order, c, older)
+				at, _ := slices.BinarySearchFunc(l.order, c, compareByCreation)
 				l.order = slices.Insert(l.order, at, c)
 				l.groups.add(c)
-				return news
+				return changed
 			}
 		}
 		l.order = append(l.order, c)
@@ -175,18 +176,18 @@ func (l *listing) insert(id string, c *viewed, stored bool) (news bool) {
 		l.sortLocked()
 		l.removeLocked(old)
 		if stored { // the command expired and was enqueued again
-			l.by[id] = c
-			at, _ := slices.BinarySearchFunc(l.order, c, older)
+			l.byID[id] = c
+			at, _ := slices.BinarySearchFunc(l.order, c, compareByCreation)
 			l.order = slices.Insert(l.order, at, c)
 			l.groups.add(c)
 		}
 	}
-	return news
+	return changed
 }
 
 func (l *listing) sortLocked() {
 	if !l.sorted {
-		slices.SortFunc(l.order, older)
+		slices.SortFunc(l.order, compareByCreation)
 		l.sorted, l.groups = true, groups{}
 		for _, c := range l.order {
 			l.groups.add(c)
@@ -194,42 +195,42 @@ func (l *listing) sortLocked() {
 	}
 }
 
-func (l *listing) removeLocked(c *viewed) {
-	delete(l.by, c.ID)
+func (l *listing) removeLocked(c *entry) {
+	delete(l.byID, c.ID)
 	l.groups.remove(c)
-	if at, found := slices.BinarySearchFunc(l.order, c, older); found {
+	if at, found := slices.BinarySearchFunc(l.order, c, compareByCreation); found {
 		l.order = slices.Delete(l.order, at, at+1)
 	}
 }
 
-const expireEvery = 10 * time.Second
+const expireInterval = 10 * time.Second
 
-// current marks the view as up to date, and removes expired commands.
-func (v *View) current(streamread.Moment) {
-	now := now(v.s.m)
+// markSynced marks the view as up to date, and removes expired commands.
+func (v *View) markSynced(streamread.Moment) {
+	now := now(v.store.m)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	l := v.mirror.Target()
 	l.sortLocked()
 	l.loaded = true
 	v.mirror.Synced(streamread.Moment{At: time.Now()})
-	if now.Sub(v.expired) > expireEvery {
-		v.expired = now
-		l.order = slices.DeleteFunc(l.order, func(c *viewed) bool {
-			over := v.over(c, now)
+	if now.Sub(v.lastExpiry) > expireInterval {
+		v.lastExpiry = now
+		l.order = slices.DeleteFunc(l.order, func(c *entry) bool {
+			over := v.isExpired(c, now)
 			if over {
-				delete(l.by, c.ID)
+				delete(l.byID, c.ID)
 				l.groups.remove(c)
-				l.tally.Remove(c.counted())
+				l.tally.Remove(c.tallyEntry())
 			}
 			return over
 		})
-		maps.DeleteFunc(l.trimmed, func(_ uuid.UUID, t times) bool { return t.expires <= now.UnixNano() })
+		maps.DeleteFunc(l.trimmed, func(_ uuid.UUID, t trimmedTimes) bool { return t.expires <= now.UnixNano() })
 	}
 }
 
-// over reports whether the command has passed its retention, so that the server has deleted it.
-func (v *View) over(c *viewed, now time.Time) bool {
+// isExpired reports whether the command has passed its retention, so that the server has deleted it.
+func (v *View) isExpired(c *entry, now time.Time) bool {
 	return !c.ExpiresAt.IsZero() && !c.ExpiresAt.After(now)
 }
 
@@ -244,30 +245,31 @@ func (v *View) freshness() mesh.Freshness {
 	return mesh.Freshness{AsOf: v.mirror.AsOf().At, Stale: v.mirror.Stale()}
 }
 
-// List returns one page of commands, the newest first by CreatedAt, without payload, headers and attempts: see [Commands.Get]. limit is
-// 1 to 200; cursor comes from the previous page, "" for the first; the cursor returned is "" on the last page.
+// List returns one page of commands, the newest first by CreatedAt, without payload, headers and attempts: see
+// [Commands.Get]. limit is 1 to 200; cursor comes from the previous page, "" for the first; the cursor returned is ""
+// on the last page.
 func (v *View) List(f Filter, limit int, cursor string) (page []Command, next string, freshness mesh.Freshness, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", mesh.Freshness{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to 200, not %d", limit)}
 	}
-	var below *viewed
+	var below *entry
 	if cursor != "" {
 		if below, err = parseCursor(f, cursor); err != nil {
 			return nil, "", mesh.Freshness{}, err
 		}
 	}
-	now := now(v.s.m)
-	l := v.rlock()
+	now := now(v.store.m)
+	l := v.rlockSorted()
 	defer v.mu.RUnlock()
 	from := l.order
 	switch {
 	case f.IdempotencyKey != "": // a key matches at most one command
 		from = nil
 		id := CommandID(f.IdempotencyKey)
-		if c := l.by[id]; c != nil {
-			from = []*viewed{c}
-		} else if c := l.recall(id); c != nil {
-			from, f = []*viewed{c}, Filter{}
+		if c := l.byID[id]; c != nil {
+			from = []*entry{c}
+		} else if c := l.trimmedEntry(id); c != nil {
+			from, f = []*entry{c}, Filter{}
 		}
 	case f.TraceID != "":
 		from = l.groups[group{traceID: f.TraceID}]
@@ -275,14 +277,14 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 		from = l.groups[group{aggregateID: f.AggregateID}]
 	}
 	if below != nil {
-		end, _ := slices.BinarySearchFunc(from, below, older)
+		end, _ := slices.BinarySearchFunc(from, below, compareByCreation)
 		from = from[:end]
 	}
 	for _, c := range slices.Backward(from) {
 		if !f.CreatedFrom.IsZero() && c.CreatedAt.Before(f.CreatedFrom) {
 			break
 		}
-		if !f.matches(&c.Command) || v.over(c, now) {
+		if !f.matches(&c.Command) || v.isExpired(c, now) {
 			continue
 		}
 		if len(page) == limit {
@@ -296,12 +298,12 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 
 // Choose returns the ids and statuses of the commands that match, and for which keep reports true, the oldest first.
 func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, mesh.Freshness) {
-	now := now(v.s.m)
-	l := v.rlock()
+	now := now(v.store.m)
+	l := v.rlockSorted()
 	defer v.mu.RUnlock()
 	var list []Target
 	for _, c := range l.order {
-		if f.matches(&c.Command) && keep(&c.Command) && !v.over(c, now) {
+		if f.matches(&c.Command) && keep(&c.Command) && !v.isExpired(c, now) {
 			list = append(list, Target{ID: c.ID, Status: c.Status})
 		}
 	}
@@ -311,7 +313,7 @@ func (v *View) Choose(f Filter, keep func(*Command) bool) ([]Target, mesh.Freshn
 // FailedAgain counts the commands that have failed since a job replayed them, and have
 // had no operator decision since, by their [Command].DecisionID.
 func (v *View) FailedAgain() map[string]int {
-	l := v.rlock()
+	l := v.rlockSorted()
 	defer v.mu.RUnlock()
 	again := map[string]int{}
 	for _, c := range l.order {
@@ -322,8 +324,8 @@ func (v *View) FailedAgain() map[string]int {
 	return again
 }
 
-// rlock takes the read lock and returns the listing, which it sorts first if necessary.
-func (v *View) rlock() *listing {
+// rlockSorted takes the read lock and returns the listing, which it sorts first if necessary.
+func (v *View) rlockSorted() *listing {
 	v.mu.RLock()
 	for !v.mirror.Data().sorted {
 		v.mu.RUnlock()
@@ -339,10 +341,10 @@ func cursorAt(f Filter, c *Command) string {
 	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "c2.%016x.%d.%s", f.hash(), c.CreatedAt.UnixNano(), c.ID))
 }
 
-func parseCursor(f Filter, cursor string) (*viewed, error) {
+func parseCursor(f Filter, cursor string) (*entry, error) {
 	var nanos int64
 	var hash uint64
-	at := &viewed{}
+	at := &entry{}
 	data, err := base64.RawURLEncoding.DecodeString(cursor)
 	if _, scanErr := fmt.Sscanf(string(data), "c2.%16x.%d.%s", &hash, &nanos, &at.ID); err != nil || scanErr != nil {
 		return nil, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}

@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// tries bounds how often a write is repeated after a conflict.
-const tries = 10
+// maxTries bounds how often a write is repeated after a conflict.
+const maxTries = 10
 
 // Load reads a key like [Bucket.Get], and decodes its JSON into value.
 func (b *Bucket) Load(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
@@ -37,7 +37,7 @@ func (b *Bucket) Save(ctx context.Context, key string, value any, revision uint6
 
 // Change reads a key, lets fn change its value, and stores it unless fn reports false; it retries after a conflict.
 func Change[T any](ctx context.Context, b *Bucket, key string, fn func(value *T, found bool) (store bool)) (T, error) {
-	for range tries {
+	for range maxTries {
 		var value T
 		revision, found, err := b.Load(ctx, key, &value)
 		if err != nil || !fn(&value, found) {
@@ -52,7 +52,7 @@ func Change[T any](ctx context.Context, b *Bucket, key string, fn func(value *T,
 
 // DeleteUnless deletes a key unless keep returns true for its value. It retries after a conflict.
 func DeleteUnless[T any](ctx context.Context, b *Bucket, key string, keep func(T) bool) error {
-	for range tries {
+	for range maxTries {
 		var value T
 		revision, found, err := b.Load(ctx, key, &value)
 		if err != nil || !found || keep(value) {

@@ -39,8 +39,8 @@ func Purge(ctx context.Context, js jetstream.JetStream, stream string, keys ...V
 	return purging.Wait()
 }
 
-// markersAtOnce bounds the markers that one call of [Bucket.ForgetDeleted] purges.
-const markersAtOnce = 10_000
+// maxPurgedMarkers bounds the markers that one call of [Bucket.ForgetDeleted] purges.
+const maxPurgedMarkers = 10_000
 
 // ForgetDeleted purges the delete markers that are older than a given time. It needs the admin role.
 func (b *Bucket) ForgetDeleted(ctx context.Context, before time.Time) error {
@@ -51,7 +51,7 @@ func (b *Bucket) ForgetDeleted(ctx context.Context, before time.Time) error {
 		if msg.Deleted() && msg.Time.Before(before) {
 			old = append(old, Version{msg.Subject, msg.Seq})
 		}
-		return len(old) < markersAtOnce
+		return len(old) < maxPurgedMarkers
 	})
 	if err != nil {
 		return b.Explain("list", "delete markers", err)

@@ -15,19 +15,19 @@ import (
 // requestTimeout limits each request of [Set.Add], even if the caller's deadline is later.
 const requestTimeout = 3 * time.Second
 
-// A Set is the keys of a bucket that match a pattern. It enforces limits on their number across processes, without a lock that a
-// crash could leave behind. It is safe for concurrent use.
+// A Set is the keys of a bucket that match a pattern. It enforces limits on their number across processes, without a
+// lock that a crash could leave behind. It is safe for concurrent use.
 type Set struct {
 	bucket  *Bucket
 	pattern string
-	turn    chan struct{} // serialises callers in this process, so that they do not conflict with each other
+	lock    chan struct{} // serialises callers in this process, so that they do not conflict with each other
 }
 
 // OpenSet returns a handle for the keys of a bucket that match a pattern. It sends no request.
 func OpenSet(js jetstream.JetStream, bucket, pattern string) *Set {
 	b := Open(js, bucket)
 	b.Secret = true
-	return &Set{bucket: b, pattern: pattern, turn: make(chan struct{}, 1)}
+	return &Set{bucket: b, pattern: pattern, lock: make(chan struct{}, 1)}
 }
 
 // Add stores a new key with the value that admit returns. admit reads the set, and returns an error if the set is full.
@@ -35,8 +35,8 @@ func OpenSet(js jetstream.JetStream, bucket, pattern string) *Set {
 // ends.
 func (s *Set) Add(ctx context.Context, key string, admit func() ([]byte, error)) (revision uint64, err error) {
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.lock <- struct{}{}:
+		defer func() { <-s.lock }()
 	case <-ctx.Done():
 		return 0, s.bucket.Explain("write", key, ctx.Err())
 	}
