@@ -53,7 +53,7 @@ func TestDeadLettersOfSettledEventsGoAndTheWarningEnds(t *testing.T) {
 	}
 	env.AwaitStatus(ids[0], outbox.StatusDispatched)
 	if left := awaitLetters(1); left[0].ID != ids[1] {
-		t.Fatalf("the letter of the failed event is gone: %+v", left)
+		t.Fatalf("got dead letters %+v, want only that of the failed event %s", left, ids[1])
 	}
 	if _, err := op.Skip(t.Context(), ids[1], outbox.Action{}); err != nil {
 		t.Fatal(err)

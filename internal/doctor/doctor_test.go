@@ -130,7 +130,7 @@ func TestIndexesThatAreNotBuiltAreNamed(t *testing.T) {
 	_, by := examine(t, p.cfg)
 	f := expect(t, by, "schema.indexes", doctor.Warning, "outbox_kind, outbox_created")
 	if !strings.Contains(f.Advice, "jetmesh migrate up") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want jetmesh migrate up", f.Advice)
 	}
 	if err := meshtest.Migrate(t.Context(), p.cfg.DatabaseURL); err != nil {
 		t.Fatal(err)
@@ -159,23 +159,23 @@ func TestNothingIsWrongWithAMeshThatWorks(t *testing.T) {
 		r, by = examine(t, p.cfg)
 	}
 	for _, f := range wrong() {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want level ok", f)
 	}
 	for _, name := range []string{"jetmesh.version", "postgres.connection", "postgres.version", "postgres.proxy", "clock.postgres", "postgres.oldest_transaction",
 		"postgres.prepared_transactions", "postgres.replication_slots", "schema.migrations", "schema.indexes", "relay.lease", "outbox.unpublished", "outbox.unsettled",
 		"outbox.failed", "outbox.waiting", "sagas", "outbox.table", "nats.connection", "nats.permissions", "nats.server", "clock.nats", "streams.configuration",
 		"streams.state MESH_EVENTS", "nats.storage", "webhooks", "subscription.lag orders", "dead_letters", "outboxes"} {
 		if _, there := by[name]; !there {
-			t.Errorf("nothing is said of %s", name)
+			t.Errorf("the report has no finding %s", name)
 		}
 	}
 	epoch, _ := by["relay.lease"].Facts["epoch"].(float64)
 	if r.Errors != 0 || r.Warnings != 0 || by["subscription.lag orders"].Facts["served"] != true || epoch < 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want no errors or warnings, orders served, and a lease epoch of at least 1", r)
 	}
 	var table strings.Builder
 	if err := r.Write(&table); err != nil || !strings.Contains(table.String(), "ok     schema.migrations") {
-		t.Errorf("%v: %s", err, table.String())
+		t.Errorf("Write returned %v, want a table in which schema.migrations is ok:\n%s", err, table.String())
 	}
 }
 
@@ -189,7 +189,7 @@ func TestAServerThatIsAwayHidesNothingOfTheOther(t *testing.T) {
 	f := expect(t, by, "nats.connection", doctor.Error, "")
 	expect(t, by, "relay.lease", doctor.OK, "held by")
 	if strings.Contains(fmt.Sprint(f), "s3cret") || by["streams.configuration"].Check != "" {
-		t.Errorf("%+v", by)
+		t.Errorf("got %+v, want no password and no streams.configuration", by)
 	}
 	cfg = p.cfg
 	cfg.DatabaseURL = "postgres://u:s3cret@127.0.0.1:1/db"
@@ -197,13 +197,13 @@ func TestAServerThatIsAwayHidesNothingOfTheOther(t *testing.T) {
 	f = expect(t, by, "postgres.connection", doctor.Error, "connect to Postgres")
 	expect(t, by, "streams.configuration", doctor.OK, "")
 	if strings.Contains(fmt.Sprint(f), "s3cret") || by["schema.migrations"].Check != "" {
-		t.Errorf("%+v", by)
+		t.Errorf("got %+v, want no password and no schema.migrations", by)
 	}
 	_, by = examine(t, doctor.Config{DatabaseURL: "postgres://u:s3cret@[", ConnectNATS: nil})
 	f = expect(t, by, "postgres.connection", doctor.Error, "cannot be parsed")
 	expect(t, by, "nats.connection", doctor.Warning, "not checked")
 	if strings.Contains(fmt.Sprint(f), "s3cret") {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want no password in it", f)
 	}
 }
 
@@ -214,7 +214,7 @@ func TestSchemaThatIsMissingOldOrNew(t *testing.T) {
 	_, by := examine(t, cfg)
 	f := expect(t, by, "schema.migrations", doctor.Error, "no outbox in schema mesh")
 	if !strings.Contains(f.Advice, "jetmesh migrate up") || by["outbox.table"].Check != "" {
-		t.Errorf("%+v", by)
+		t.Errorf("got %+v, want the advice jetmesh migrate up, and no outbox.table", by)
 	}
 	conn, err := pgx.Connect(t.Context(), url)
 	if err != nil {
@@ -226,7 +226,7 @@ func TestSchemaThatIsMissingOldOrNew(t *testing.T) {
 	}
 	_, by = examine(t, cfg)
 	if f := expect(t, by, "schema.migrations", doctor.Error, "version 1 of"); f.Facts["version"] != 1.0 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want the fact version = 1", f)
 	}
 	if _, err := conn.Exec(t.Context(), `update mesh.schema_version set checksum = 'x'`); err != nil {
 		t.Fatal(err)
@@ -260,13 +260,13 @@ func TestStreamsThatAreMissingOrDiffer(t *testing.T) {
 	_, by := examine(t, p.cfg)
 	f := expect(t, by, "streams.configuration MESH_EVENTS", doctor.Error, "max_age is 1h0m0s, want 0s")
 	if list, _ := f.Facts["differences"].([]any); len(list) != 2 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want two differences", f)
 	}
 	expect(t, by, "streams.configuration MESH_DEAD", doctor.Error, "does not exist")
 	expect(t, by, "streams.state MESH_EVENTS", doctor.OK, "")
 	for _, name := range []string{"subscription", "webhooks", "dead_letters"} {
 		if f, there := by[name]; there {
-			t.Errorf("%s, which needs a stream that is missing: %+v", name, f)
+			t.Errorf("got %+v, want no finding %s while its stream is missing", f, name)
 		}
 	}
 }
@@ -278,7 +278,7 @@ func TestLeaseThatNobodyHolds(t *testing.T) {
 		t.Helper()
 		_, by := examine(t, p.cfg)
 		if f := expect(t, by, "relay.lease", doctor.Error, found); !strings.Contains(f.Advice, "jetmesh serve") || f.Facts["held"] != false {
-			t.Errorf("%+v", f)
+			t.Errorf("got %+v, want the advice jetmesh serve, and the fact held = false", f)
 		}
 	}
 	lease("no relay has run")
@@ -325,7 +325,7 @@ func TestWhatWaits(t *testing.T) {
 	cfg := p.cfg
 	_, by := examine(t, cfg)
 	if f := expect(t, by, "outbox.waiting absent", doctor.Warning, "2 events are waiting, the oldest for 1h"); f.Facts["rows"] != 2.0 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want the fact rows = 2", f)
 	}
 	expect(t, by, "outbox.unpublished", doctor.Error, "2, the oldest for 1h")
 	expect(t, by, "outbox.unsettled", doctor.Warning, "the oldest for 1h")
@@ -333,7 +333,7 @@ func TestWhatWaits(t *testing.T) {
 	expect(t, by, "dead_letters", doctor.Warning, "1, the oldest for")
 	f := expect(t, by, "subscription.lag orders", doctor.Error, "1 pending, 0 unacked; no process")
 	if f.Facts["pending"] != 1.0 || f.Facts["served"] != false || !strings.Contains(f.Advice, "jetmesh subs rm orders") {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want pending = 1, served = false, and the advice jetmesh subs rm orders", f)
 	}
 	p.Handle(mesh.OnRaw("orders", mesh.AnyType, succeed))
 	meshtest.Await(t, "the durable to be served", func() bool {
@@ -360,7 +360,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	_, by := examine(t, p.cfg)
 	expect(t, by, "webhooks", doctor.OK, "no endpoint is disabled")
 	if f := expect(t, by, "subscription.lag hook_1", doctor.Warning, "no process is fetching"); !strings.Contains(f.Advice, "role webhook") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want it to name the role webhook", f.Advice)
 	}
 	states := webhook.NewStates(m)
 	for _, of := range []struct{ subscription, endpoint string }{{"hook_1", "default"}, {"partners", "billing"}} {
@@ -372,7 +372,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	expect(t, by, "subscription.lag hook_1", doctor.OK, "its webhook endpoint is disabled")
 	for _, id := range []string{"1", "partners.billing"} {
 		if f := expect(t, by, "webhooks "+id, doctor.Warning, "ago by ann: they move; its events are waiting"); !strings.Contains(f.Advice, "jetmesh webhooks enable "+id) {
-			t.Errorf("%+v", f)
+			t.Errorf("got advice %q, want jetmesh webhooks enable %s", f.Advice, id)
 		}
 	}
 
@@ -384,7 +384,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	}
 	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
 	if err != nil || hookqueue.Of(m).Place(t.Context(), "hook_4", nil) != nil || hookqueue.Of(m).AddGap(t.Context(), "hook_4", hookqueue.Gap{}) != nil {
-		t.Fatal("no queue with a gap: ", err)
+		t.Fatalf("cannot set up a queue with a gap: %v", err)
 	}
 	_, by = examine(t, p.cfg)
 	expect(t, by, "webhooks", doctor.Warning, "no process is delivering")
@@ -401,13 +401,13 @@ func TestSagasThatNobodyEnds(t *testing.T) {
 	shop.Pass(t.Context())
 	_, by := examine(t, p.cfg)
 	if f := expect(t, by, "sagas", doctor.Warning, "0 in progress, 1 dead"); !strings.Contains(f.Advice, "sagas ls --outcome dead") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want sagas ls --outcome dead", f.Advice)
 	}
 	shop.Sell(t.Context(), "place-order")
 	p.exec(`update mesh.saga set due_at = now() - interval '1 h' where outcome = 'aborting'`)
 	_, by = examine(t, p.cfg)
 	if f := expect(t, by, "sagas", doctor.Warning, "1 in progress, 1 dead; one has waited for a relay for 1h"); !strings.Contains(f.Advice, "saga.Relay") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want it to name saga.Relay", f.Advice)
 	}
 }
 
@@ -440,19 +440,19 @@ func TestOutcomesThatNobodyReads(t *testing.T) {
 	_, by := examine(t, p.cfg)
 	expect(t, by, "outboxes", doctor.OK, "this outbox is")
 	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes are unread"); !strings.Contains(f.Advice, "jetmesh outbox forget "+source) {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want jetmesh outbox forget %s", f.Advice, source)
 	}
 	// A copy of it, and one that has taken its place while a relay of an older release works.
 	p.exec(`update mesh.meta set original_sources = array['` + source + `']::uuid[]`)
 	_, by = examine(t, p.cfg)
 	expect(t, by, "outbox.copied", doctor.OK, "a copy of "+source+"; if the original is gone, run `jetmesh outbox adopt`")
 	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes are unread"); !strings.Contains(f.Advice, "run `jetmesh outbox adopt`, else") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want jetmesh outbox adopt", f.Advice)
 	}
 	p.exec(`update mesh.meta set original_sources = '{}', former_sources = original_sources`)
 	_, by = examine(t, p.cfg)
 	if f := expect(t, by, "outboxes.unread "+source, doctor.Warning, "1 outcomes are unread"); !strings.Contains(f.Advice, "start a relay of this release") || by["outbox.copied"].Check != "" {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v and %+v, want the advice to start a relay of this release, and no outbox.copied", f, by["outbox.copied"])
 	}
 	// Another database's outbox, or another server.
 	p.exec(`update mesh.meta set source_id = gen_random_uuid()`)
@@ -515,7 +515,7 @@ func TestProcessesThatDoNotBelongTogether(t *testing.T) {
 	process("old", "acme/shop", 24*time.Hour, 10)
 	process("new", "acme/shop", time.Minute, 3)
 	if _, by := examine(t, p.cfg); by["subscription.programs orders"].Level != "" || by["subscription.settings orders"].Level != "" {
-		t.Errorf("during a deploy it finds %+v", by)
+		t.Errorf("got %+v, want no clash during a deploy", by)
 	}
 	process("other", "acme/billing", time.Hour, 3)
 	_, by := examine(t, p.cfg)
@@ -539,7 +539,7 @@ func TestTransactionsThatStayOpen(t *testing.T) {
 	_, by := examine(t, cfg)
 	f := expect(t, by, "postgres.oldest_transaction", doctor.Error, "open for")
 	if pid, _ := f.Facts["pid"].(float64); pid != float64(tx.Conn().PgConn().PID()) || !strings.Contains(f.Advice, "pg_terminate_backend") {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want pid %d and the advice pg_terminate_backend", f, tx.Conn().PgConn().PID())
 	}
 	cfg.Transaction = time.Hour
 	_, by = examine(t, cfg)
@@ -565,7 +565,7 @@ func TestLeastRightsInPostgres(t *testing.T) {
 	_, by := examine(t, cfg)
 	f := expect(t, by, "schema.migrations", doctor.Error, "permission denied for schema mesh")
 	if !strings.Contains(f.Advice, "grant") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want a grant", f.Advice)
 	}
 	expect(t, by, "postgres.oldest_transaction", doctor.Warning, "cannot see the transactions")
 	p.exec(`grant usage on schema mesh to ` + role)
@@ -574,7 +574,7 @@ func TestLeastRightsInPostgres(t *testing.T) {
 	r, by := examineServed(t, cfg)
 	for _, f := range r.Findings {
 		if f.Level == doctor.Error {
-			t.Errorf("%+v", f)
+			t.Errorf("got %+v, want no error once the user has its grants", f)
 		}
 	}
 	expect(t, by, "relay.lease", doctor.OK, "held by")
@@ -589,7 +589,7 @@ func TestProxyThatHearsNothing(t *testing.T) {
 	_, by := examine(t, cfg)
 	f := expect(t, by, "postgres.proxy", doctor.Warning, "pools transactions")
 	if f.Facts["listen"] != false || by["outbox.table"].Level != doctor.OK {
-		t.Errorf("%+v", by)
+		t.Errorf("got %+v, want the fact listen = false, and outbox.table ok", by)
 	}
 }
 
@@ -636,27 +636,27 @@ func TestPermissionsThatAreMissing(t *testing.T) {
 	r, by := examineRights(t, as("admin"))
 	expect(t, by, "nats.permissions", doctor.OK, "for admin")
 	if r.Errors != 0 {
-		t.Errorf("the admin user cannot see everything: %+v", r)
+		t.Errorf("got %+v, want no errors for the admin user", r)
 	}
 	r, by = examineRights(t, as("relay"))
 	expect(t, by, "nats.permissions", doctor.OK, "for relay")
 	if expect(t, by, "subscription", doctor.OK, ""); r.Errors != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want no errors for the relay user", r)
 	}
 	_, by = examineRights(t, as("mute"))
 	f := expect(t, by, "nats.permissions", doctor.Error, "for the role relay it lacks mesh.events.>")
 	if f.Facts["role"] != "relay" {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want the fact role = relay", f)
 	}
 	cfg := as("admin")
 	cfg.Prefix = "shop" // another mesh, of which this user may nothing: three of many are named
 	_, by = examineRights(t, cfg)
 	f = expect(t, by, "nats.permissions", doctor.Error, " more")
 	if lacks, _ := f.Facts["lacks"].([]any); len(lacks) < 20 || strings.Count(f.Found, "SHOP_") > 3 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want at least 20 missing permissions, at most three of them in the text", f)
 	}
 	if f := expect(t, by, "streams.configuration", doctor.Warning, "and 10 more"); strings.Count(f.Found, "may not publish") != 3 {
-		t.Errorf("%+v", f)
+		t.Errorf("got %q, want exactly three denials", f.Found)
 	}
 	cfg = as("nobody")
 	cfg.Timeout = 2 * time.Second // everything is denied, and some of it by silence

@@ -53,12 +53,12 @@ func TestForgottenTransactionsAndSlots(t *testing.T) {
 	cfg.Transaction = time.Nanosecond
 	_, by = examine(t, cfg)
 	if f := expect(t, by, "postgres.prepared_transactions", doctor.Warning, `one of them "order-17"`); f.Facts["count"] != 1.0 || !strings.Contains(f.Advice, "rollback prepared") {
-		t.Errorf("%+v", f)
+		t.Errorf("got %+v, want count = 1 and the advice rollback prepared", f)
 	}
 	for _, slot := range []string{"standby_1", "warehouse"} {
 		f := expect(t, by, "postgres.replication_slots "+slot, doctor.Warning, "inactive")
 		if f.Facts["active"] != false || !strings.Contains(f.Advice, "pg_drop_replication_slot('"+slot+"')") {
-			t.Errorf("%+v", f)
+			t.Errorf("got %+v, want active = false and the advice to drop slot %s", f, slot)
 		}
 	}
 	cfg.Transaction = time.Hour
@@ -104,7 +104,7 @@ func TestStreamsThatFillUp(t *testing.T) {
 		publish(step.more)
 		_, by := examine(t, p.cfg)
 		if f := expect(t, by, "streams.state MESH_OUTCOMES", step.level, step.found); f.Facts["maxBytes"] != float64(sized.MaxBytes) || (f.Level != doctor.OK) != strings.Contains(f.Advice, "relays that read it") {
-			t.Errorf("%+v", f)
+			t.Errorf("got %+v, want maxBytes = %d, and advice about relays unless the level is ok", f, sized.MaxBytes)
 		}
 	}
 }

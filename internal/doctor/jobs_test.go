@@ -40,7 +40,7 @@ func TestStalledJobsAreNamed(t *testing.T) {
 	expect(t, by, "jobs.stalled failing", doctor.Warning, "retried one step for 1h")
 	for _, id := range []string{"paused", "running", "queued"} {
 		if f, named := by["jobs.stalled "+id]; named {
-			t.Errorf("%+v", f)
+			t.Errorf("got %+v, want no finding for job %s", f, id)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestOwnerOfALockIsNamed(t *testing.T) {
 		r, by := examine(t, p.cfg)
 		f := expect(t, by, "postgres.locks "+c.table, doctor.Error, `application "report") holds `+c.lock)
 		if all := fmt.Sprint(r); !strings.Contains(f.Advice, fmt.Sprintf("pg_terminate_backend(%d)", pid)) || strings.Contains(all, "time limit") || strings.Contains(all, "run `jetmesh serve`") {
-			t.Errorf("%s: %s", c.holds, all)
+			t.Errorf("%s: got %s, want the advice to terminate backend %d, no timeout, and no advice to run jetmesh serve", c.holds, all, pid)
 		}
 		if err := tx.Rollback(t.Context()); err != nil {
 			t.Fatal(err)
@@ -71,7 +71,7 @@ func TestTooManyClientsIsNoServerThatIsDown(t *testing.T) {
 	p.cfg.DatabaseURL = u.String()
 	_, by := examine(t, p.cfg)
 	if f := expect(t, by, "postgres.connection", doctor.Error, "too many"); !strings.Contains(f.Advice, "no free connection") {
-		t.Errorf("advice: %s", f.Advice)
+		t.Errorf("got advice %q, want it to say that no connection is free", f.Advice)
 	}
 }
 
@@ -92,6 +92,6 @@ func TestFullDiskOfPostgresIsNamed(t *testing.T) {
 	_, by = examine(t, p.cfg)
 	expect(t, by, "postgres.disk", doctor.Error, "the disk is full")
 	if f := by["relay.lease"]; !strings.Contains(f.Advice, "postgres.disk") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want it to refer to postgres.disk", f.Advice)
 	}
 }

@@ -39,7 +39,7 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 
 	_, by := examine(t, p.cfg)
 	if f := expect(t, by, "webhooks late", doctor.Warning, "2 events are waiting, the oldest for"); !strings.Contains(f.Advice, "webhooks deliveries late") {
-		t.Errorf("%+v", f)
+		t.Errorf("got advice %q, want webhooks deliveries late", f.Advice)
 	}
 	expect(t, by, "webhooks full", doctor.Warning, "41 events are waiting, the oldest for 3h")
 	expect(t, by, "webhooks paused", doctor.Warning, "paused until")

@@ -27,7 +27,7 @@ func TestReplicaFaultsAreSaidOnceAndOnlyWhenTrue(t *testing.T) {
 		info := &jetstream.StreamInfo{Config: jetstream.StreamConfig{Replicas: 3}, TimeStamp: now,
 			Cluster: &jetstream.ClusterInfo{Leader: "a", LeaderSince: new(now.Add(-time.Minute)), Replicas: []*jetstream.PeerInfo{&c.b, &c.c}}}
 		if f := replicaFindings([]*jetstream.StreamInfo{info, info}); len(f) != 1 || f[0].Level != c.level || !strings.Contains(f[0].Found, c.found) {
-			t.Errorf("%s: %+v", name, f)
+			t.Errorf("%s: got %+v, want one finding of level %s with %q", name, f, c.level, c.found)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func TestOverdueScheduledEventIsReported(t *testing.T) {
 	p := postgresPatient(t)
 	p.exec(`select mesh.schedule(now() + interval '1 day', 'mail', 'cart.abandoned', 'cart', '42', '{}')`)
 	if _, by := examine(t, p.cfg); by["outbox.scheduled"].Found != "" {
-		t.Errorf("before its time: %+v", by["outbox.scheduled"])
+		t.Errorf("got %+v, want no finding before the event is due", by["outbox.scheduled"])
 	}
 	p.exec(`update mesh.scheduled set not_before = now() - interval '1 hour'`)
 	_, by := examine(t, p.cfg)
@@ -48,6 +48,6 @@ func TestBlockedScheduledEventsAreNamed(t *testing.T) {
 	expect(t, by, "outbox.scheduled", doctor.Warning, "(cart.paid for billing)")
 	f := expect(t, by, "outbox.scheduled", doctor.Warning, held+" (cart.abandoned for mail) has been due for 1h")
 	if !strings.Contains(f.Found, "an open transaction") || strings.Contains(f.Found, "relay") {
-		t.Errorf("wrong reason: %+v", f)
+		t.Errorf("got %q, want an open transaction as the reason, not the relay", f.Found)
 	}
 }

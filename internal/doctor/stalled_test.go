@@ -51,7 +51,7 @@ func TestEventWithoutProgressIsNamed(t *testing.T) {
 	expect(t, by, "outbox.stalled hung", doctor.Warning, "event "+hung+" has made no progress for 2h")
 	for _, consumer := range []string{"moving", "retrying"} {
 		if f, named := by["outbox.stalled "+consumer]; named {
-			t.Errorf("%s is not stalled: %+v", consumer, f)
+			t.Errorf("got %+v, want no finding for %s, which is not stalled", f, consumer)
 		}
 	}
 

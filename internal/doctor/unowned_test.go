@@ -29,7 +29,7 @@ func TestUnownedEventsAreReported(t *testing.T) {
 	}
 	_, by = examine(t, p.cfg)
 	if f := expect(t, by, check, doctor.Warning, "handover to orders"); !strings.Contains(f.Advice, "run a process of orders") {
-		t.Errorf("advice: %s", f.Advice)
+		t.Errorf("got advice %q, want it to suggest a process of orders", f.Advice)
 	}
 
 	p.Handle(owner)

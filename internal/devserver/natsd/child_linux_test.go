@@ -37,7 +37,7 @@ func TestKilledChildKeepsWhatItAcknowledged(t *testing.T) {
 	// The client comes back by itself. What it sends before it has noticed the kill is lost.
 	for deadline := time.Now().Add(2 * time.Minute); js.Conn().Stats().Reconnects == 0 || !js.Conn().IsConnected(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the client does not come back")
+			t.Fatal("the client did not reconnect before the deadline")
 		}
 	}
 	publish(t, js, 1)
@@ -54,7 +54,7 @@ func TestRestartOfARunningChild(t *testing.T) {
 	}
 	<-before
 	if c.Pid() == pid {
-		t.Error("the same process after Restart")
+		t.Errorf("pid is still %d after Restart, want a new process", pid)
 	}
 	if err := connect(t, c.URL()).Flush(); err != nil {
 		t.Error(err)
@@ -111,7 +111,7 @@ func TestChildThatDoesNotStart(t *testing.T) {
 		c, err := natsd.StartChild(t.Context(), os.Args[0], test.args, env)
 		if err == nil {
 			c.Kill()
-			t.Errorf("started with %q", test.args)
+			t.Errorf("the child started with %q, want an error", test.args)
 		} else if !strings.Contains(err.Error(), test.want) {
 			t.Errorf("error %q does not say %q", err, test.want)
 		}
@@ -122,7 +122,7 @@ func TestChildThatDoesNotStart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := natsd.StartChild(ctx, "sleep", []string{"1000"}, nil); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("StartChild() of a program that is never ready = %v", err)
+		t.Errorf("StartChild of a program that never gets ready: got %v, want context.DeadlineExceeded", err)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestChildEndsWithItsParent(t *testing.T) {
 	_ = parent.Process.Kill()
 	_ = parent.Wait()
 	if err != nil {
-		t.Fatalf("the parent says %q", line[:n])
+		t.Fatalf("the parent printed %q, want its child's pid", line[:n])
 	}
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Millisecond) {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", child))

@@ -21,12 +21,12 @@ func TestClusterExampleIsLoadedByTheServer(t *testing.T) {
 	}
 	if opts.ServerName != "n1" || opts.Host != "10.0.0.1" || opts.Cluster.Name != "jetmesh" || opts.Cluster.Host != "10.0.0.1" || opts.Cluster.Port != 6222 || len(opts.Routes) != 3 ||
 		opts.Routes[2].Host != "10.0.0.3:6222" || !opts.JetStream || opts.JetStreamMaxStore == 0 {
-		t.Errorf("options %+v", opts)
+		t.Errorf("got options %+v, want server n1 of cluster jetmesh on 10.0.0.1:6222, with three routes and a JetStream store limit", opts)
 	}
 	for _, name := range []string{"JETMESH_RELAY_PASSWORD", "JETMESH_ADMIN_PASSWORD"} {
 		t.Setenv(name, "")
 		if _, err := options(Config{ConfigFile: file, StoreDir: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "empty password") {
-			t.Errorf("without %s: %v", name, err)
+			t.Errorf("without %s: got %v, want an error about an empty password", name, err)
 		}
 		t.Setenv(name, "x")
 	}
@@ -34,6 +34,6 @@ func TestClusterExampleIsLoadedByTheServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := options(Config{ConfigFile: file, StoreDir: t.TempDir()}); err == nil {
-		t.Error("loaded without a route")
+		t.Error("the configuration loaded without a route, want an error")
 	}
 }

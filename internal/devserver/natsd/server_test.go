@@ -66,7 +66,7 @@ func TestStartSaysWhatIsWrong(t *testing.T) {
 	} {
 		s, err := natsd.Start(test.cfg)
 		if err == nil {
-			t.Errorf("started with %+v", test.cfg)
+			t.Errorf("the server started with %+v, want an error", test.cfg)
 			_ = s.Stop()
 			continue
 		}
@@ -94,12 +94,12 @@ func TestInProcessOnly(t *testing.T) {
 		ConfigText: []byte("authorization { user: u, password: $JETMESH_TEST_PASSWORD }"),
 	})
 	if s.URL() != "" {
-		t.Errorf("listens on %s", s.URL())
+		t.Errorf("URL() = %q, want none with DontListen", s.URL())
 	}
 	for _, opts := range [][]nats.Option{nil, {nats.UserInfo("u", strings.Repeat("wrong", 200))}} {
 		if nc, err := s.Conn(opts...); !errors.Is(err, nats.ErrAuthorization) {
 			nc.Close()
-			t.Errorf("Conn() = %v without the password", err)
+			t.Errorf("Conn without the password: got %v, want nats.ErrAuthorization", err)
 		}
 	}
 	nc, err := s.Conn(nats.UserInfo("u", "pw"))
@@ -127,7 +127,7 @@ func TestMaxStore(t *testing.T) {
 	}
 	cfg := jetstream.StreamConfig{Name: "S", MaxBytes: 1 << 21}
 	if _, err := js.CreateStream(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "insufficient storage") {
-		t.Errorf("a stream of 2 MiB in a store of 1 MiB: %v", err)
+		t.Errorf("a stream of 2 MiB in a store of 1 MiB: got %v, want insufficient storage", err)
 	}
 	cfg.MaxBytes = 1 << 19
 	if _, err := js.CreateStream(t.Context(), cfg); err != nil {
@@ -166,7 +166,7 @@ func TestLog(t *testing.T) {
 		}
 	}
 	if strings.Contains(text, "Starting nats-server") || strings.Contains(text, "not_to_be_logged") {
-		t.Errorf("log says too much:\n%s", text)
+		t.Errorf("the log has a notice or a secret, want neither:\n%s", text)
 	}
 }
 

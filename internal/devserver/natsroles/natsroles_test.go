@@ -53,7 +53,7 @@ func TestConfigurationsGiveEachRoleItsPermissions(t *testing.T) {
 		for _, u := range opts.Users {
 			got[u.Username] = mesh.Permissions{Publish: u.Permissions.Publish.Allow, Subscribe: u.Permissions.Subscribe.Allow}
 			if len(u.Password) < 20 {
-				t.Errorf("%s: user %s has a password of %d characters", from, u.Username, len(u.Password))
+				t.Errorf("%s: user %s has a password of %d characters, want at least 20", from, u.Username, len(u.Password))
 			}
 		}
 		want := map[string]mesh.Permissions{}
@@ -64,7 +64,7 @@ func TestConfigurationsGiveEachRoleItsPermissions(t *testing.T) {
 			t.Errorf("%s (-package mesh +configuration)\n%s", from, diff)
 		}
 		if opts.NoAuthUser != "" || opts.Username != "" {
-			t.Errorf("%s lets others in: %q, %q", from, opts.NoAuthUser, opts.Username)
+			t.Errorf("%s: got no_auth_user %q and user %q, want neither", from, opts.NoAuthUser, opts.Username)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestOnlyThePasswordOpensTheServer(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{})
 	if got := query(t, s, "select current_user"); got != superuser {
-		t.Errorf("current user is %q", got)
+		t.Errorf("current_user = %q, want %q", got, superuser)
 	}
 	u, err := url.Parse(s.URL("postgres"))
 	if err != nil {
@@ -28,14 +28,14 @@ func TestOnlyThePasswordOpensTheServer(t *testing.T) {
 		u.User = user
 		if conn, err := pgx.Connect(t.Context(), u.String()); err == nil {
 			conn.Close(t.Context())
-			t.Errorf("connected as %q", user)
+			t.Errorf("connected as %q, want the login to be rejected", user)
 		}
 	}
 	if got := query(t, s, "show unix_socket_directories"); got != "" {
-		t.Errorf("Unix sockets in %q", got)
+		t.Errorf("unix_socket_directories = %q, want none", got)
 	}
 	if got := query(t, s, "show listen_addresses"); got != "127.0.0.1" {
-		t.Errorf("listens on %q", got)
+		t.Errorf("listen_addresses = %q, want 127.0.0.1", got)
 	}
 	for _, name := range []string{"password", "postgres.log"} {
 		info, err := os.Stat(filepath.Join(s.cluster.dir, name))
@@ -43,7 +43,7 @@ func TestOnlyThePasswordOpensTheServer(t *testing.T) {
 			t.Fatal(err)
 		}
 		if info.Mode().Perm() != 0o600 {
-			t.Errorf("mode of %s is %o", name, info.Mode().Perm())
+			t.Errorf("mode of %s is %o, want 600", name, info.Mode().Perm())
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestClusterIsUsedAgain(t *testing.T) {
 		}
 	}
 	if err := s.Err(); err != nil {
-		t.Errorf("after Stop: %v", err)
+		t.Errorf("Err after Stop = %v, want nil", err)
 	}
 	again := start(t, Config{Dir: s.cfg.Dir, Durable: true})
 	if got := query(t, again, "select n from kept"); got != "7" {
@@ -127,7 +127,7 @@ func TestKillLosesNothingThatWasCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.URL("postgres"); got != url {
-		t.Error("another URL after Restart")
+		t.Error("the URL changed across Restart, want the same")
 	}
 	if got := query(t, s, "select n from kept"); got != "7" {
 		t.Errorf("kept %q, want 7", got)
@@ -150,11 +150,11 @@ func TestRestartOfARunningServer(t *testing.T) {
 	}
 	<-done
 	if s.Pid() == before {
-		t.Error("the same process after Restart")
+		t.Errorf("pid is still %d after Restart, want a new process", before)
 	}
 	select {
 	case <-s.Done():
-		t.Error("done after Restart")
+		t.Error("Done is closed after Restart, want it open")
 	default:
 	}
 }
@@ -220,7 +220,7 @@ func TestConcurrentCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.URL("postgres"); got != url {
-		t.Error("another URL")
+		t.Error("the URL changed, want the same")
 	}
 	query(t, s, "select 1")
 }

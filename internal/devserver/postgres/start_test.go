@@ -20,7 +20,7 @@ func TestOneServerPerFolder(t *testing.T) {
 
 	_, output := helper(t, s.cfg.Dir)
 	if got := output(); !strings.Contains(got, "is in use") {
-		t.Errorf("another process says %q", got)
+		t.Errorf("a second process printed %q, want an error that the folder is in use", got)
 	}
 	query(t, s, "select 1")
 }
@@ -148,11 +148,11 @@ func TestFolderThatTheServersUserMayNotEnter(t *testing.T) {
 	_, rest, _ := strings.Cut(err.Error(), "may not enter ")
 	folder, _, _ := strings.Cut(rest, " ")
 	if !strings.HasPrefix(dir, folder) {
-		t.Errorf("names %q, not a folder on the way to %q", folder, dir)
+		t.Errorf("the error names %q, want a folder on the way to %q", folder, dir)
 	}
 	info, err := os.Stat(folder)
 	if err != nil || info.Mode()&1 != 0 {
-		t.Errorf("names %q, which everybody may enter (%v)", folder, err)
+		t.Errorf("the error names %q (stat: %v), want a folder that other users may not enter", folder, err)
 	}
 }
 
@@ -195,9 +195,9 @@ func TestBinaries(t *testing.T) {
 	defer func(before []string) { installDirs = before }(installDirs)
 	installDirs = nil
 	if _, err := FindBinaries(); !errors.Is(err, ErrNoBinaries) {
-		t.Errorf("FindBinaries() = %v", err)
+		t.Errorf("FindBinaries() = %v, want ErrNoBinaries", err)
 	}
 	if _, err := Start(t.Context(), Config{Dir: t.TempDir()}); !errors.Is(err, ErrNoBinaries) {
-		t.Errorf("Start() = %v", err)
+		t.Errorf("Start() = %v, want ErrNoBinaries", err)
 	}
 }

@@ -36,7 +36,7 @@ func TestEventsBeyondAFullQueueCountAsWaiting(t *testing.T) {
 	awaitWaiting(7)
 	got, label := promtest.Gather(t, &hookqueue.Collector{Mesh: f.m}), `{subscription="`+testQueue+`"}`
 	if got["jetmesh_webhook_queue_waiting_events"+label] != 7 || got["jetmesh_webhook_queue_oldest_age_seconds"+label] < 3500 {
-		t.Errorf("metrics: %v", got)
+		t.Errorf("got metrics %v, want 7 waiting events, the oldest at least 3500 s old", got)
 	}
 
 	gaps, err := f.Gaps(t.Context())
@@ -60,6 +60,6 @@ func TestMetricsOfManyQueuesAreBoundedAndShowTheOldest(t *testing.T) {
 	got := promtest.Gather(t, &hookqueue.Collector{Mesh: f.m})
 	_, dated := got[`jetmesh_webhook_queue_oldest_age_seconds{subscription="(other)"}`]
 	if others := got[`jetmesh_webhook_queue_waiting_events{subscription="(other)"}`]; len(got) != 2*201 || others != 5 || !dated {
-		t.Errorf("%d series, %v other events, with an age: %v", len(got), others, dated)
+		t.Errorf("got %d series and %v other events (with an age: %v), want 402 and 5, with an age", len(got), others, dated)
 	}
 }

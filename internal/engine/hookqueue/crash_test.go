@@ -36,7 +36,7 @@ func TestSlowEventIsDeletedBeforeItsFollowerStarts(t *testing.T) {
 			<-slow.Done()
 		default:
 			if _, err := stream.GetMsg(t.Context(), 1); !errors.Is(err, jetstream.ErrMsgNotFound) {
-				t.Errorf("the first copy is still stored: %v", err)
+				t.Errorf("reading the first copy: got %v, want ErrMsgNotFound", err)
 			}
 		}
 		return nil
@@ -82,7 +82,7 @@ func TestQueueKeepsItsOrderWhenItsLeaderIsKilled(t *testing.T) {
 			}
 		}
 		if len(first) != each || !slices.IsSorted(first) {
-			t.Errorf("aggregate %d got %v", a, f.delivered(aggregateOf(a)))
+			t.Errorf("aggregate %d got %v, want %d events, first delivered in order", a, f.delivered(aggregateOf(a)), each)
 		}
 	}
 }

@@ -80,7 +80,7 @@ func TestRequestsThatTimeOutButTookEffectRepeatNothing(t *testing.T) {
 	f.wantInOrder("a", 3)
 	rec, _, err := f.m.Record(t.Context(), testQueue, events[1].ID)
 	if err != nil || rec.RetryCount != 1 || len(rec.Attempts) != 2 || len(lossy.left()) > 0 {
-		t.Errorf("record %+v, %v; no answer was lost for %q", rec, err, lossy.left())
+		t.Errorf("got record %+v, error %v, and no lost response for %q; want one retry, two attempts, and every response lost once", rec, err, lossy.left())
 	}
 }
 

@@ -10,11 +10,11 @@ import (
 func TestNoDeliveryStartsAfterTheMachineWasSuspended(t *testing.T) {
 	r := &Runner{leaseEnd: expiry.After(time.Now(), time.Hour)}
 	if _, wait := r.queueState("hook_a"); wait > 0 {
-		t.Fatal("a fresh lease is over")
+		t.Fatalf("wait = %s under a fresh lease, want none", wait)
 	}
 	r.leaseEnd.Wall = time.Now().Add(-time.Hour) // only the wall clock went on
 	if _, wait := r.queueState("hook_a"); wait <= 0 {
-		t.Error("the runner trusts its lease")
+		t.Errorf("wait = %s after the wall clock passed the lease's end, want a positive wait", wait)
 	}
 }
 
@@ -23,7 +23,7 @@ func TestOutageOfNATSCostsNoProcessItsShards(t *testing.T) {
 	for failed, want := range map[bool]int{true: 1, false: 0} {
 		l := shardLease{id: "own", seen: map[string]shardBeat{"other": {1, before}}, readAt: before, failed: failed}
 		if got := len(l.liveHolders(doc)); got != want {
-			t.Errorf("after an outage: %v, %d other holders", failed, got)
+			t.Errorf("outage %v: got %d other holders, want %d", failed, got, want)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestProcessesOnASlowNATSLeaveEachOtherTimeToRenew(t *testing.T) {
 	l := shardLease{seen: map[string]shardBeat{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}, "f": {}}}
 	for trip, want := range map[time.Duration]time.Duration{time.Millisecond: shardRenewInterval, 200 * time.Millisecond: 2400 * time.Millisecond, time.Second: maxRenewDelay} {
 		if l.writeLatency = trip; l.renewDelay() != want {
-			t.Errorf("rest of %s at a round trip of %s", l.renewDelay(), trip)
+			t.Errorf("renewDelay at a write latency of %s = %s, want %s", trip, l.renewDelay(), want)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func TestEventThatIsRemovedWhileItWaitsIsNotSent(t *testing.T) {
 	removed.Store(true)
 	f.awaitDepth(0)
 	if got := f.delivered("a"); len(got) != 2 || got[1] != 2 {
-		t.Errorf("delivered %v", got)
+		t.Errorf("delivered %v, want two deliveries, the second of event 2", got)
 	}
 }
 

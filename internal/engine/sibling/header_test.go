@@ -12,11 +12,11 @@ func TestHeadersInChangingOrderMakeNoGarbage(t *testing.T) {
 				b.Set(key, key)
 			}
 			if h := b.Header(); len(h) != len(keys) || h.Get("a") != "a" || h.Get("c") != "c" {
-				t.Errorf("header %v after setting %v", h, keys)
+				t.Errorf("got header %v, want exactly the keys %v with their values", h, keys)
 			}
 		}
 	})
 	if allocs > 0 {
-		t.Errorf("%.0f allocations for two headers", allocs)
+		t.Errorf("got %.0f allocations for two headers, want 0", allocs)
 	}
 }

@@ -161,11 +161,11 @@ func TestMissingAgreesWithDecodingOfRandomTypes(t *testing.T) {
 			lacks := bytes.Contains(decoded, []byte("unset"))
 			verdicts[lacks]++
 			if field, err := jsonfields.Missing(typ, payload); err != nil || (field != "") != lacks {
-				t.Fatalf("seed %d: missing %q, error %v\ntype    %s\npayload %s\ndecoded %s", seed, field, err, typ, payload, decoded)
+				t.Fatalf("seed %d: got missing field %q and error %v, want a missing field: %v\ntype    %s\npayload %s\ndecoded %s", seed, field, err, lacks, typ, payload, decoded)
 			}
 		}
 	}
 	if verdicts[true] < 1000 || verdicts[false] < 1000 {
-		t.Errorf("too few cases: %d lack a field, %d do not", verdicts[true], verdicts[false])
+		t.Errorf("%d cases lack a field and %d do not, want at least 1000 of each", verdicts[true], verdicts[false])
 	}
 }

@@ -11,7 +11,7 @@ func TestPatternsCoverSubjects(t *testing.T) {
 		{"a.b", "a.*", false, true}, {"a.*.c", "a.*.c", true, true}, {"a.b", "a.c", false, false}, {"a.b", "a.b.c", false, false}, {"*.*", "a.b", true, true},
 	} {
 		if covers(c.pattern, c.subject) != c.covers || overlaps(c.pattern, c.subject) != c.overlaps {
-			t.Errorf("%s, %s: covers %v, overlaps %v", c.pattern, c.subject, covers(c.pattern, c.subject), overlaps(c.pattern, c.subject))
+			t.Errorf("%s, %s: covers %v, overlaps %v; want %v, %v", c.pattern, c.subject, covers(c.pattern, c.subject), overlaps(c.pattern, c.subject), c.covers, c.overlaps)
 		}
 	}
 	r := Rights{Allow: []string{"a.>"}, Deny: []string{"a.secret.*"}}

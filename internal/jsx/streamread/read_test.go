@@ -116,7 +116,7 @@ func TestListsAreWholeAndLeaveNoConsumer(t *testing.T) {
 	_, nc := natstest.Start(t)
 	s := newStore(t, nc, 1)
 	if n := s.count(">"); n != 0 {
-		t.Errorf("an empty bucket holds %d", n)
+		t.Errorf("read %d messages from an empty bucket, want 0", n)
 	}
 	s.fill(3000)
 	s.put("few.a", "1")
@@ -130,19 +130,19 @@ func TestListsAreWholeAndLeaveNoConsumer(t *testing.T) {
 	// Up to a sequence, and until enough was read.
 	n := 0
 	if err := s.source(">").Between(t.Context(), 100, 200, func(m *streamread.Message) bool { n++; return true }); err != nil || n != 100 {
-		t.Errorf("%d of 100, %v", n, err)
+		t.Errorf("Between read %d messages with error %v, want 100 and no error", n, err)
 	}
 	n = 0
 	if err := s.source(">").All(t.Context(), func(m *streamread.Message) bool { n++; return n < 500 }); err != nil || n != 500 {
-		t.Errorf("%d of 500, %v", n, err)
+		t.Errorf("All read %d messages with error %v, want 500 and no error", n, err)
 	}
 	if n := s.consumers(); n != 0 {
-		t.Errorf("%d consumers are left", n)
+		t.Errorf("%d consumers are left, want 0", n)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := s.source(">").All(ctx, func(*streamread.Message) bool { return true }); err == nil {
-		t.Error("no error although the list is not whole")
+		t.Error("All returned nil for an incomplete read, want an error")
 	}
 }
 
@@ -161,7 +161,7 @@ func TestListThatIsCancelledBeforeItsEndIsAnError(t *testing.T) {
 		return true
 	})
 	if !errors.Is(err, context.Canceled) {
-		t.Errorf("%d of 101, %v", n, err)
+		t.Errorf("All read %d of 101 messages and returned %v, want context.Canceled", n, err)
 	}
 }
 
@@ -178,7 +178,7 @@ func TestListEndsWhileOthersWrite(t *testing.T) {
 		return n < many
 	})
 	if n < 100 || n == many || err != nil {
-		t.Errorf("it ended after %d, %v", n, err)
+		t.Errorf("All read %d messages with error %v, want at least 100, fewer than %d, and no error", n, err, many)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestFollowerSurvivesRestartsAndABucketThatIsMadeAnew(t *testing.T) {
 	s.put("many.5", "z")
 	await(t, "a change after the restart", func() bool { return f.get("many.5") == "z" })
 	if f.begun != 1 {
-		t.Errorf("everything came %d times", f.begun)
+		t.Errorf("Begin was called %d times, want 1", f.begun)
 	}
 	if err := s.js.DeleteStream(t.Context(), "KV_"+bucket); err != nil {
 		t.Fatal(err)
@@ -265,7 +265,7 @@ func TestFollowerSurvivesRestartsAndABucketThatIsMadeAnew(t *testing.T) {
 	await(t, "the bucket that was made anew", func() bool { return f.get("new") == "1" && f.get("many.5") == "" })
 	stop()
 	if n := s.consumers(); n != 0 {
-		t.Errorf("%d consumers are left", n)
+		t.Errorf("%d consumers are left, want 0", n)
 	}
 }
 
@@ -313,7 +313,7 @@ func TestFollowerAsksTheLeaderRarelyWhileOthersWrite(t *testing.T) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if took := time.Since(began); f.current > int(took/every)+3 {
-		t.Errorf("it asked %d times in %s", f.current, took)
+		t.Errorf("the follower polled the leader %d times in %s, want at most %d", f.current, took, int(took/every)+3)
 	}
 }
 
@@ -344,7 +344,7 @@ func TestFollowerHearsSoonAfterItsConsumersServerDied(t *testing.T) {
 	written := time.Now()
 	await(t, "the change", func() bool { return f.get("new") == "1" })
 	if took := time.Since(written); took > 25*time.Second {
-		t.Errorf("it was heard after %s", took)
+		t.Errorf("the follower got the message after %s, want at most 25s", took)
 	}
 }
 
@@ -383,7 +383,7 @@ func TestListsAreWholeWhileAReplicaCatchesUp(t *testing.T) {
 				err := s.source(">").All(ctx, func(*streamread.Message) bool { got++; return true })
 				cancel()
 				if err == nil && got != n {
-					t.Errorf("%d of %d", got, n)
+					t.Errorf("read %d messages without an error, want %d", got, n)
 				}
 				if err == nil {
 					whole.Add(1)
@@ -398,6 +398,6 @@ func TestListsAreWholeWhileAReplicaCatchesUp(t *testing.T) {
 	close(current)
 	listing.Wait()
 	if whole.Load() == 0 {
-		t.Error("no list was read")
+		t.Error("no read succeeded, want at least one")
 	}
 }

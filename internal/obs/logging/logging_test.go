@@ -23,7 +23,7 @@ func TestFloodIsSummarisedAndForgotten(t *testing.T) {
 		}
 		for i := range 500 {
 			if first := fail(i); first != (i == 0) {
-				t.Fatalf("failure %d: first is %v", i, first)
+				t.Fatalf("failure %d: First = %v, want true only for failure 0", i, first)
 			}
 		}
 		if !flood.First(Failure{Subscription: "mail", Text: "disk full"}) {
@@ -31,7 +31,7 @@ func TestFloodIsSummarisedAndForgotten(t *testing.T) {
 		}
 		time.Sleep(summaryInterval + time.Second)
 		if !log.Has("keeps failing", `"failures":499`, `"event_id":"499"`, "order 499 is locked") || strings.Count(log.String(), "\n") != 1 {
-			t.Errorf("summary: %s", &log)
+			t.Errorf("got %s, want one summary of 499 failures that names event 499", &log)
 		}
 		if fail(500) {
 			t.Error("a continuing flood is logged as new")
@@ -48,11 +48,11 @@ func TestFloodOfDifferentErrorsIsBounded(t *testing.T) {
 	flood := Flood{Log: zerolog.New(&log)}
 	for i := range maxKinds + 7 {
 		if first := flood.First(Failure{Text: strings.Repeat("x", i)}); first != (i < maxKinds) {
-			t.Fatalf("kind %d: first is %v", i, first)
+			t.Fatalf("kind %d: First = %v, want true only for the first %d kinds", i, first, maxKinds)
 		}
 	}
 	if flood.Flush(); !log.Has("too many different errors", `"failures":7`) {
-		t.Errorf("summary: %s", &log)
+		t.Errorf("got %s, want a summary of 7 failures with too many different errors", &log)
 	}
 }
 
@@ -61,11 +61,11 @@ func TestSlogReceivesFieldsAndDecidesTheLevel(t *testing.T) {
 	var level slog.LevelVar
 	log := FromSlog(slog.New(slog.NewJSONHandler(&out, &slog.HandlerOptions{Level: &level})).With("app", "shop"))
 	if log.Debug().Enabled() {
-		t.Error("a disabled entry is built")
+		t.Error("Debug is enabled, want it disabled at slog's info level")
 	}
 	level.Set(slog.LevelDebug)
 	log.Debug().Int64("seq", 1<<60+1).Strs("to", []string{"a"}).Bool("ok", true).Msg("sent")
 	if !out.Has(`"level":"DEBUG","msg":"sent","app":"shop","ok":true,"seq":1152921504606846977,"to":["a"]}`) {
-		t.Error(out.String())
+		t.Errorf("got %s, want a DEBUG entry with the message sent and the fields app, ok, seq and to", out.String())
 	}
 }

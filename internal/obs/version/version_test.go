@@ -39,6 +39,6 @@ func TestTellsOfTheModuleWhereverItIs(t *testing.T) {
 func TestModuleIsThisOne(t *testing.T) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Path != Module {
-		t.Errorf("the module is %q, the build says %+v", Module, info.Main)
+		t.Errorf("Module = %q, want the main module of the build, %+v", Module, info.Main)
 	}
 }

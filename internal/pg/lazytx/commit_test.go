@@ -49,6 +49,6 @@ func TestCommitIsGivenUpInTheEnd(t *testing.T) {
 		return err
 	})
 	if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrNotTried) {
-		t.Errorf("the caller was told %v", err)
+		t.Errorf("got %v, want context.DeadlineExceeded without ErrNotTried", err)
 	}
 }

@@ -177,7 +177,7 @@ func TestOnlyTheTagOfCommitDecides(t *testing.T) {
 		tx.AfterCommit(c.after)
 		err := tx.Commit(ctx)
 		if got := takeRows(t, pool); !slices.Equal(got, c.want) || (err == nil) != (c.want != nil) {
-			t.Errorf("%+v: rows %v, error %v", c, got, err)
+			t.Errorf("%+v: got rows %v and error %v, want rows %v, and an error only if there are none", c, got, err, c.want)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func TestConnRunsNothingIfBeginFailed(t *testing.T) {
 	_, execErr := tx.Conn().Exec(t.Context(), `insert into t values (1)`)
 	commitErr := tx.Commit(t.Context())
 	if rows := takeRows(t, pool); execErr == nil || commitErr == nil || len(rows) > 0 {
-		t.Errorf("rows %v, Exec: %v, Commit: %v", rows, execErr, commitErr)
+		t.Errorf("got rows %v, Exec error %v and Commit error %v; want no rows and two errors", rows, execErr, commitErr)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestTracerWithoutBatchesSeesEachStatement(t *testing.T) {
 		must(tx.Exec(ctx, `select $1::int`, 1))
 		tx.AfterCommit(`select 1`)
 		if err := tx.Commit(ctx); err != nil || !slices.Equal(q.seen, []string{"begin", "BEGIN", "select $1::int", "SELECT 1", "commit", "COMMIT"}) {
-			t.Errorf("%T saw %q, error %v", tracer, q.seen, err)
+			t.Errorf("%T saw %q with error %v, want begin, the select and commit with their tags, and no error", tracer, q.seen, err)
 		}
 	}
 }
@@ -235,6 +235,6 @@ func TestNothingCommitsAfterTheFirstStatementWasLost(t *testing.T) {
 	_, _ = tx.Exec(ctx, insert, 2)
 	err := tx.Commit(ctx)
 	if rows := takeRows(t, pool); err == nil || len(rows) > 0 {
-		t.Errorf("rows %v, error %v", rows, err)
+		t.Errorf("got rows %v and error %v, want no rows and an error", rows, err)
 	}
 }

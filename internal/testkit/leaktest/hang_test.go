@@ -20,13 +20,13 @@ func TestTestThatHangsIsFoundWhereItStands(t *testing.T) {
 		for _, g := range stacks(receives) {
 			if test := g.blockedTest(); strings.Contains(test, ".TestTestThatHangsIsFoundWhereItStands") {
 				if strings.Contains(test, "0x") || strings.Contains(g.text, "goroutine ") {
-					t.Errorf("its stack is another each time: %s", g.text)
+					t.Errorf("got a stack with addresses or goroutine ids, want them removed: %s", g.text)
 				}
 				return
 			}
 		}
 		if t.Context().Err() != nil {
-			t.Fatal("it is not found")
+			t.Fatal("the hanging test was not found")
 		}
 	}
 }

@@ -27,6 +27,6 @@ func TestFailedTestShowsTheEndOfItsLog(t *testing.T) {
 	}
 	f.cleanup()
 	if lines := strings.Split(strings.TrimSpace(f.said), "\n"); len(lines) != tailLines+1 || lines[1] != "line 1960, whole" || lines[tailLines] != "line 1999, whole" {
-		t.Errorf("it shows %d lines: %s", len(lines), f.said)
+		t.Errorf("got %d lines, want a heading and the log's lines 1960 to 1999: %s", len(lines), f.said)
 	}
 }

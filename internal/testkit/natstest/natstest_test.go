@@ -96,7 +96,7 @@ func TestClusterOfThree(t *testing.T) {
 		c.AwaitCurrent()
 		s, err := js.Stream(t.Context(), "S")
 		if err != nil || s.CachedInfo().State.Msgs != 1 || len(s.CachedInfo().Cluster.Replicas) != 2 {
-			t.Errorf("%+v, %v", s.CachedInfo(), err)
+			t.Errorf("got stream %+v and error %v, want one message and two followers", s.CachedInfo(), err)
 		}
 	})
 	for _, url := range urls {

@@ -74,7 +74,7 @@ func TestDatabaseIsDroppedWithItsConnections(t *testing.T) {
 	})
 	defer conn.Close(t.Context())
 	if err := conn.Ping(t.Context()); err == nil {
-		t.Error("still connected")
+		t.Error("Ping succeeded after the test ended, want a closed connection")
 	}
 	if got := databases(t, Pool(t, nil).Config().ConnString(), name); got != 0 {
 		t.Errorf("database %s is still there", name)
@@ -155,7 +155,7 @@ func TestServerOfItsOwn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := databases(t, s.URL("postgres"), "kept"); got != 1 {
-		t.Error("what was committed is lost")
+		t.Errorf("found %d databases named kept, want 1: a commit was lost", got)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestNothingStaysOnANamedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := databases(t, s.URL("postgres"), "jetmesh_test_%"); got != 0 {
-		t.Errorf("%d databases left", got)
+		t.Errorf("%d test databases are left, want 0", got)
 	}
 
 	t.Setenv(urlVariable, "host=localhost")
