@@ -7,7 +7,7 @@ import (
 	"jetmesh/internal/consoleurl"
 )
 
-func TestPageShowsWhatTheAPIAnswers(t *testing.T) {
+func TestAPIRequestMapsToItsConsolePage(t *testing.T) {
 	for asked, want := range map[string]string{
 		"overview": "https://mesh.example.com",
 		"relays":   "https://mesh.example.com",

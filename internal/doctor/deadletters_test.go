@@ -13,7 +13,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func TestDeadLettersOfSettledEventsGoAndTheWarningEnds(t *testing.T) {
+func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartFirstReleaseRoles(t) // the relay needs no new right
 	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))

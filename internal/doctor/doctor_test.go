@@ -139,7 +139,7 @@ func TestIndexesThatAreNotBuiltAreNamed(t *testing.T) {
 	expect(t, by, "schema.indexes", doctor.OK, "all are built")
 }
 
-func TestNothingIsWrongWithAMeshThatWorks(t *testing.T) {
+func TestHealthyMeshHasNoWarnings(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()
@@ -179,7 +179,7 @@ func TestNothingIsWrongWithAMeshThatWorks(t *testing.T) {
 	}
 }
 
-func TestAServerThatIsAwayHidesNothingOfTheOther(t *testing.T) {
+func TestUnreachableServerSkipsOnlyItsOwnChecks(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()
@@ -271,7 +271,7 @@ func TestStreamsThatAreMissingOrDiffer(t *testing.T) {
 	}
 }
 
-func TestLeaseThatNobodyHolds(t *testing.T) {
+func TestUnheldLeaseIsReported(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	lease := func(found string) {
@@ -295,7 +295,7 @@ func TestLeaseThatNobodyHolds(t *testing.T) {
 	lease("void")
 }
 
-func TestWhatWaits(t *testing.T) {
+func TestWaitingEventsAreReported(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()
@@ -393,7 +393,7 @@ func TestWebhookEndpointsThatAreDisabled(t *testing.T) {
 	expect(t, by, "webhooks 4", doctor.Warning, "its queue was full")
 }
 
-func TestSagasThatNobodyEnds(t *testing.T) {
+func TestDeadAndOverdueSagasAreReported(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	shop := p.Shop()
@@ -412,7 +412,7 @@ func TestSagasThatNobodyEnds(t *testing.T) {
 }
 
 // The outcomes of an outbox that is gone fill the stream of all.
-func TestOutcomesThatNobodyReads(t *testing.T) {
+func TestUnreadOutcomesAreReported(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	stop := p.serve()
@@ -460,7 +460,7 @@ func TestOutcomesThatNobodyReads(t *testing.T) {
 	expect(t, by, "outboxes", doctor.Warning, "has had no relay on this mesh")
 }
 
-func TestLagIsMeasuredByItsBound(t *testing.T) {
+func TestLagLevelFollowsTheThreshold(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()
@@ -547,7 +547,7 @@ func TestTransactionsThatStayOpen(t *testing.T) {
 }
 
 // A user who may only read learns everything but what others do, and one who may not read learns which right is missing.
-func TestLeastRightsInPostgres(t *testing.T) {
+func TestReadOnlyPostgresUserSuffices(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()
@@ -581,7 +581,7 @@ func TestLeastRightsInPostgres(t *testing.T) {
 	expect(t, by, "postgres.oldest_transaction", doctor.OK, "")
 }
 
-func TestProxyThatHearsNothing(t *testing.T) {
+func TestProxyWithoutListenIsReported(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	cfg := p.cfg

@@ -58,7 +58,7 @@ func TestOwnerOfALockIsNamed(t *testing.T) {
 	}
 }
 
-func TestTooManyClientsIsNoServerThatIsDown(t *testing.T) {
+func TestTooManyClientsIsNotReportedAsAnOutage(t *testing.T) {
 	t.Parallel()
 	p := postgresPatient(t)
 	role := "crowd_" + uuid.NewString()[:8]

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-func TestReplicaFaultsAreSaidOnceAndOnlyWhenTrue(t *testing.T) {
+func TestReplicaFaultsAreReportedOncePerServer(t *testing.T) {
 	now := time.Now()
 	well := jetstream.PeerInfo{Current: true, Active: time.Millisecond}
 	dead := jetstream.PeerInfo{Active: 6 * time.Second, Lag: 1}

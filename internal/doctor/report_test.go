@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestAgesAndSizesForPeople(t *testing.T) {
+func TestAgesAndSizesAreHumanReadable(t *testing.T) {
 	for d, want := range map[time.Duration]string{
 		-time.Second: "0s", 1234 * time.Millisecond: "1.2s", 70 * time.Second: "1m10s", 10 * time.Minute: "10m", 2 * time.Hour: "2h",
 		90 * time.Minute: "1h30m", 100 * time.Hour: "4 days",
@@ -23,7 +23,7 @@ func TestAgesAndSizesForPeople(t *testing.T) {
 	}
 }
 
-func TestStreamIsFullInSomeTime(t *testing.T) {
+func TestTimeUntilFullIsExtrapolated(t *testing.T) {
 	for _, c := range []struct {
 		share       float64
 		since, want time.Duration
@@ -34,7 +34,7 @@ func TestStreamIsFullInSomeTime(t *testing.T) {
 	}
 }
 
-func TestManyErrorsAreToldInShort(t *testing.T) {
+func TestJoinedErrorsAreSummarized(t *testing.T) {
 	var many []error
 	for i := range 9 {
 		many = append(many, fmt.Errorf("no %d", i))

@@ -43,7 +43,7 @@ func check(t *testing.T, text string, got any, err error, want string) {
 	}
 }
 
-func TestASecretIsReadAsMeantOrRefused(t *testing.T) {
+func TestSecretIsReadOrRejectedAsAmbiguous(t *testing.T) {
 	t.Parallel()
 	const key = "whsec_hunter2="
 	all := func(want string) [3]string { return [3]string{want, want, want} }
@@ -73,7 +73,7 @@ func TestASecretIsReadAsMeantOrRefused(t *testing.T) {
 	}
 }
 
-func TestJSONKeepsItsBytesOrNamesThePlace(t *testing.T) {
+func TestJSONIsUnchangedOrErrorHasLineAndColumn(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		input.BOM + "{ \"a\": 1.0 }\r\n": "{ \"a\": 1.0 }\r\n",

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 }
 
 // A server that another process has stopped for a moment keeps its port.
-func TestPortBelongsToItsProcessUntilThatEnds(t *testing.T) {
+func TestPortIsReservedUntilItsProcessExits(t *testing.T) {
 	child := exec.Command(os.Args[0])
 	child.Env = append(os.Environ(), childVariable+"=1")
 	in, err := child.StdinPipe()

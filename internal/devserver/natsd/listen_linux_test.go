@@ -10,7 +10,7 @@ import (
 
 // All of 127.0.0.0/8 is this machine on Linux, so a second address of it tells a
 // listener on one address from a listener on all.
-func TestListensOnOneAddressUnlessToldOtherwise(t *testing.T) {
+func TestListensOnLoopbackByDefault(t *testing.T) {
 	for _, test := range []struct {
 		config, host string
 		everywhere   bool

@@ -21,7 +21,7 @@ import (
 	"jetmesh/internal/testkit/logtest"
 )
 
-func TestStoreIsUsedAgain(t *testing.T) {
+func TestStoreIsReusedAfterRestart(t *testing.T) {
 	store := t.TempDir()
 	s := start(t, natsd.Config{StoreDir: store, Port: -1})
 	js, _ := stream(t, connect(t, s.URL()))
@@ -135,7 +135,7 @@ func TestMaxStore(t *testing.T) {
 	}
 }
 
-func TestSignalsAreTheProgramsOwn(t *testing.T) {
+func TestServerInstallsNoSignalHandlers(t *testing.T) {
 	got := make(chan os.Signal, 1)
 	signal.Notify(got, os.Interrupt)
 	defer signal.Stop(got)

@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-func TestOnlyThePasswordOpensTheServer(t *testing.T) {
+func TestServerRequiresThePassword(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{})
 	if got := query(t, s, "select current_user"); got != superuser {
@@ -73,7 +73,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-func TestClusterIsUsedAgain(t *testing.T) {
+func TestExistingClusterIsReused(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{Durable: true})
 	query(t, s, "create table kept as select 7 as n")

@@ -25,7 +25,7 @@ func TestOneServerPerFolder(t *testing.T) {
 	query(t, s, "select 1")
 }
 
-func TestOutOfReachOfTheTerminal(t *testing.T) {
+func TestServerHasItsOwnProcessGroup(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{})
 	group, err := syscall.Getpgid(s.Pid())

@@ -3,7 +3,7 @@ package sibling
 import "testing"
 
 // An event's own headers come from a map, so their order differs from one message to the next.
-func TestHeadersInChangingOrderMakeNoGarbage(t *testing.T) {
+func TestHeadersInChangingOrderDoNotAllocate(t *testing.T) {
 	var b HeaderBuffer
 	messages := [][]string{{"a", "b", "c"}, {"c", "a"}}
 	allocs := testing.AllocsPerRun(100, func() {

@@ -111,7 +111,7 @@ func await(t testing.TB, what string, holds func() bool) {
 	}
 }
 
-func TestListsAreWholeAndLeaveNoConsumer(t *testing.T) {
+func TestReadsAreCompleteAndLeaveNoConsumer(t *testing.T) {
 	t.Parallel()
 	_, nc := natstest.Start(t)
 	s := newStore(t, nc, 1)
@@ -232,7 +232,7 @@ func follow(t testing.TB, s streamread.Source, every time.Duration) (f *follower
 	return f, stop
 }
 
-func TestFollowerSurvivesRestartsAndABucketThatIsMadeAnew(t *testing.T) {
+func TestFollowerSurvivesRestartsAndARecreatedBucket(t *testing.T) {
 	t.Parallel()
 	server := natstest.Child(t, "-store", t.TempDir())
 	nc, err := nats.Connect(server.URL(), nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond), nats.ReconnectBufSize(-1))
@@ -318,7 +318,7 @@ func TestFollowerAsksTheLeaderRarelyWhileOthersWrite(t *testing.T) {
 }
 
 // The consumer lives on one server of three, seldom on that to which the connection goes.
-func TestFollowerHearsSoonAfterItsConsumersServerDied(t *testing.T) {
+func TestFollowerRecoversSoonAfterItsConsumersServerDies(t *testing.T) {
 	t.Parallel()
 	nodes := natstest.Cluster(t)
 	nc, err := nodes.Connect()
@@ -349,7 +349,7 @@ func TestFollowerHearsSoonAfterItsConsumersServerDied(t *testing.T) {
 }
 
 // A server that comes back with an empty store lacks what it has not caught up with, and makes consumers all the same.
-func TestListsAreWholeWhileAReplicaCatchesUp(t *testing.T) {
+func TestReadsAreCompleteWhileAReplicaCatchesUp(t *testing.T) {
 	t.Parallel()
 	nodes := natstest.Cluster(t)
 	nc, err := nodes.Connect()

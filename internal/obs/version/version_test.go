@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTellsOfTheModuleWhereverItIs(t *testing.T) {
+func TestDescribeFindsTheModuleAsMainOrDependency(t *testing.T) {
 	const module, commit = "github.com/acme/jetmesh", "feb158fc8bc3378289ccd706147c7bf7b58e2467"
 	settings := func(modified string) []debug.BuildSetting {
 		return []debug.BuildSetting{{Key: "vcs.modified", Value: modified}, {Key: "vcs.revision", Value: commit}}
@@ -36,7 +36,7 @@ func TestTellsOfTheModuleWhereverItIs(t *testing.T) {
 	}
 }
 
-func TestModuleIsThisOne(t *testing.T) {
+func TestModuleIsTheMainModulePath(t *testing.T) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Path != Module {
 		t.Errorf("Module = %q, want the main module of the build, %+v", Module, info.Main)

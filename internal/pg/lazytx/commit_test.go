@@ -21,7 +21,7 @@ import (
 func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.Run(m) })) }
 
 // Postgres falls silent before COMMIT.
-func TestCommitIsGivenUpInTheEnd(t *testing.T) {
+func TestCommitTimesOut(t *testing.T) {
 	defer func(was time.Duration) { endTimeout = was }(endTimeout)
 	endTimeout = 300 * time.Millisecond
 	cfg, err := pgx.ParseConfig(pgtest.URL(t, nil))

@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-func TestTestThatHangsIsFoundWhereItStands(t *testing.T) {
+func TestHangingTestIsFoundWithAStableStack(t *testing.T) {
 	release, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -18,7 +18,7 @@ func TestTestThatHangsIsFoundWhereItStands(t *testing.T) {
 	receives := regexp.MustCompile(`^chan receive`)
 	for {
 		for _, g := range stacks(receives) {
-			if test := g.blockedTest(); strings.Contains(test, ".TestTestThatHangsIsFoundWhereItStands") {
+			if test := g.blockedTest(); strings.Contains(test, ".TestHangingTestIsFoundWithAStableStack") {
 				if strings.Contains(test, "0x") || strings.Contains(g.text, "goroutine ") {
 					t.Errorf("got a stack with addresses or goroutine ids, want them removed: %s", g.text)
 				}

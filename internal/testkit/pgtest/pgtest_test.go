@@ -135,7 +135,7 @@ func TestTemplateThatFails(t *testing.T) {
 	}
 }
 
-func TestServerOfItsOwn(t *testing.T) {
+func TestPrivateServerSurvivesAKill(t *testing.T) {
 	t.Parallel()
 	s := Server(t, true)
 	conn, err := pgx.Connect(t.Context(), s.URL("postgres"))
@@ -159,7 +159,7 @@ func TestServerOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestNothingStaysOnANamedServer(t *testing.T) {
+func TestExternalServerIsCleanedUp(t *testing.T) {
 	s := Server(t, false)
 	t.Setenv(urlVariable, s.URL("postgres"))
 	var h testServer
