@@ -64,6 +64,6 @@ func TestHandlerThatFailsIsToldOfOnce(t *testing.T) {
 	got := hook.of(id)[0]
 	if got.Source != notify.SourceDispatchFailed || got.Key != "outbox.dispatch-failed:billing:"+event.Type+":"+id+":handler_error" || got.Link != "/outbox" || got.ErrorMessage != "no stock" ||
 		got.AggregateID == "" || got.MaxRetries == 0 || got.RetryCount == 0 || got.OutboxID == "" || got.TraceID == "" {
-		t.Errorf("it says %+v", got)
+		t.Errorf("got %+v, want a complete notification of the handler's error for event %s", got, id)
 	}
 }

@@ -52,7 +52,7 @@ func TestDisabledEndpointIsToldOfOnce(t *testing.T) {
 	about := hook.of("default")[0]
 	if about.Source != notify.SourceEndpointDisabled || about.Subscription != "webhook" || about.Status != "disabled" || !strings.Contains(about.ErrorMessage, "410") ||
 		strings.Contains(about.ErrorMessage, "s3cr3t") || about.At.IsZero() {
-		t.Errorf("it says %+v", about)
+		t.Errorf("got %+v, want the endpoint reported as disabled after a 410, without the secret", about)
 	}
 
 	// Enabled and disabled again, it is told of again.
@@ -67,6 +67,6 @@ func TestDisabledEndpointIsToldOfOnce(t *testing.T) {
 	}
 	told(2)
 	if last := hook.of("default")[1]; !strings.Contains(last.ErrorMessage, "disabled by ann: on their request") {
-		t.Errorf("it says %+v", last)
+		t.Errorf("got %+v, want it to name ann and the reason", last)
 	}
 }

@@ -99,7 +99,7 @@ func TestReceiversGetTheirDocumentedFormats(t *testing.T) {
 				err = validate(schema, body)
 			}
 			if err != nil || len(body) > 28_000 || slices.ContainsFunc(parts, func(p string) bool { return !bytes.Contains(body, []byte(p)) }) {
-				t.Errorf("%s, %s: %v\n%s", format, a.State, err, body)
+				t.Errorf("%s, %s: got error %v and body\n%s\nwant at most 28,000 bytes that contain %q", format, a.State, err, body, parts)
 			}
 		}
 	}

@@ -99,7 +99,7 @@ func TestNoticesOfOlderServersAreSentButPageNobody(t *testing.T) {
 		it, ok := decodeNotice("notice.1", []byte(stored), 1)
 		r := &Rule{Enabled: true, Receivers: []Receiver{{Kind: KindWebhook, Target: "u", Format: format}}}
 		if !ok || it.id() != "n1" || (receiverOf(r, it) != nil) != wanted {
-			t.Errorf("%s: %+v", format, it)
+			t.Errorf("%s: got %+v, want notice n1, and a receiver: %t", format, it, wanted)
 		}
 	}
 }

@@ -61,10 +61,10 @@ func TestDelivery(t *testing.T) {
 		tell(t, "busy", "c1")
 		meshtest.Await(t, "the first attempt", func() bool { return requests.Load() == 1 })
 		if held := age(t, 23*time.Hour); held < 29*time.Minute {
-			t.Errorf("held for %s", held)
+			t.Errorf("held for %s, want at least 29m", held)
 		}
 		if calm(t, m, n); requests.Load() != 2 {
-			t.Errorf("%d requests", requests.Load())
+			t.Errorf("got %d requests, want 2", requests.Load())
 		}
 	})
 
@@ -108,7 +108,7 @@ func TestDelivery(t *testing.T) {
 			calm(t, m, n)
 		}
 		if got := hook.alerts(); len(got) != refused+1 || got[refused].ID != got[0].ID {
-			t.Errorf("after %d refusals: %+v", refused, got)
+			t.Errorf("after %d refusals: got %+v, want one more attempt with the same id", refused, got)
 		}
 	})
 

@@ -61,14 +61,14 @@ func TestRulesAreCheckedByField(t *testing.T) {
 		r.Receivers = to(test.kind, test.target, test.format)
 		_, err := rules.Create(t.Context(), r, "test")
 		if got := wrongFields(err); !slices.Equal(got, []string{"receivers.0." + test.field}) {
-			t.Errorf("%v: %v", test, err)
+			t.Errorf("%v: got %v, want a FieldError for the receiver's %s", test, err, test.field)
 		}
 		if err != nil && test.kind == "webhook" && strings.Contains(err.Error(), "example.com") {
 			t.Errorf("the URL is shown: %v", err)
 		}
 	}
 	if all, err := rules.List(t.Context()); err != nil || len(all) != 0 {
-		t.Errorf("stored: %v, %v", all, err)
+		t.Errorf("List = %v, %v; want no rules", all, err)
 	}
 }
 
@@ -80,17 +80,17 @@ func TestRuleIsChangedByCompareAndSet(t *testing.T) {
 	r, err := rules.Create(t.Context(), notify.Rule{Name: "n", Source: notify.SourceSagaDead,
 		Receivers: []notify.Receiver{{Kind: notify.KindWebhook, Target: "https://chat.example.com/services/s3cr3t"}}}, "ann")
 	if err != nil || r.DedupeWindow != time.Hour || r.UpdatedBy != "ann" {
-		t.Fatal(r, err)
+		t.Fatalf("Create = %+v, %v; want a window of 1h, updated by ann", r, err)
 	}
 	shown := r.Receivers[0].Shown()
 	if shown.Target != "https://chat.example.com/…" {
-		t.Errorf("shown: %s", shown.Target)
+		t.Errorf("the shown target is %s, want only scheme and host", shown.Target)
 	}
 	change := r
 	change.Enabled, change.Receivers = true, []notify.Receiver{shown}
 	changed, err := rules.Update(t.Context(), change, "bob")
 	if err != nil || changed.Receivers[0].Target != r.Receivers[0].Target || !changed.CreatedAt.Equal(r.CreatedAt) || changed.UpdatedBy != "bob" {
-		t.Fatal(changed, err)
+		t.Fatalf("Update = %+v, %v; want the same target and creation time, updated by bob", changed, err)
 	}
 	if _, err := rules.Update(t.Context(), change, "eve"); !errors.Is(err, mesh.ErrConflict) {
 		t.Errorf("at an old version: %v", err)
@@ -103,7 +103,7 @@ func TestRuleIsChangedByCompareAndSet(t *testing.T) {
 	}
 	for _, id := range []string{r.ID, "..", "a.b", ""} {
 		if _, err := rules.Get(t.Context(), id); !errors.Is(err, notify.ErrNotFound) {
-			t.Errorf("%q: %v", id, err)
+			t.Errorf("Get(%q): got %v, want ErrNotFound", id, err)
 		}
 	}
 }
@@ -163,10 +163,10 @@ func TestOnlyMatchingRulesTell(t *testing.T) {
 	})
 	calm(t, m, n)
 	if got := refunds.of(done.ID)[0]; got.Key != "outbox.compensation-command.failed:mall:refund:"+done.ID+":bank_closed" || got.Source != notify.SourceCommandFailed {
-		t.Errorf("command: %+v", got)
+		t.Errorf("got %+v, want the source and dedupe key of the failed command", got)
 	}
 	if len(billing.of("e1")) != 1 || len(billing.of("e2")) != 0 || !billing.of("e3")[0].NoHandler || billing.of("e1")[0].NoHandler || billing.of("e4")[0].ErrorCode != mesh.CodeTimeout {
-		t.Errorf("billing: %+v", billing.got)
+		t.Errorf("billing got %+v, want e1 once, no e2, e3 without a handler and e4 timed out", billing.got)
 	}
 	if len(refunds.of(marked.ID)) != 0 {
 		t.Errorf("an operator's own word is told: %+v", refunds.of(marked.ID))
@@ -175,7 +175,7 @@ func TestOnlyMatchingRulesTell(t *testing.T) {
 		t.Errorf("a disabled rule tells %+v", off.got)
 	}
 	if err := n.Notify(t.Context(), notify.Notification{Source: "nobody"}); len(wrongFields(err)) != 1 {
-		t.Errorf("unknown source: %v", err)
+		t.Errorf("unknown source: got %v, want one FieldError", err)
 	}
 }
 

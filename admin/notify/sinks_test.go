@@ -81,7 +81,7 @@ func TestFailingReceiverIsTriedAgain(t *testing.T) {
 	calm(t, m, n)
 	got := flaky.of("e1")
 	if len(got) != 3 || got[0].ID == "" || got[0].ID != got[1].ID || got[1].ID != got[2].ID {
-		t.Errorf("attempts %+v", got)
+		t.Errorf("got %+v, want three attempts with the same id", got)
 	}
 	if len(gone.of("e1")) != 1 || counted(t, n, notify.KindWebhook, "failed") != 1 || counted(t, n, notify.KindWebhook, "sent") != 1 || counted(t, n, notify.KindWebhook, "retried") != 2 {
 		t.Errorf("%d attempts at what answers 404; failed %v, sent %v", len(gone.of("e1")), counted(t, n, notify.KindWebhook, "failed"), counted(t, n, notify.KindWebhook, "sent"))
@@ -102,7 +102,7 @@ func TestAttemptsAreBounded(t *testing.T) {
 	meshtest.Await(t, "the end", func() bool { return counted(t, n, notify.KindWebhook, "failed") == 1 })
 	calm(t, m, n)
 	if got := len(down.of("e1")); got != 3 {
-		t.Errorf("%d attempts", got)
+		t.Errorf("got %d attempts, want 3", got)
 	}
 }
 
@@ -140,10 +140,10 @@ func TestMailIsSentPrivately(t *testing.T) {
 		results := n.Test(t.Context(), notify.Rule{ID: "rule-1", Name: "n", Source: notify.SourceDispatchFailed, Receivers: []notify.Receiver{mail("ops@example.com")}})
 		mails := box.about("test")
 		if (results[0].Err == nil) != test.sent || (len(mails) == 1) != test.sent {
-			t.Errorf("%s: %v, %d mails", name, results[0].Err, len(mails))
+			t.Errorf("%s: got %v and %d mails, want sent: %t", name, results[0].Err, len(mails), test.sent)
 		}
 		if test.sent && len(mails) == 1 && (!mails[0].tls && test.wrap == nil || mails[0].user != "jetmesh" || mails[0].from != "mesh@example.com" || !strings.Contains(mails[0].text, "Message-ID: <test-rule-1-")) {
-			t.Errorf("%s: %+v", name, mails[0])
+			t.Errorf("%s: got %+v, want a test mail over TLS from mesh@example.com, as user jetmesh", name, mails[0])
 		}
 		if results[0].Err != nil && (strings.Contains(results[0].Err.Error(), "s3cr3t") || strings.Contains(results[0].Err.Error(), "wr0ng")) {
 			t.Errorf("%s: the password is shown: %v", name, results[0].Err)

@@ -40,7 +40,7 @@ func TestForeignTextStaysTextInAChat(t *testing.T) {
 		}
 		for _, markup := range []string{"@channel", "@*", "<users", "<!", "<https", "](", "://evil"} {
 			if strings.Contains(body.Text, markup) {
-				t.Errorf("%q in %q", markup, body.Text)
+				t.Errorf("found the markup %q in %q, want it broken up", markup, body.Text)
 			}
 		}
 		if strings.ContainsAny(m.text(), "\x1b\u009b\u202e\u2028") {
@@ -59,7 +59,7 @@ func TestRefusalOfAChatHasItsReasonAndNoSecret(t *testing.T) {
 	err := webhookSink{server.Client()}.send(t.Context(), &Receiver{Format: FormatSlack, Target: server.URL + "/services/s3cr3t-path?sig=t0k3n"}, message{Alert: &Alert{}})
 	if text := fmt.Sprint(err); !strings.Contains(text, "410 Gone: channel_is_archived") || strings.Contains(text, "s3cr3t") || strings.Contains(text, "t0k3n") ||
 		strings.ContainsAny(text, "\n\x1b") || len(text) > 400 {
-		t.Errorf("%q", text)
+		t.Errorf("error is %q, want one short line with the status and reason, and without secrets", text)
 	}
 }
 
@@ -151,7 +151,7 @@ func TestMailLogin(t *testing.T) {
 	for _, mode := range []string{TLSNone, TLSFirst, TLSStart} {
 		for offers, want := range map[string]string{"CRAM-MD5 LOGIN PLAIN": "PLAIN", "XOAUTH2 LOGIN": "LOGIN", "CRAM-MD5": "CRAM-MD5"} {
 			if used, err := send(mode, offers, "s3cr3t", "ops@example.com"); used != want || (err != nil) != (want == "CRAM-MD5") {
-				t.Errorf("%s with %s: used %q, %v", mode, offers, used, err)
+				t.Errorf("%s with %s: used %q, error %v; want %q", mode, offers, used, err, want)
 			}
 		}
 	}

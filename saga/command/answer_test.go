@@ -161,7 +161,7 @@ func TestWriteWhoseAnswerWasLostIsOnesOwn(t *testing.T) {
 			got := e.awaitStatus(id, command.StatusSucceeded)
 			meshtest.Await(t, "the executor to be at rest", func() bool { return x.AtWork() == 0 })
 			if got.RetryCount != 0 || len(got.Attempts) != 1 || len(calls) != 1 || strings.Contains(log.String(), "is dropped") {
-				t.Errorf("%d calls, %+v\n%s", len(calls), got, log.String())
+				t.Errorf("got %d calls and %+v, want one call, one attempt, no failure and no dropped result; log:\n%s", len(calls), got, log.String())
 			}
 		})
 	}

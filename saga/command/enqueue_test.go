@@ -23,11 +23,11 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 	first, err := e.Enqueue(t.Context(), keyed("refund-1"))
 	if err != nil || first.Existed || first.Differs || first.Revision == 0 || first.Command.Status != command.StatusPending || first.Command.MaxRetries != 10 ||
 		first.Command.ID != command.CommandID("refund-1") || first.Command.ContentType != mesh.DefaultContentType || string(first.Command.Payload) != `{"cents": 1200}` {
-		t.Fatalf("%+v, %v", first, err)
+		t.Fatalf("Enqueue = %+v, %v; want a new pending command with the key's id, the payload and the defaults", first, err)
 	}
 	stored, revision, err := e.Get(t.Context(), first.Command.ID)
 	if diff := cmp.Diff(first.Command, stored); diff != "" || revision != first.Revision || err != nil {
-		t.Errorf("revision %d, %v\n%s", revision, err, diff)
+		t.Errorf("Get: revision %d, error %v; want the enqueued command at its revision (-enqueued +stored):\n%s", revision, err, diff)
 	}
 	again := first.Command
 	for name, change := range map[string]func(*command.Command){
@@ -40,10 +40,10 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 		change(&c)
 		got, err := e.Enqueue(t.Context(), c)
 		if err != nil || !got.Existed || got.Differs != (name != "") || got.Revision != revision {
-			t.Errorf("with another %s: %+v, %v", name, got, err)
+			t.Errorf("with another %s: got %+v, %v; want the existing command at its revision, and Differs only after a change", name, got, err)
 		}
 		if diff := cmp.Diff(stored, got.Command); diff != "" {
-			t.Errorf("with another %s\n%s", name, diff)
+			t.Errorf("with another %s, want the stored command (-want +got):\n%s", name, diff)
 		}
 	}
 	// Also when it is done.
@@ -61,7 +61,7 @@ func TestKnownKeyGivesBackTheExistingCommand(t *testing.T) {
 	c := refund()
 	c.ID = one.ID
 	if got, err := e.Enqueue(t.Context(), c); err != nil || !got.Existed || !got.Differs {
-		t.Errorf("a known id: %+v, %v", got, err)
+		t.Errorf("a known id: got %+v, %v; want Existed and Differs", got, err)
 	}
 }
 
@@ -87,11 +87,11 @@ func TestEnqueuersThatMeetMakeOneCommand(t *testing.T) {
 			made++
 		}
 		if g.Revision != got[0].Revision {
-			t.Errorf("revisions %d and %d", g.Revision, got[0].Revision)
+			t.Errorf("concurrent calls got the revisions %d and %d, want the same", g.Revision, got[0].Revision)
 		}
 	}
 	if made != 1 {
-		t.Errorf("%d were made", made)
+		t.Errorf("%d calls created the command, want 1", made)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestInvalidCommandIsRefused(t *testing.T) {
 	} {
 		_, err := e.Enqueue(t.Context(), c.cmd)
 		if got := fields(err); !slices.Equal(got, c.fields) {
-			t.Errorf("%s: %v: %v", name, got, err)
+			t.Errorf("%s: invalid fields are %v (%v), want %v", name, got, err, c.fields)
 		}
 	}
 	s, err := e.m.JetStream().Stream(t.Context(), "KV_mesh-commands")
@@ -131,7 +131,7 @@ func TestInvalidCommandIsRefused(t *testing.T) {
 		}
 	}
 	if got := e.get(id); got.RetryCount != 3 || !bytes.Equal(got.Payload, large.Payload) {
-		t.Errorf("%d failures", got.RetryCount)
+		t.Errorf("got %d failures, want 3 and an unchanged payload", got.RetryCount)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestTraceOfACommand(t *testing.T) {
 			t.Errorf("%q, want %q: %v", got.Command.TraceID, c.want, err)
 		}
 		if (got.Command.TraceParent != "") != (c.want == trace.TraceID{1}.String()) {
-			t.Errorf("trace parent %q", got.Command.TraceParent)
+			t.Errorf("trace parent is %q, want one only when the trace id comes from a span", got.Command.TraceParent)
 		}
 	}
 }
@@ -207,7 +207,7 @@ func TestSettledCommandsAreForgotten(t *testing.T) {
 	// What had the same lifetime, and is not settled any more, is still there.
 	for _, c := range waiting {
 		if got := e.get(c.ID); got.Status == command.StatusSucceeded || !got.ExpiresAt.IsZero() {
-			t.Errorf("%+v", got)
+			t.Errorf("got %+v, want an unsettled command without an expiry", got)
 		}
 	}
 	meshtest.Await(t, "the view to have forgotten them too", func() bool {

@@ -24,7 +24,7 @@ func TestFailedCommandIsReplayedAndSucceeds(t *testing.T) {
 	var recovered atomic.Bool
 	handler := command.On("payment", "payment.refund", func(ctx context.Context, d command.Delivery[refunded]) error {
 		if d.Data.Cents != 1200 || d.IdempotencyKey != "refund-1" || mesh.TraceID(ctx) != "trace-1" {
-			t.Errorf("delivered %+v", d)
+			t.Errorf("delivered %+v, want 1200 cents, key refund-1 and trace trace-1", d)
 		}
 		if !recovered.Load() {
 			return errors.New("the bank is closed")
@@ -38,19 +38,19 @@ func TestFailedCommandIsReplayedAndSucceeds(t *testing.T) {
 	failed := e.awaitStatus(c.ID, command.StatusFailed)
 	if failed.RetryCount != 1 || failed.Exhausted || failed.NextRetryAt.IsZero() || failed.ErrorCode != mesh.CodeError || failed.ErrorMessage != "the bank is closed" ||
 		failed.LockedBy != "" || len(failed.Attempts) != 1 || failed.Attempts[0].ErrorCode != mesh.CodeError || failed.Attempts[0].Instance == "" || failed.Attempts[0].StartedAt.IsZero() {
-		t.Errorf("failed: %+v", failed)
+		t.Errorf("got %+v, want an unlocked command with one recorded handler error and a planned retry", failed)
 	}
 	stop()
 	replayed, _, err := e.Replay(t.Context(), c.ID, command.Action{By: "ada", Reason: "the bank is open"})
 	if err != nil || replayed.Status != command.StatusPending || replayed.RetryCount != 1 || !replayed.NextRetryAt.IsZero() || replayed.DecidedBy != "ada" || replayed.Reason != "the bank is open" {
-		t.Fatalf("replayed: %+v, %v", replayed, err)
+		t.Fatalf("Replay = %+v, %v; want a pending command with one failure, no retry time, and ada's reason", replayed, err)
 	}
 	recovered.Store(true)
 	e.execute(never(), handler)
 	done := e.awaitStatus(c.ID, command.StatusSucceeded)
 	if done.RetryCount != 1 || done.ErrorCode != "" || done.SettledAt.IsZero() || len(done.Attempts) != 2 ||
 		done.Attempts[0].ErrorCode != mesh.CodeError || done.Attempts[1].ErrorCode != "" || done.Attempts[1].Number != 2 {
-		t.Errorf("succeeded: %+v", done)
+		t.Errorf("got %+v, want a settled command with a failed and then a successful attempt", done)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		id := e.enqueue(c.cmd).ID
 		got := e.awaitStatus(id, command.StatusFailed)
 		if got.ErrorCode != c.code || got.Exhausted != c.exhausted || got.RetryCount != 1 || got.NextRetryAt.IsZero() != c.exhausted || len(got.Attempts) != 1 || got.Attempts[0].ErrorCode != c.code {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("%s: got %+v, want one failed attempt with code %s, exhausted %t", name, got, c.code, c.exhausted)
 		}
 		if wait := got.NextRetryAt.Sub(got.UpdatedAt); name == "retry after" && wait != 5*time.Hour {
 			t.Errorf("the next attempt in %s", wait)
@@ -186,7 +186,7 @@ func TestLostStreamOfHintsLosesNoCommand(t *testing.T) {
 	close(release)
 	for _, id := range ids {
 		if got := e.awaitStatus(id, command.StatusSucceeded); got.RetryCount != 0 {
-			t.Errorf("%+v", got)
+			t.Errorf("got %+v, want no failures", got)
 		}
 	}
 }
@@ -215,7 +215,7 @@ func TestDecisionFencesARunningHandler(t *testing.T) {
 		action := command.Action{ErrorMessage: "by hand"}
 		decided, revision, err := op.do(e.Commands, t.Context(), id, action)
 		if err != nil || decided.Epoch <= running.Epoch {
-			t.Fatalf("%s: %+v, %v", op.name, decided, err)
+			t.Fatalf("%s: got %+v, %v; want an epoch above %d", op.name, decided, err, running.Epoch)
 		}
 		if err := <-fenced; !errors.Is(err, command.ErrFenced) {
 			t.Errorf("%s: the handler's context ended by %v", op.name, err)
@@ -226,7 +226,7 @@ func TestDecisionFencesARunningHandler(t *testing.T) {
 				t.Errorf("the document was written again: %v", err)
 			}
 		} else if got := e.await(id, "executed again", func(c *command.Command) bool { return c.Epoch > decided.Epoch }); got.RetryCount != 1 {
-			t.Errorf("%s: %+v", op.name, got)
+			t.Errorf("%s: got %+v, want one failure", op.name, got)
 		}
 	}
 }
@@ -250,18 +250,18 @@ func TestDecisionsMeetExecutors(t *testing.T) {
 		switch {
 		case err == nil && op.name == "skip":
 			if got := e.get(id); got.Status != command.StatusSkipped {
-				t.Errorf("skipped: %+v", got)
+				t.Errorf("got %+v, want the command to stay skipped", got)
 			}
 		case err == nil && op.name == "succeed":
 			if got := e.get(id); got.Status != command.StatusSucceeded || got.DecidedBy != "ada" {
-				t.Errorf("marked: %+v", got)
+				t.Errorf("got %+v, want it succeeded by ada's decision", got)
 			}
 		case err == nil:
 			if got := e.awaitStatus(id, command.StatusSucceeded); got.RetryCount != 1 {
 				t.Errorf("failed by hand: %+v", got)
 			}
 		case !errors.As(err, &refused):
-			t.Errorf("%s: %v", op.name, err)
+			t.Errorf("%s: got %v, want a StateError", op.name, err)
 		default:
 			if got := e.awaitStatus(id, command.StatusSucceeded); got.RetryCount != 0 || got.DecidedBy != "" {
 				t.Errorf("%s came too late: %+v", op.name, got)
@@ -284,11 +284,11 @@ func TestHandlerThatIsCutOffCountsNoAttempt(t *testing.T) {
 	e.awaitStatus(id, command.StatusRunning)
 	stop()
 	if got := e.get(id); got.Status != command.StatusPending || got.RetryCount != 0 || len(got.Attempts) != 0 || got.LockedBy != "" {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want a pending, unlocked command without attempts", got)
 	}
 	e.execute(quick(), command.OnRaw("payment", mesh.AnyType, nothing))
 	if got := e.awaitStatus(id, command.StatusSucceeded); got.RetryCount != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want no failures", got)
 	}
 }
 
@@ -317,7 +317,7 @@ func TestLeaseOfALongHandlerIsExtended(t *testing.T) {
 	close(release)
 	got := e.awaitStatus(id, command.StatusSucceeded)
 	if got.RetryCount != len(got.Attempts)-1 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want every attempt but the last counted as a failure", got)
 	}
 }
 
@@ -340,7 +340,7 @@ func TestWrongExecutorIsReported(t *testing.T) {
 		x.Handle(c.handlers...)
 		err := x.Run(t.Context())
 		if got := fields(err); !slices.Equal(got, c.fields) {
-			t.Errorf("%v: %v", got, err)
+			t.Errorf("invalid fields are %v (%v), want %v", got, err, c.fields)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func TestRandomHistoryOfKillsAndOperators(t *testing.T) {
 				case err == nil && op.name == "fail":
 					byHand[id]++
 				case err != nil && !errors.As(err, &refused):
-					t.Fatalf("%s: %v", op.name, err)
+					t.Fatalf("%s: got %v, want nil or a StateError", op.name, err)
 				}
 				if before.Status == command.StatusSucceeded && (err == nil || after.Status != command.StatusSucceeded) {
 					t.Errorf("%s of what had succeeded: %+v, %v", op.name, after, err)
@@ -101,7 +101,7 @@ func TestRandomHistoryOfKillsAndOperators(t *testing.T) {
 			end = e.get(id)
 			if end.Status == command.StatusFailed {
 				if _, _, err := e.Replay(t.Context(), id, command.Action{}); err != nil && !errors.As(err, new(*command.StateError)) {
-					t.Errorf("%v", err)
+					t.Errorf("Replay: got %v, want nil or a StateError", err)
 				}
 			}
 			return end.Status == command.StatusSucceeded || end.Status == command.StatusSkipped
@@ -129,7 +129,7 @@ func TestRandomHistoryOfKillsAndOperators(t *testing.T) {
 			before := watched[id][i]
 			if c.Epoch < before.Epoch || c.RetryCount < before.RetryCount || before.Status == command.StatusSucceeded && c.Status != command.StatusSucceeded ||
 				before.Status == command.StatusSkipped && c.Status != command.StatusSkipped && c.Epoch == before.Epoch {
-				t.Errorf("from %+v\nto %+v", before, c)
+				t.Errorf("changed from %+v\nto %+v\nwant no lower epoch or retry count, no change after success, and a new epoch after a skip", before, c)
 			}
 		}
 	}

@@ -278,13 +278,13 @@ func TestKillBetweenTheStepsOfACommand(t *testing.T) {
 			e.t = t
 			cmd := e.awaitStatus(steps[i].id, command.StatusSucceeded)
 			if cmd.RetryCount != c.retries || len(cmd.Attempts) != c.retries+1 || cmd.Lost != 0 {
-				t.Errorf("command %+v", cmd)
+				t.Errorf("got %+v, want %d failures, one more attempt and no lost claim", cmd, c.retries)
 			}
 			if n := p.noted("start", cmd.ID); n != c.starts {
 				t.Errorf("%d runs, want %d", n, c.starts)
 			}
 			if lost := cmd.Attempts[c.retries-min(c.retries, 1)]; c.point != "settled" && (lost.ErrorCode != command.CodeClaimExpired || lost.Instance == "") {
-				t.Errorf("lost attempt %+v", lost)
+				t.Errorf("the lost attempt is %+v, want code claim_expired and an instance", lost)
 			}
 		})
 	}
@@ -310,12 +310,12 @@ func TestCommandWhoseHintWasNeverSentIsExecuted(t *testing.T) {
 		t.Fatalf("%d hints were sent", n)
 	}
 	if got := e.get(id); got.Status != command.StatusPending {
-		t.Fatalf("enqueued: %+v", got)
+		t.Fatalf("got %+v, want a pending command", got)
 	}
 	x := e.child(childSpec{})
 	e.awaitStatus(id, command.StatusSucceeded)
 	if got := e.awaitStatus(failed.ID, command.StatusSucceeded); got.RetryCount != 1 {
-		t.Errorf("replayed: %+v", got)
+		t.Errorf("after the replay: got %+v, want one failure", got)
 	}
 	if x.noted("applied", id) != 1 || x.noted("applied", failed.ID) != 1 {
 		t.Error("they were not executed once")
@@ -344,7 +344,7 @@ func TestHandlerThatAlwaysKillsItsProcessEnds(t *testing.T) {
 			beside := e.enqueue(doing("ok"))
 			got := e.awaitStatus(id, command.StatusFailed)
 			if got.ErrorCode != c.code || !got.Exhausted || got.RetryCount != c.lives || len(got.Attempts) != c.lives || !got.NextRetryAt.IsZero() || got.LockedBy != "" {
-				t.Errorf("%+v", got)
+				t.Errorf("got %+v, want an exhausted, unlocked command with code %s after %d attempts", got, c.code, c.lives)
 			}
 			e.awaitStatus(beside.ID, command.StatusSucceeded)
 			if n := p.noted("start", id); n != c.lives {
@@ -358,7 +358,7 @@ func TestHandlerThatAlwaysKillsItsProcessEnds(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := e.awaitStatus(id, command.StatusSucceeded); got.RetryCount != c.lives {
-				t.Errorf("replayed: %+v", got)
+				t.Errorf("after the replay: got %+v, want %d failures", got, c.lives)
 			}
 		})
 	}

@@ -176,7 +176,7 @@ func TestEndThatAnExecutorOfTheFirstReleaseStoresIsTold(t *testing.T) {
 	end(second)
 	awaitEnds(t, db, 2, 0)
 	if got := e.get(second); len(got.Headers) != 0 || len(got.Outboxes) != 1 {
-		t.Errorf("headers %v, outboxes %v", got.Headers, got.Outboxes)
+		t.Errorf("got headers %v and outboxes %v, want no headers and one outbox", got.Headers, got.Outboxes)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestOutboxOfACommandThatExistedIsToldOfItsEnd(t *testing.T) {
 	awaitEnds(t, db, 0, 1)
 	close(release)
 	if got := e.awaitCommand(id); got.RetryCount != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want no failures", got)
 	}
 	awaitEnds(t, db, 1, 0)
 	ended := keyed("ended")
@@ -207,7 +207,7 @@ func TestOutboxOfACommandThatExistedIsToldOfItsEnd(t *testing.T) {
 	e.enqueueTx(db, ended)
 	awaitEnds(t, db, 2, 0)
 	if n := done.counts()[id]; n != 1 {
-		t.Errorf("executed %d times", n)
+		t.Errorf("executed %d times, want once", n)
 	}
 }
 

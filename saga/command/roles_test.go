@@ -48,7 +48,7 @@ func TestEachRoleDoesItsPartInCommands(t *testing.T) {
 	c := e.enqueue(other)
 	for _, op := range operations {
 		if _, _, err := op.do(e.Commands, t.Context(), c.ID, command.Action{By: "ada"}); err != nil && !errors.As(err, new(*command.StateError)) {
-			t.Errorf("%s: %v", op.name, err)
+			t.Errorf("%s: got %v, want nil or a StateError", op.name, err)
 		}
 	}
 	meshtest.Await(t, "the view to show both", func() bool {
@@ -56,7 +56,7 @@ func TestEachRoleDoesItsPartInCommands(t *testing.T) {
 		return err == nil && !fresh.Stale && len(page) == 2
 	})
 	if denied := roles.Denied(); len(denied) != 0 {
-		t.Fatalf("denied: %q", denied)
+		t.Fatalf("NATS denied %q, want nothing denied", denied)
 	}
 
 	denied := (*mesh.PermissionError)(nil)

@@ -44,7 +44,7 @@ func (e *env) inState(status string, maxRetries int) (command.Command, uint64) {
 	}
 	c, revision, err := e.Get(e.t.Context(), c.ID)
 	if err != nil || c.Status != status {
-		e.t.Fatalf("%+v, %v", c, err)
+		e.t.Fatalf("got %+v, %v; want status %s", c, err, status)
 	}
 	return c, revision
 }
@@ -62,7 +62,7 @@ func TestStateTable(t *testing.T) {
 			}
 			before, revision := e.inState(is, budget)
 			if before.Exhausted != (status == "exhausted") {
-				t.Errorf("%s: %+v", status, before)
+				t.Errorf("%s: got %+v, want Exhausted only in the case exhausted", status, before)
 			}
 			after, now, err := op.do(e.Commands, ctx, before.ID, command.Action{By: "grace", Reason: "because"})
 			stored, storedRevision, getErr := e.Get(ctx, before.ID)
@@ -75,7 +75,7 @@ func TestStateTable(t *testing.T) {
 			if !op.from[is] {
 				refused := (*command.StateError)(nil)
 				if !errors.As(err, &refused) || *refused != (command.StateError{Op: op.name, CommandID: before.ID, Status: is}) || now != revision {
-					t.Errorf("%s %s: %+v, %v", op.name, status, after, err)
+					t.Errorf("%s %s: got %+v, %v; want a StateError and no write", op.name, status, after, err)
 				}
 				continue
 			}
@@ -86,10 +86,10 @@ func TestStateTable(t *testing.T) {
 			settled := op.to == command.StatusSucceeded || op.to == command.StatusSkipped
 			if err != nil || after.Status != op.to || after.Epoch != before.Epoch+1 || after.RetryCount != retries || after.DecidedBy != "grace" || after.Reason != "because" ||
 				after.SettledAt.IsZero() == settled || after.ExpiresAt.IsZero() == settled || (after.LockedBy != "") != (op.to == command.StatusRunning) {
-				t.Errorf("%s %s: %+v, %v", op.name, status, after, err)
+				t.Errorf("%s %s: got %+v, %v; want grace's decision stored with status %s, the next epoch and %d failures", op.name, status, after, err, op.to, retries)
 			}
 			if op.name == "fail" && (after.ErrorCode != "operator" || after.NextRetryAt.IsZero() != after.Exhausted || after.Exhausted != (status == "exhausted")) {
-				t.Errorf("%s %s: %+v", op.name, status, after)
+				t.Errorf("%s %s: got %+v, want code operator, and a retry unless it was exhausted", op.name, status, after)
 			}
 		}
 	}
@@ -110,12 +110,12 @@ func TestDecisionIsAboutARevision(t *testing.T) {
 	c, seen := e.inState(command.StatusPending, 0)
 	failed, revision, err := e.Fail(t.Context(), c.ID, command.Action{Revision: seen, ErrorCode: "bank_closed", ErrorMessage: "until Monday"})
 	if err != nil || failed.ErrorCode != "bank_closed" || failed.ErrorMessage != "until Monday" {
-		t.Fatalf("%+v, %v", failed, err)
+		t.Fatalf("Fail = %+v, %v; want the given code and message", failed, err)
 	}
 	for _, op := range operations {
 		now, at, err := op.do(e.Commands, t.Context(), c.ID, command.Action{Revision: seen})
 		if !errors.Is(err, command.ErrConflict) || at != revision || now.Status != command.StatusFailed {
-			t.Errorf("%s: %+v, %v", op.name, now, err)
+			t.Errorf("%s: got %+v, %v; want ErrConflict with the current command and revision", op.name, now, err)
 		}
 	}
 	if _, _, err := e.Skip(t.Context(), c.ID, command.Action{Revision: revision}); err != nil {
@@ -123,7 +123,7 @@ func TestDecisionIsAboutARevision(t *testing.T) {
 	}
 	field := (*mesh.FieldError)(nil)
 	if _, _, err := e.Fail(t.Context(), c.ID, command.Action{ErrorCode: "no code"}); !errors.As(err, &field) || field.Field != "errorCode" {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want a FieldError for errorCode", err)
 	}
 }
 
@@ -146,7 +146,7 @@ func TestReplayOfAnExhaustedCommand(t *testing.T) {
 		}
 		got := e.await(id, "exhausted", func(c *command.Command) bool { return c.Exhausted })
 		if got.RetryCount != step.retries || len(got.Attempts) != step.retries || !got.NextRetryAt.IsZero() {
-			t.Errorf("after %d failures: %+v", step.retries, got)
+			t.Errorf("after %d failures: got %+v, want as many attempts and no planned retry", step.retries, got)
 		}
 	}
 }
@@ -170,11 +170,11 @@ func TestOfOperatorsThatMeetOneWins(t *testing.T) {
 			case err == nil:
 				won++
 			case !errors.As(err, &refused) || refused.Status != command.StatusPending:
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want a StateError for a pending command", err)
 			}
 		}
 		if got := e.get(c.ID); won != 1 || got.Epoch != c.Epoch+1 {
-			t.Errorf("%d replays won: %+v", won, got)
+			t.Errorf("%d replays won and left %+v, want one winner and the next epoch", won, got)
 		}
 	}
 }

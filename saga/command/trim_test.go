@@ -72,7 +72,7 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 			break
 		}
 		if err != nil || n > size/2000 {
-			t.Fatalf("command %d: %v", n, err)
+			t.Fatalf("command %d: got %v, want no error until the bucket refuses, within %d commands", n, err, size/2000)
 		}
 	}
 	if used := e.used(); used < size*89/100 || used > size*92/100 {

@@ -66,20 +66,20 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := command.EnqueueTx(ctx, tx, command.Command{Consumer: "a.b", Type: "refund", AggregateType: "order", AggregateID: "O-1", Payload: []byte("{}")}); !slices.Equal(fields(err), []string{"consumer"}) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want a FieldError for consumer", err)
 	}
 	// An event of the same action has the same key.
 	event := meshtest.Event("orders")
 	event.IdempotencyKey = "committed"
 	if w, err := outbox.Write(ctx, tx, event); err != nil || w.Existed {
-		t.Fatalf("%+v, %v", w, err)
+		t.Fatalf("Write = %+v, %v; want a new event", w, err)
 	}
 	first, err := command.EnqueueTx(ctx, tx, c)
 	if err != nil || first.Existed || first.Command.ID != command.CommandID("committed") || first.Command.TraceID != "trace-1" || first.Command.Status != command.StatusPending {
-		t.Fatalf("%+v, %v", first, err)
+		t.Fatalf("EnqueueTx = %+v, %v; want a new pending command with the key's id and trace trace-1", first, err)
 	}
 	if again, err := command.EnqueueTx(ctx, tx, c); err != nil || !again.Existed || again.Differs {
-		t.Errorf("again: %+v, %v", again, err)
+		t.Errorf("second EnqueueTx = %+v, %v; want Existed without Differs", again, err)
 	}
 	other := c
 	other.Payload = []byte(`{"cents": 1}`)
@@ -95,7 +95,7 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 	row := db.AwaitStatus(first.Command.ID, outbox.StatusDispatched)
 	got := e.awaitStatus(first.Command.ID, command.StatusSucceeded)
 	if got.TraceID != "trace-1" || row.TraceID != "trace-1" || <-traces != "trace-1" || string(got.Payload) != string(c.Payload) || got.AggregateID != c.AggregateID || got.RetryCount != 0 {
-		t.Errorf("%+v of row %+v", got, row)
+		t.Errorf("got %+v from row %+v, want the enqueued command with trace trace-1 and no failures", got, row)
 	}
 	// Again in another transaction, and what was rolled back has come to nothing.
 	if again := e.enqueueTx(db, c); !again.Existed || again.Differs {
@@ -104,7 +104,7 @@ func TestCommandExistsIfAndOnlyIfItsTransactionCommits(t *testing.T) {
 	unkeyed := e.enqueueTx(db, refund())
 	e.awaitCommand(unkeyed.Command.ID)
 	if _, _, err := e.Get(ctx, command.CommandID("rolled-back")); !errors.Is(err, command.ErrNotFound) {
-		t.Errorf("rolled back: %v", err)
+		t.Errorf("after a rollback: got %v, want ErrNotFound", err)
 	}
 	if n := len(traces); n != 0 {
 		t.Errorf("executed %d times more", n)
@@ -149,7 +149,7 @@ func TestBridgeIsIdempotent(t *testing.T) {
 	p.spec.Point = ""
 	p.start()
 	if row := db.AwaitStatus(killed, outbox.StatusDispatched); row.RetryCount != 0 {
-		t.Errorf("%+v", row)
+		t.Errorf("got %+v, want no failures", row)
 	}
 	e.awaitCommand(killed)
 	other := keyed("earlier")
@@ -163,7 +163,7 @@ func TestBridgeIsIdempotent(t *testing.T) {
 		t.Errorf("the earlier command was written again: %v", err)
 	}
 	if _, _, err := e.Get(t.Context(), skipped); !errors.Is(err, command.ErrNotFound) {
-		t.Errorf("skipped: %v", err)
+		t.Errorf("command of a skipped row: got %v, want ErrNotFound", err)
 	}
 	if _, err := op.Replay(t.Context(), skipped, outbox.Action{}); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestBridgeIsIdempotent(t *testing.T) {
 		counts[id]++
 	}
 	if len(counts) != 3 || counts[killed] != 1 || counts[earlier.ID] != 1 || counts[skipped] != 1 {
-		t.Errorf("executed %v", counts)
+		t.Errorf("executed %v, want three commands once each", counts)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestCommandsOfTransactionsWaitForRoom(t *testing.T) {
 	id := e.enqueueTx(db, refund()).Command.ID
 	row := db.AwaitStatus(id, outbox.StatusFailed)
 	if row.RetryCount != 0 || row.NextRetryAt.IsZero() || !strings.Contains(row.ErrorMessage, "takes no new commands") {
-		t.Errorf("%+v", row)
+		t.Errorf("got %+v, want a postponed row that names the full bucket and counts no failure", row)
 	}
 	e.resize(0.1)
 	if _, err := (outbox.Operator{DB: db.Pool, Mesh: e.m}).Replay(t.Context(), id, outbox.Action{By: "ada"}); err != nil {

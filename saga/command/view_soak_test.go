@@ -65,6 +65,6 @@ func TestViewOfAHundredThousandCommands(t *testing.T) {
 	groups, _ := v.Summarize(command.Filter{})
 	t.Logf("summary in %s", time.Since(at))
 	if len(groups) != 1 { // every hundredth has the same consumer
-		t.Errorf("%d groups", len(groups))
+		t.Errorf("got %d groups, want 1", len(groups))
 	}
 }

@@ -17,7 +17,7 @@ func all(t *testing.T, v *command.View, f command.Filter, limit int) (ids []stri
 	for cursor := ""; ; {
 		page, next, _, err := v.List(f, limit, cursor)
 		if err != nil || len(page) > limit || next != "" && len(page) != limit {
-			t.Fatalf("%d commands, cursor %q, %v", len(page), next, err)
+			t.Fatalf("got %d commands, cursor %q, %v; want at most %d, and a cursor only on a full page", len(page), next, err, limit)
 		}
 		for _, c := range page {
 			ids = append(ids, c.ID)
@@ -35,7 +35,7 @@ func TestViewListsAndSummarizes(t *testing.T) {
 	ctx := t.Context()
 	v := command.NewView(e.m, e.log)
 	if _, _, fresh, err := v.List(command.Filter{}, 50, ""); err != nil || !fresh.Stale || !fresh.AsOf.IsZero() {
-		t.Errorf("before Run: %+v, %v", fresh, err)
+		t.Errorf("before Run: got %+v, %v; want stale with a zero AsOf", fresh, err)
 	}
 	var ids []string
 	add := func(status string, budget int) command.Command {
@@ -77,13 +77,13 @@ func TestViewListsAndSummarizes(t *testing.T) {
 	ids = append([]string{withKey.ID}, ids...)
 	agree("the one with a key", command.Filter{IdempotencyKey: "refund-1"}, []string{withKey.ID})
 	if c := <-changed; c.ID != withKey.ID || c.Status != command.StatusPending {
-		t.Errorf("told of %+v", c)
+		t.Errorf("OnChange got %+v, want pending command %s", c, withKey.ID)
 	}
 	for _, f := range []command.Filter{{Consumer: "x"}, {Type: "x"}, {AggregateType: "x"}, {IdempotencyKey: "x"}, {AggregateID: failed.AggregateID, Status: command.StatusPending}} {
 		agree("none", f, nil)
 	}
 	if page, _, _, err := v.List(command.Filter{AggregateID: failed.AggregateID}, 50, ""); err != nil || page[0].ErrorCode != "operator" || page[0].Payload != nil {
-		t.Errorf("%+v, %v", page, err)
+		t.Errorf("List = %+v, %v; want the failed command without its payload", page, err)
 	}
 
 	groups, fresh := v.Summarize(command.Filter{})
@@ -92,7 +92,7 @@ func TestViewListsAndSummarizes(t *testing.T) {
 		{Consumer: "payment", Type: "payment.refund", AggregateType: "order", Status: command.StatusSkipped, Total: 1, LastUpdatedAt: skipped.UpdatedAt},
 	}
 	if diff := cmp.Diff(want, groups); diff != "" || fresh.AsOf.IsZero() {
-		t.Error(diff)
+		t.Errorf("summary as of %v, want a time and no difference (-want +got):\n%s", fresh.AsOf, diff)
 	}
 	if _, _, err := e.Replay(ctx, failed.ID, command.Action{}); err != nil {
 		t.Fatal(err)
@@ -103,11 +103,11 @@ func TestViewListsAndSummarizes(t *testing.T) {
 	}
 	for _, limit := range []int{0, 201} {
 		if _, _, _, err := v.List(command.Filter{}, limit, ""); !slices.Equal(fields(err), []string{"limit"}) {
-			t.Errorf("%v", err)
+			t.Errorf("got %v, want a FieldError for limit", err)
 		}
 	}
 	if _, _, _, err := v.List(command.Filter{}, 1, "x"); !slices.Equal(fields(err), []string{"cursor"}) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want a FieldError for cursor", err)
 	}
 }
 

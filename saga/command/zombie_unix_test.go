@@ -28,7 +28,7 @@ func TestProcessThatWasStoppedOverItsLeaseWritesNothing(t *testing.T) {
 	stop()
 	_, revision, err := e.Get(t.Context(), id)
 	if err != nil || done.Epoch <= zombie.Epoch || done.RetryCount != zombie.RetryCount+1 || done.Attempts[zombie.RetryCount].ErrorCode != command.CodeClaimExpired {
-		t.Errorf("%+v, %v", done, err)
+		t.Errorf("got %+v, %v; want a newer epoch and one more failure, with code claim_expired", done, err)
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)

@@ -62,6 +62,6 @@ func TestSetKeepsItsLimitOnACluster(t *testing.T) {
 	}
 	wg.Wait()
 	if n, err := count(); n != limit || err != nil {
-		t.Errorf("%d keys, %v", n, err)
+		t.Errorf("got %d keys, %v; want %d", n, err, limit)
 	}
 }
