@@ -65,8 +65,8 @@ func errorCode(err error) string {
 // Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [Permanent] and [RetryAfter] classify
 // it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and has failed too.
 func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
-	limited := withDeadline(ctx, timeout)
-	defer limited.end()
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
 	returned := false
 	defer func() {
 		if p := recover(); p != nil {
