@@ -87,7 +87,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	// Its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.m.nc.MaxPayload())-wireReserve)]
 	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
-	e.Consumer, e.Type = d.r.m.Names.parseEventSubject(d.msg.Subject())
+	e.Consumer, e.Type = parseEventSubject(d.r.m.Names, d.msg.Subject())
 	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.m.Now()}
 	d.bury(ctx, &e, rec, settled{})
 }
@@ -97,7 +97,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
 	if err := d.r.m.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
-		delay := d.r.sub.Backoff.delay(int(d.meta.NumDelivered))
+		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
 		d.finish(ctx, settled{answer: nakAfter(delay)})
 		return
 	}

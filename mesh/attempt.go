@@ -29,7 +29,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		return
 	case f != nil && d.record == nil && !alone:
 		// Another run may have succeeded meanwhile, without a trace: no attempt either.
-		delay := d.r.sub.Backoff.delay(1)
+		delay := d.r.sub.Backoff.Delay(1)
 		d.count(attemptUncounted)
 		d.finish(handlers, settled{answer: nakAfter(delay)})
 		return
@@ -61,19 +61,19 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		if !d.loadRecord(handlers) {
 			return
 		}
-		if f != nil && d.record.overtook(mine, d.r.m.cfg.Instance) {
+		if f != nil && overtook(d.record, mine, d.r.m.cfg.Instance) {
 			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
 			d.r.m.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == RecordFailed {
-			d.attempt = d.record.attempt() + 1 // it failed there, but it succeeded here
+			d.attempt = lastAttempt(d.record) + 1 // it failed there, but it succeeded here
 			continue
 		}
 		if d.decided(handlers) {
 			d.count(attemptUncounted)
 			return
 		}
-		if d.record != nil && d.record.attempt() >= mine && f != nil {
+		if d.record != nil && lastAttempt(d.record) >= mine && f != nil {
 			d.count(attemptUncounted)
 			d.retry(handlers)
 			return
@@ -134,7 +134,7 @@ func (d *delivery) next(f *Failure, took time.Duration) *Record {
 	if f == nil {
 		attempt.ErrorMessage = clip(d.note, maxErrorText)
 	}
-	rec.conclude(attempt, f, d.r.sub.Backoff)
+	conclude(rec, attempt, f, d.r.sub.Backoff)
 	return rec
 }
 

@@ -33,7 +33,7 @@ func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, 
 	heads := blockedHeads{}
 	err = m.ledger.each(ctx, m.ledger.subject(subscription, "*"), func(msg *streamread.Message) {
 		var rec Record
-		if json.Unmarshal(msg.Data, &rec) == nil && rec.blocks() {
+		if json.Unmarshal(msg.Data, &rec) == nil && blocks(&rec) {
 			heads.add(&rec)
 		}
 	})
@@ -55,7 +55,7 @@ func (m engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool)
 	heads := map[string]blockedHeads{}
 	v.mu.Lock()
 	for _, r := range v.records {
-		if ordered[r.Subscription] && r.blocks() {
+		if ordered[r.Subscription] && blocks(&r.Record) {
 			if heads[r.Subscription] == nil {
 				heads[r.Subscription] = blockedHeads{}
 			}
@@ -78,7 +78,7 @@ func (m engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool)
 }
 
 // blocks reports whether later events of the aggregate wait for this one, if the subscription is ordered.
-func (r *Record) blocks() bool {
+func blocks(r *Record) bool {
 	return r.Status == RecordFailed && !r.Exhausted && !r.NextRetryAt.IsZero()
 }
 

@@ -40,28 +40,28 @@ type Rename struct {
 // clockSkew is the allowed clock difference between the servers of a cluster.
 const clockSkew = 5 * time.Second
 
-// set copies a durable's position; messages that it counts as acked stay acked.
-func (f *Checkpoint) set(d Durable, stream *jetstream.StreamInfo) {
+// setPosition copies a durable's position; messages that it counts as acked stay acked.
+func setPosition(f *Checkpoint, d Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
-	if !f.of(stream) {
+	if !sameStream(f, stream) {
 		f.Counted = nil
 	}
 	f.StreamCreated, f.Seq, f.At = stream.Created, d.AckFloor, stream.TimeStamp
 }
 
-// of reports whether the checkpoint speaks of this stream, or of the one that it was copied from.
-func (f *Checkpoint) of(stream *jetstream.StreamInfo) bool {
+// sameStream reports whether the checkpoint speaks of this stream, or of the one that it was copied from.
+func sameStream(f *Checkpoint, stream *jetstream.StreamInfo) bool {
 	return !f.StreamCreated.IsZero() && natsconn.Continues(stream, f.StreamCreated)
 }
 
 // covers reports whether everything of these consumers was answered up to the checkpoint.
-func (f *Checkpoint) covers(consumers []string) bool {
+func covers(f *Checkpoint, consumers []string) bool {
 	return len(except(consumers, f.Consumers)) == 0
 }
 
-// cut reports whether the stream has lost its end since the checkpoint, as in a power cut: then the
+// streamLostEnd reports whether the stream has lost its end since the checkpoint, as in a power cut: then the
 // numbers up to the checkpoint belong, or will belong, to messages that nobody has seen.
-func (f *Checkpoint) cut(ctx context.Context, stream jetstream.Stream) (bool, error) {
+func streamLostEnd(ctx context.Context, f *Checkpoint, stream jetstream.Stream) (bool, error) {
 	switch last := stream.CachedInfo().State.LastSeq; {
 	case f.Seq == 0:
 		return false, nil
@@ -78,13 +78,13 @@ func (f *Checkpoint) cut(ctx context.Context, stream jetstream.Stream) (bool, er
 	return msg.Time.After(f.At.Add(clockSkew)), nil
 }
 
-// resume sets a durable that is to be made behind the checkpoint.
-func (f *Checkpoint) resume(ctx context.Context, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
+// startAtCheckpoint sets a durable that is to be made behind the checkpoint.
+func startAtCheckpoint(ctx context.Context, f *Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
 	cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverAllPolicy, 0, nil
-	if !f.of(stream.CachedInfo()) {
+	if !sameStream(f, stream.CachedInfo()) {
 		return nil
 	}
-	cut, err := f.cut(ctx, stream)
+	cut, err := streamLostEnd(ctx, f, stream)
 	if err != nil {
 		return err
 	}
@@ -103,9 +103,9 @@ func (f *Checkpoint) resume(ctx context.Context, stream jetstream.Stream, cfg *j
 // before the stream's.
 func misplaced(ctx context.Context, stream jetstream.Stream, d Durable, checkpoint *Checkpoint) (why string, holds bool, err error) {
 	info := stream.CachedInfo()
-	holds = checkpoint != nil && checkpoint.of(info) && checkpoint.covers(d.Consumers)
+	holds = checkpoint != nil && sameStream(checkpoint, info) && covers(checkpoint, d.Consumers)
 	if holds {
-		cut, err := checkpoint.cut(ctx, stream)
+		cut, err := streamLostEnd(ctx, checkpoint, stream)
 		if err != nil {
 			return "", false, err
 		}

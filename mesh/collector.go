@@ -245,7 +245,7 @@ func (m *Mesh) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[
 		letters := streamread.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 		looked := 0
 		err := letters.All(ctx, func(msg *streamread.Message) bool {
-			if name := m.Names.deadOf(msg.Subject); missing[name] {
+			if name := subscriptionOf(m.Names, msg.Subject); missing[name] {
 				by[name] = deadLetters{by[name].depth, msg.Time}
 				delete(missing, name)
 			}

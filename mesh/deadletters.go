@@ -203,14 +203,14 @@ func (m *Mesh) deadDepths(ctx context.Context, stream jetstream.Stream) (map[str
 		return nil, fmt.Errorf("mesh: count dead letters: %w", err)
 	}
 	for subject, n := range info.State.Subjects {
-		depths[m.Names.deadOf(subject)] += n
+		depths[subscriptionOf(m.Names, subject)] += n
 	}
 	return depths, nil
 }
 
-// deadOf is the subscription whose dead letter has a subject.
-func (n Names) deadOf(subject string) string {
-	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.prefix+".dead."), ".")
+// subscriptionOf is the subscription whose dead letter has a subject.
+func subscriptionOf(n Names, subject string) string {
+	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
 	return subscription
 }
 

@@ -38,7 +38,7 @@ func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Recor
 // given one, else [ErrConflict]. The decision is opened first: after a crash between the two it
 // speaks of a generation that no record has, and is closed without effect.
 func (m engine) Decide(ctx context.Context, rec *Record, revision uint64) error {
-	_, errs := m.decide(ctx, rec.decision(), Recorded{Record: rec, Revision: revision})
+	_, errs := m.decide(ctx, decisionOf(rec), Recorded{Record: rec, Revision: revision})
 	return errs[0]
 }
 

@@ -48,7 +48,7 @@ func (m engine) DecideMany(ctx context.Context, list []Recorded, passing bool) (
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
 	for part := range slices.Chunk(list, decisionsMost) {
-		d := part[0].decision()
+		d := decisionOf(part[0].Record)
 		d.At, d.Batch, d.Passing = m.Now(), "batch-"+uuid.NewString(), passing
 		open, results := m.decide(ctx, d, part...)
 		if errs = append(errs, results...); open {
@@ -58,7 +58,7 @@ func (m engine) DecideMany(ctx context.Context, list []Recorded, passing bool) (
 	return opened, errs
 }
 
-func (r *Record) decision() Decision {
+func decisionOf(r *Record) Decision {
 	return Decision{Subscription: r.Subscription, EventID: r.EventID, Generation: r.Generation, At: r.UpdatedAt}
 }
 
@@ -71,7 +71,7 @@ func (m *Mesh) decide(ctx context.Context, d Decision, list ...Recorded) (opened
 		if err != nil {
 			return false, slices.Repeat([]error{err}, len(list))
 		}
-		msgs[i] = m.ledger.Message(r.key(), data, r.Revision)
+		msgs[i] = m.ledger.Message(recordKey(r.Record), data, r.Revision)
 		if d.Batch != "" {
 			w.EventID, w.EventIDs, w.Generations = "", append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
 		}
@@ -81,7 +81,7 @@ func (m *Mesh) decide(ctx context.Context, d Decision, list ...Recorded) (opened
 	}
 	_, errs = m.js.PublishAll(ctx, msgs...)
 	for i, r := range list {
-		errs[i] = m.ledger.Explain("write", r.key(), errs[i])
+		errs[i] = m.ledger.Explain("write", recordKey(r.Record), errs[i])
 	}
 	return true, errs
 }

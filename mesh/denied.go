@@ -54,7 +54,7 @@ func (m *Mesh) logDenials() (stop func()) {
 	var last time.Time
 	return m.js.OnUnhandled(func(d *natsconn.Denial) bool {
 		e := (*PermissionError)(d)
-		if !m.Names.mentionedIn(e.Subject) && !e.Inbox {
+		if !mentionsMesh(m.Names, e.Subject) && !e.Inbox {
 			return false
 		}
 		mu.Lock()

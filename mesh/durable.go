@@ -135,15 +135,15 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	}
 	switch {
 	case checkpoint == nil:
-		r.sub.Start.apply(&want)
-	case !checkpoint.covers(r.sub.consumers()):
+		applyStart(r.sub.Start, &want)
+	case !covers(checkpoint, r.sub.consumers()):
 		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint covers only these consumers: the subscription starts at the oldest event")
 	default:
-		if err := checkpoint.resume(ctx, stream, &want); err != nil {
+		if err := startAtCheckpoint(ctx, checkpoint, stream, &want); err != nil {
 			return nil, err
 		}
 	}
-	checkpoint.pause(&want, r.m.Now())
+	copyPause(checkpoint, &want, r.m.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
 		c, err = stream.Consumer(ctx, want.Durable)
@@ -156,24 +156,24 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	}
 	d, _ := durableOf(c.CachedInfo())
 	_, err = kv.Change(ctx, r.m.checkpoints.Bucket, want.Durable, func(f *Checkpoint, _ bool) bool {
-		f.set(d, stream.CachedInfo())
+		setPosition(f, d, stream.CachedInfo())
 		return true
 	})
 	return c, err
 }
 
 func (r *runner) durable() jetstream.ConsumerConfig {
-	return r.m.Names.durable(r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
+	return durableConfig(r.m.Names, r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
 }
 
-// durable is the configuration of a subscription's durable; where it begins is not set.
-func (n Names) durable(kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
+// durableConfig is the configuration of a subscription's durable; where it begins is not set.
+func durableConfig(n Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
 		filters = append(filters, n.ConsumerFilter(c))
 	}
 	cfg := jetstream.ConsumerConfig{
-		Durable:        n.durableName(kind, subscription),
+		Durable:        durableName(n, kind, subscription),
 		Description:    clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
 		FilterSubjects: filters,
 		DeliverPolicy:  jetstream.DeliverAllPolicy,

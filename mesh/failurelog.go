@@ -26,5 +26,5 @@ func (d *delivery) logDeadLetter(rec *Record) {
 
 func (d *delivery) withFailure(entry *zerolog.Event, rec *Record) *zerolog.Event {
 	return entry.Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).
-		Int("attempt", rec.attempt()).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
+		Int("attempt", lastAttempt(rec)).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
 }

@@ -48,22 +48,22 @@ type Ahead struct {
 const keptGaps = 100
 
 // addGap merges a gap with an adjacent gap that is not refilled.
-func (f *Checkpoint) addGap(g Gap) {
+func addGap(f *Checkpoint, g Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
 		if old := &f.Gaps[i]; old.RefilledAt.IsZero() && g.From <= old.To+1 && old.From <= g.To+1 && slices.Equal(old.Consumers, g.Consumers) {
-			old.join(g)
+			joinGap(old, g)
 			return
 		}
 	}
 	f.Gaps = append(f.Gaps, g)
 	if len(f.Gaps) > keptGaps {
-		f.Gaps[1].join(f.Gaps[0])
+		joinGap(&f.Gaps[1], f.Gaps[0])
 		f.Gaps = f.Gaps[1:]
 	}
 }
 
-func (g *Gap) join(o Gap) {
+func joinGap(g *Gap, o Gap) {
 	g.Consumers, g.Open = union(g.Consumers, o.Consumers), union(g.Open, o.Open)
 	g.From, g.To, g.Count = min(g.From, o.From), max(g.To, o.To), g.Count+o.Count
 	if o.Since.Before(g.Since) {
@@ -119,13 +119,13 @@ func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durabl
 	var g Gap
 	var fault error
 	_, err := kv.Change(ctx, m.checkpoints.Bucket, d.Name, func(f *Checkpoint, _ bool) bool {
-		if !f.of(stream.CachedInfo()) {
-			f.set(d, stream.CachedInfo())
+		if !sameStream(f, stream.CachedInfo()) {
+			setPosition(f, d, stream.CachedInfo())
 		}
 		if g, fault = m.willMiss(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
 			return false
 		}
-		f.addGap(g)
+		addGap(f, g)
 		if f.Counted == nil {
 			f.Counted = map[string]uint64{}
 		}
@@ -180,7 +180,7 @@ func removed(stream jetstream.Stream) uint64 {
 
 // lookAhead compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
 // before is the stream's count of removed messages when the durable was looked up: the next call checks for later purges.
-func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before uint64, info *jetstream.ConsumerInfo, f *Checkpoint, holds bool) (*Gap, error) {
+func lookAhead(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *Checkpoint, holds bool) (*Gap, error) {
 	now := Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
 		Last: stream.CachedInfo().State.LastSeq, Removed: before,
@@ -196,7 +196,7 @@ func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before 
 				Consumers: f.Consumers, Open: f.Consumers, From: old.Delivered + 1, To: old.Last, Count: lost,
 				Since: old.Since, Until: stream.CachedInfo().TimeStamp,
 			}
-			f.addGap(*found)
+			addGap(f, *found)
 		}
 	}
 	f.Ahead = nil
@@ -210,7 +210,7 @@ func (r *runner) lookAhead(ctx context.Context, stream jetstream.Stream, before 
 			now.Since = msg.Time
 			f.Ahead = &now
 		case !errors.Is(err, jetstream.ErrMsgNotFound): // it was purged just now
-			return nil, fmt.Errorf("mesh: look ahead of tap %s: %w", r.sub.Name, err)
+			return nil, fmt.Errorf("mesh: look ahead of tap %s: %w", tap, err)
 		}
 	}
 	return found, nil

@@ -24,12 +24,12 @@ type Limit struct {
 	Per  time.Duration
 }
 
-func (l Limit) valid() bool {
+func validLimit(l Limit) bool {
 	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= maxWait && (l.Per == 0 || l.Rate > 0)
 }
 
-// interval is the time between two starts, 0 without a rate.
-func (l Limit) interval() time.Duration {
+// startInterval is the time between two starts, 0 without a rate.
+func startInterval(l Limit) time.Duration {
 	if l.Rate == 0 {
 		return 0
 	}
@@ -70,7 +70,7 @@ func (s *limitState) refund(l Limit, start time.Time) bool {
 	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
 		return false
 	}
-	s.LastStart = start.Add(-l.interval())
+	s.LastStart = start.Add(-startInterval(l))
 	return true
 }
 
@@ -87,7 +87,7 @@ func (s *limitState) uncontested(l Limit, me limitUser) bool {
 
 // reserve enters a process and gives it n starts, the first at the time returned. changed says whether the state must be stored.
 func (s *limitState) reserve(l Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
-	now, interval := me.Seen, l.interval()
+	now, interval := me.Seen, startInterval(l)
 	before, place := limitUser{Seen: now}, slices.IndexFunc(s.Queue, func(u limitUser) bool { return u.ID == me.ID })
 	if place >= 0 {
 		before = s.Queue[place]
@@ -223,7 +223,7 @@ func (l *limiter) justReturned() bool {
 // start grants the reserved starts, each at its time, and begins or extends the process's turn. It drops a reservation that may be
 // about to expire. Under a rate there are no turns, since every start needs a reservation.
 func (l *limiter) start(got reservation) {
-	interval, expires := l.r.sub.Limit.interval(), got.asked.Add(l.r.sub.AckWait/2)
+	interval, expires := startInterval(l.r.sub.Limit), got.asked.Add(l.r.sub.AckWait/2)
 	if interval == 0 && (got.n > 0 || got.uncontested) {
 		turn := min(max(turnRequests*time.Since(got.asked), minTurn), maxTurn)
 		l.mu.Lock()

@@ -24,7 +24,7 @@ type Move struct {
 	Wait      time.Duration // for running handlers; default 2 min
 }
 
-func (mv Move) command() string {
+func moveCommand(mv Move) string {
 	command := "jetmesh subs move " + mv.From + " " + mv.To
 	if len(mv.Consumers) > 0 {
 		command += " --consumers " + strings.Join(mv.Consumers, ",")
@@ -75,7 +75,7 @@ func (m engine) MoveConsumers(ctx context.Context, mv Move, store moveStore) (do
 	case mv.Wait < 0:
 		return done, fieldErrorf("wait", "must be positive, not %s", mv.Wait)
 	}
-	err = m.changing(ctx, mv.command(), func(ctx context.Context, j *journal) error {
+	err = m.changing(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
 		if j.Plan == nil {
 			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
 				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right --to-inbox-url", j.Inbox, store.Target())

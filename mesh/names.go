@@ -132,14 +132,14 @@ func (n Names) TapDurable(subscription string) string { return "tap_" + subscrip
 // OutcomesDurable is the durable through which an outbox reads its outcomes.
 func (n Names) OutcomesDurable(source string) string { return "outbox_" + source }
 
-// mentionedIn reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
-func (n Names) mentionedIn(subject string) bool {
-	if strings.HasPrefix(subject, n.prefix+".") {
+// mentionsMesh reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
+func mentionsMesh(n Names, subject string) bool {
+	if strings.HasPrefix(subject, n.Prefix()+".") {
 		return true
 	}
 	for token := range strings.SplitSeq(subject, ".") {
 		bucket := strings.TrimPrefix(token, "KV_")
-		if strings.HasPrefix(token, n.stream("")) || bucket == n.FailuresBucket() || bucket == n.FloorsBucket() || bucket == n.CommandsBucket() ||
+		if strings.HasPrefix(token, strings.ToUpper(n.Prefix())+"_") || bucket == n.FailuresBucket() || bucket == n.FloorsBucket() || bucket == n.CommandsBucket() ||
 			bucket == n.AdminBucket() || bucket == n.RulesBucket() || bucket == n.WebhooksBucket() {
 			return true
 		}
@@ -149,10 +149,10 @@ func (n Names) mentionedIn(subject string) bool {
 
 // parseEventSubject takes consumer and type from the subject of an event or a replay; a
 // subject that holds neither gives "unknown".
-func (n Names) parseEventSubject(subject string) (consumer, eventType string) {
-	rest, ok := strings.CutPrefix(subject, n.prefix+".events.")
+func parseEventSubject(n Names, subject string) (consumer, eventType string) {
+	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
 	if !ok {
-		if rest, ok = strings.CutPrefix(subject, n.prefix+".replay."); ok {
+		if rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay."); ok {
 			_, rest, ok = strings.Cut(rest, ".")
 		}
 	}

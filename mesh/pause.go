@@ -121,8 +121,8 @@ func (m engine) ReconcilePauses(ctx context.Context) error {
 	return nil
 }
 
-// pause sets a durable that is to be made as the checkpoint says.
-func (f *Checkpoint) pause(cfg *jetstream.ConsumerConfig, now time.Time) {
+// copyPause sets a durable that is to be made as the checkpoint says.
+func copyPause(f *Checkpoint, cfg *jetstream.ConsumerConfig, now time.Time) {
 	if f != nil && f.PausedUntil.After(now) {
 		until := f.PausedUntil.UTC()
 		cfg.PauseUntil = &until

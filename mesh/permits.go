@@ -133,7 +133,7 @@ func (l *limiter) use(p *permit) {
 	if p.used = true; !p.late {
 		return
 	}
-	time.AfterFunc(l.r.sub.Limit.interval(), func() {
+	time.AfterFunc(startInterval(l.r.sub.Limit), func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.late--

@@ -56,7 +56,7 @@ func (m engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, ha
 
 	a := Attempt{Number: 1, Generation: d.event.Generation, Instance: m.cfg.Instance, StartedAt: time.Now()}
 	if rec != nil {
-		a.Number = rec.attempt() + 1
+		a.Number = lastAttempt(rec) + 1
 	}
 	f := m.callQueued(ctx, d, &a)
 	switch {
@@ -79,7 +79,7 @@ func (m *Mesh) callQueued(ctx context.Context, d queued, a *Attempt) (f *Failure
 		var span trace.Span
 		ctx, span = m.openSpan(ctx, tracer, d.event, d.Queue, a.Number, a.Number > 1)
 		defer func() {
-			f.recordOn(span)
+			recordFailure(f, span)
 			span.End()
 		}()
 	}
@@ -101,7 +101,7 @@ func (m *Mesh) recordQueued(ctx context.Context, d queued, rec *Record, revision
 		rec = newRecord(e, d.Queue, m.Now())
 	}
 	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.MaxRetries, m.Now()
-	rec.conclude(a, f, d.backoff)
+	conclude(rec, a, f, d.backoff)
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
 		_, err := m.ledger.put(ctx, rec, revision)

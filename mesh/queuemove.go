@@ -17,7 +17,7 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 func (d Delivery[T]) PublishedAt() time.Time { return d.publishedAt }
 
 func (d *delivery) publishedAt() time.Time {
-	if strings.HasPrefix(strings.TrimPrefix(d.msg.Subject(), d.r.m.Names.prefix), ".replay.") {
+	if strings.HasPrefix(strings.TrimPrefix(d.msg.Subject(), d.r.m.Names.Prefix()), ".replay.") {
 		return time.Time{}
 	}
 	return d.meta.Timestamp

@@ -79,7 +79,7 @@ func (r *Record) FailWith(f *Failure, b Backoff) {
 }
 
 // failedAgain reports whether the event has failed since a job replayed it, and has had no operator decision since.
-func (r *Record) failedAgain() bool {
+func failedAgain(r *Record) bool {
 	return r.DecisionID != "" && r.Status == RecordFailed && !r.Marked
 }
 
@@ -98,8 +98,8 @@ type Attempt struct {
 	ErrorMessage string        `json:"errorMessage,omitempty"` // of a success its note, see [Delivery.Note]
 }
 
-// attempt is the number of the last attempt that was recorded.
-func (r *Record) attempt() int {
+// lastAttempt is the number of the last attempt that was recorded.
+func lastAttempt(r *Record) int {
 	if len(r.Attempts) == 0 {
 		return 0
 	}
@@ -107,8 +107,8 @@ func (r *Record) attempt() int {
 }
 
 // overtook reports whether the record holds an attempt of this instance, and a later one.
-func (r *Record) overtook(attempt int, instance string) bool {
-	return r != nil && r.attempt() > attempt &&
+func overtook(r *Record, attempt int, instance string) bool {
+	return r != nil && lastAttempt(r) > attempt &&
 		slices.ContainsFunc(r.Attempts, func(a Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }
 
@@ -120,7 +120,7 @@ func newRecord(e *Event, subscription string, now time.Time) *Record {
 }
 
 // conclude adds an attempt that has ended, at a durable or a queue. f is nil for a success.
-func (r *Record) conclude(a Attempt, f *Failure, b Backoff) {
+func conclude(r *Record, a Attempt, f *Failure, b Backoff) {
 	r.Status, r.Starts, r.NextRetryAt = RecordDispatched, 0, time.Time{}
 	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false
 	if f != nil {
@@ -169,10 +169,10 @@ func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, er
 	if err != nil {
 		return 0, err
 	}
-	return l.Put(ctx, r.key(), data, revision)
+	return l.Put(ctx, recordKey(r), data, revision)
 }
 
-func (r *Record) key() string { return r.Subscription + "." + r.EventID }
+func recordKey(r *Record) string { return r.Subscription + "." + r.EventID }
 
 func (l ledger) encode(r *Record) ([]byte, error) {
 	for {

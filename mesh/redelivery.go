@@ -47,7 +47,7 @@ func (d *delivery) decided(ctx context.Context) bool {
 	case rec.NextRetryAt.Sub(d.r.m.Now()) > retrySlack:
 		d.retry(ctx)
 	default:
-		d.attempt = max(rec.attempt(), d.event.LastAttempt) + 1
+		d.attempt = max(lastAttempt(rec), d.event.LastAttempt) + 1
 		d.retell(ctx)
 		return false
 	}
@@ -109,7 +109,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 			if d.record == nil && d.meta.NumDelivered <= crashLoop {
 				return true
 			}
-			delay := max(d.r.sub.Backoff.delay(int(d.meta.NumDelivered)), fillEvery)
+			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), fillEvery)
 			d.finish(ctx, settled{answer: nakAfter(delay)})
 			return false
 		}

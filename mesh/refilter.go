@@ -62,7 +62,7 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 		return 0, err
 	}
 
-	durable := m.Names.durableName(s.Kind, name)
+	durable := durableName(m.Names, s.Kind, name)
 	checkpoint := Checkpoint{}
 	if s.Floor != nil {
 		checkpoint = *s.Floor
@@ -108,7 +108,7 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 // placeFor is the sequence behind which a durable must begin that gets other consumers, and the number
 // of messages of those it keeps that it had answered from there on.
 func (m *Mesh) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
-	if checkpoint.of(stream.CachedInfo()) {
+	if sameStream(&checkpoint, stream.CachedInfo()) {
 		place = checkpoint.Seq
 	}
 	if keep || place == 0 {

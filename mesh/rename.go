@@ -52,7 +52,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 	}
 
 	// The checkpoint under the old name, which from now on keeps the old name's processes out.
-	oldDurable := m.Names.durableName(old.Kind, from)
+	oldDurable := durableName(m.Names, old.Kind, from)
 	var ackWait time.Duration
 	if old.Durable != nil {
 		info, err := m.durableInfo(ctx, oldDurable)
@@ -91,7 +91,7 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
 	checkpoint.Renames = append(checkpoint.Renames, Rename{From: from, At: time.Now()})
-	_, err = kv.Change(ctx, m.checkpoints.Bucket, m.Names.durableName(old.Kind, to), func(f *Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, m.checkpoints.Bucket, durableName(m.Names, old.Kind, to), func(f *Checkpoint, found bool) bool {
 		*f = checkpoint
 		return !found
 	})
@@ -202,7 +202,7 @@ func (m *Mesh) formerNames(ctx context.Context, subscription string) ([]string, 
 	var names []string
 	for _, kind := range []string{KindOwner, KindTap} {
 		var f Checkpoint
-		if _, _, err := m.checkpoints.Load(ctx, m.Names.durableName(kind, subscription), &f); err != nil {
+		if _, _, err := m.checkpoints.Load(ctx, durableName(m.Names, kind, subscription), &f); err != nil {
 			return nil, err
 		}
 		for _, r := range f.Renames {
@@ -219,7 +219,7 @@ func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to 
 		return err
 	}
 	next := uint64(1)
-	if checkpoint.of(stream.CachedInfo()) {
+	if sameStream(&checkpoint, stream.CachedInfo()) {
 		next = checkpoint.Seq + 1
 	}
 	return m.copyReplays(ctx, stream, next, math.MaxUint64, from, to)

@@ -25,7 +25,7 @@ func (v *View) Replays() (map[string]*Replays, Freshness) {
 		}
 		job.Seen++
 		switch {
-		case r.failedSinceDecision():
+		case failedSinceDecision(&r.Record):
 			job.Failed = append(job.Failed, key)
 		case r.Status == RecordReplaying:
 			job.Pending++
@@ -35,7 +35,7 @@ func (v *View) Replays() (map[string]*Replays, Freshness) {
 }
 
 // failedSinceDecision is failedAgain, but stays true when a later retry succeeds.
-func (r *Record) failedSinceDecision() bool {
-	return r.failedAgain() || r.DecisionID != "" &&
+func failedSinceDecision(r *Record) bool {
+	return failedAgain(r) || r.DecisionID != "" &&
 		slices.ContainsFunc(r.Attempts, func(a Attempt) bool { return a.Generation == r.Generation && a.ErrorCode != "" })
 }

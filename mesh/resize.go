@@ -20,7 +20,7 @@ import (
 // It deletes nothing: a smaller size of which the stream's messages fill more than four fifths is refused. It needs the admin role.
 func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
-	for _, cfg := range t.firstStreams(m.Names) {
+	for _, cfg := range firstStreams(t, m.Names) {
 		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
 		wanted[cfg.Name] = cfg
 	}

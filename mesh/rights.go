@@ -18,9 +18,9 @@ func (m *Mesh) CheckRights(ctx context.Context) error {
 	var needed []string
 	switch m.cfg.Role {
 	case RoleRelay:
-		needed = append([]string{n.prefix + ".events.>"}, consuming(n.OutcomesStream(), "*")...)
+		needed = append([]string{n.Prefix() + ".events.>"}, consuming(n.OutcomesStream(), "*")...)
 	case RoleHandler, RoleWebhook:
-		needed = append(consuming(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.prefix+".dead.>")
+		needed = append(consuming(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
 	case RoleAdmin:
 		needed = []string{n.AuditSubject("*", "*"), "$KV." + n.AdminBucket() + ".>"}
 	default:
@@ -36,7 +36,7 @@ func (m *Mesh) checkSettling(ctx context.Context, subs []*Subscription) error {
 	storing := m.need(rights, RoleHandler, m.Names.OutcomeSubject("*"))
 	var missing error
 	for _, s := range subs {
-		acking := m.need(rights, RoleHandler, consuming(m.Names.EventsStream(), m.Names.durableName(s.kind(), s.Name))...)
+		acking := m.need(rights, RoleHandler, consuming(m.Names.EventsStream(), durableName(m.Names, s.kind(), s.Name))...)
 		switch {
 		case s.tap:
 			missing = cmp.Or(missing, acking)
@@ -72,7 +72,7 @@ func (m *Mesh) allowsLongAck(rights natsrights.Rights, subject string) bool {
 	rest, isAck := strings.CutPrefix(subject, "$JS.ACK.")
 	return isAck && slices.ContainsFunc(rights.Allow, func(rule string) bool {
 		tokens := strings.Split(rule, ".")
-		return len(tokens) > 3 && !m.Names.mentionedIn(tokens[2]) && // a stream's name is no domain
+		return len(tokens) > 3 && !mentionsMesh(m.Names, tokens[2]) && // a stream's name is no domain
 			natsrights.Rights{Allow: []string{rule}, Deny: rights.Deny}.Some("$JS.ACK.*.*."+rest)
 	})
 }

@@ -160,4 +160,4 @@ func (r *runner) consume(ctx, handlers, term context.Context) error {
 	return err
 }
 
-func (r *runner) durableName() string { return r.m.Names.durableName(r.sub.kind(), r.sub.Name) }
+func (r *runner) durableName() string { return durableName(r.m.Names, r.sub.kind(), r.sub.Name) }

@@ -119,7 +119,7 @@ func (m *Mesh) awaitTurn(ctx context.Context, code *Subscription) *Subscription 
 			}
 			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
-					Str("command", Settings{code.AckWait, &code.Ordered}.command(code.Name)).
+					Str("command", setCommand(Settings{code.AckWait, &code.Ordered}, code.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
 			}
 			return sub
@@ -139,7 +139,7 @@ func (m *Mesh) inForce(ctx context.Context, code *Subscription) (_ *Subscription
 	if sub.assigned.Command != "" {
 		return &sub, m.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
 	}
-	switch info, err := m.durableInfo(ctx, m.Names.durableName(sub.kind(), sub.Name)); {
+	switch info, err := m.durableInfo(ctx, durableName(m.Names, sub.kind(), sub.Name)); {
 	case err == nil:
 		cfg := info.Config
 		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[metaOrdered] == "true"

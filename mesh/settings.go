@@ -16,7 +16,7 @@ type Settings struct {
 	Ordered *bool
 }
 
-func (s Settings) command(subscription string) string {
+func setCommand(s Settings, subscription string) string {
 	command := "jetmesh subs set " + subscription
 	if s.AckWait != 0 {
 		command += " --ack-wait " + s.AckWait.String()
@@ -39,7 +39,7 @@ func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wa
 	case wait < 0:
 		return fieldErrorf("wait", "must be positive, not %s", wait)
 	}
-	return m.changing(ctx, to.command(name), func(ctx context.Context, j *journal) error {
+	return m.changing(ctx, setCommand(to, name), func(ctx context.Context, j *journal) error {
 		s, err := m.Subscription(ctx, name)
 		if err != nil {
 			return err

@@ -42,15 +42,15 @@ func (m *Mesh) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subs
 func (d *delivery) ran() {
 	d.meterRun()
 	if d.span != nil {
-		d.failure.recordOn(d.span)
+		recordFailure(d.failure, d.span)
 		d.span.End()
 	}
 }
 
 // RecordFailure marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
-func (engine) RecordFailure(span trace.Span, f *Failure) { f.recordOn(span) }
+func (engine) RecordFailure(span trace.Span, f *Failure) { recordFailure(f, span) }
 
-func (f *Failure) recordOn(span trace.Span) {
+func recordFailure(f *Failure, span trace.Span) {
 	if f == nil {
 		return
 	}

@@ -43,7 +43,7 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
 		}
 		if _, is := natsconn.RefusedWith(err, codeMaxBytesRequired); is {
-			again = natsconn.Lower(&cfg.MaxBytes, min(t.withDefaults().MaxLedger, requiredSize))
+			again = natsconn.Lower(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, requiredSize))
 		}
 		if _, is := natsconn.RefusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
 			limits, err := m.js.AccountLimits(ctx)
@@ -65,7 +65,7 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 
 // existingReplicas is the number of replicas of the mesh's first stream that exists, or 1.
 func (m *Mesh) existingReplicas(ctx context.Context) (int, error) {
-	for _, cfg := range (Topology{}).firstStreams(m.Names) {
+	for _, cfg := range firstStreams(Topology{}, m.Names) {
 		s, err := m.js.Stream(ctx, cfg.Name)
 		if err == nil {
 			return s.CachedInfo().Config.Replicas, nil

@@ -29,7 +29,7 @@ const maxAttempts, maxAttemptsOfOne = 128 << 20, 1000
 
 // firstStreams are those of the first release. Its programs look up all of them at their start and refuse one that differs: none may
 // be added, left out or changed, except in its size. A new stream must be optional, like those of [Mesh.ApplyWebhookStreams].
-func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
+func firstStreams(t Topology, n Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{
 			Name: name, Subjects: subjects, Replicas: t.Replicas,
@@ -47,19 +47,19 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 		b.DenyDelete = true
 		return b
 	}
-	events := base(n.EventsStream(), n.prefix+".events.>", n.prefix+".replay.>")
+	events := base(n.EventsStream(), n.Prefix()+".events.>", n.Prefix()+".replay.>")
 	events.Description = "events and replays of the mesh"
 	events.MaxBytes = t.MaxBytes
 	events.Duplicates = t.DedupeWindow
 	events.AllowAtomicPublish = true // by which relays publish a backlog to a server that syncs always
 
-	dead := base(n.DeadStream(), n.prefix+".dead.>")
+	dead := base(n.DeadStream(), n.Prefix()+".dead.>")
 	dead.Description = "dead letters of the mesh"
 	// A process that dies between dead letter and terminate writes the letter again when it is back.
 	dead.Duplicates = time.Hour
 	dead.MaxBytes = t.MaxDeadBytes
 
-	outcomes := base(n.OutcomesStream(), n.prefix+".outcomes.*")
+	outcomes := base(n.OutcomesStream(), n.Prefix()+".outcomes.*")
 	outcomes.Description = "outcomes of handlers on their way to the outboxes"
 	outcomes.Retention = jetstream.WorkQueuePolicy
 	outcomes.MaxBytes = t.MaxLedger
@@ -73,7 +73,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	checkpoints.MaxBytes = min(t.MaxLedger, maxCheckpoints)
 
 	// Hints only: an executor's sweep republishes lost hints. So a full stream drops the oldest.
-	hints := base(n.CommandsStream(), n.prefix+".commands.>")
+	hints := base(n.CommandsStream(), n.Prefix()+".commands.>")
 	hints.Description = "hints at compensation commands that wait"
 	hints.Retention = jetstream.WorkQueuePolicy
 	hints.Discard = jetstream.DiscardOld
@@ -101,7 +101,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 	rules.AllowMsgTTL = true // of notifications, when their dedupe window is over
 
 	// For subscribers of a subject; the oldest go first.
-	notifications := base(n.NotificationsStream(), n.prefix+".notifications.>")
+	notifications := base(n.NotificationsStream(), n.Prefix()+".notifications.>")
 	notifications.Description = "notifications of the mesh that were sent to a subject"
 	notifications.MaxMsgs = maxNotifications
 	notifications.MaxMsgSize = maxNotification
@@ -129,7 +129,7 @@ func (t Topology) firstStreams(n Names) []jetstream.StreamConfig {
 func (m *Mesh) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	for _, cfg := range (Topology{}).firstStreams(m.Names) {
+	for _, cfg := range firstStreams(Topology{}, m.Names) {
 		s, err := m.js.Stream(ctx, cfg.Name)
 		switch {
 		case err == nil:

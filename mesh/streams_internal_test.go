@@ -26,7 +26,7 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		}
 		want = append(want, cfg)
 	}
-	got := (Topology{}).firstStreams(Names{prefix: defaultPrefix})
+	got := firstStreams(Topology{}, Names{prefix: defaultPrefix})
 	for i := range got {
 		got[i].Description = "" // for people
 	}

@@ -287,12 +287,12 @@ func (s *Subscription) complete() error {
 		s.passer = new(passer)
 	}
 	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
-	s.Backoff = s.Backoff.withDefaults()
+	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, defaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, defaultBackoffCap)}
 	check(validName(s.Name, maxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
 	check(len(s.Title) <= 200 && !hasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	check(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	check(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
-	check(s.Limit.valid(), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
+	check(validLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	check(s.Timeout > 0 && s.Timeout <= maxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	check(s.AckWait >= time.Second && s.AckWait <= maxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	check(s.AwaitHandler > 0 && s.AwaitHandler <= maxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)

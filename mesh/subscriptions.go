@@ -34,8 +34,8 @@ func (s *SubscriptionState) Lag() uint64 {
 	return s.Durable.Lag()
 }
 
-// gone orders states of one name: there, removed, renamed.
-func (s *SubscriptionState) gone() int {
+// goneRank orders states of one name: there, removed, renamed.
+func goneRank(s *SubscriptionState) int {
 	switch {
 	case s.Durable != nil:
 		return 0
@@ -92,7 +92,7 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 		return SubscriptionState{}, m.noSubscription(ctx, name)
 	}
 	// The name may be a former one of another subscription, or have been of another kind before.
-	return slices.MinFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(a.gone(), b.gone()) }), nil
+	return slices.MinFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(goneRank(&a), goneRank(&b)) }), nil
 }
 
 // checkIdle refuses a subscription whose durable is being pulled from. A process all of
@@ -166,7 +166,7 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := m.checkpoints.Delete(ctx, m.Names.durableName(s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
+		if err := m.checkpoints.Delete(ctx, durableName(m.Names, s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
 	}
@@ -210,8 +210,8 @@ func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Checkpoint, e
 		return Checkpoint{}, err
 	}
 	return kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
-		if found && (!f.of(stream.CachedInfo()) || !f.covers(d.Consumers) || d.AckFloor > f.Seq) {
-			f.set(d, stream.CachedInfo())
+		if found && (!sameStream(f, stream.CachedInfo()) || !covers(f, d.Consumers) || d.AckFloor > f.Seq) {
+			setPosition(f, d, stream.CachedInfo())
 		}
 		return found
 	})
@@ -231,11 +231,11 @@ func (m *Mesh) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Durat
 	if err != nil {
 		return err
 	}
-	cfg := m.Names.durable(f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
-	if err := f.resume(ctx, stream, &cfg); err != nil {
+	cfg := durableConfig(m.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
+	if err := startAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
 		return err
 	}
-	f.pause(&cfg, m.Now())
+	copyPause(&f, &cfg, m.Now())
 	if _, err := stream.CreateConsumer(ctx, cfg); err != nil {
 		return fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
 	}

@@ -86,11 +86,11 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	next := checkpoint
 	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
 	if moved {
-		next.set(d, stream.CachedInfo())
+		setPosition(&next, d, stream.CachedInfo())
 	}
 	var gap *Gap
 	if r.sub.tap {
-		if gap, err = r.lookAhead(ctx, stream, before, info, &next, holds); err != nil {
+		if gap, err = lookAhead(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
 			return info, err
 		}
 	}

@@ -35,8 +35,8 @@ type Start struct {
 	Since time.Time // with what was published since
 }
 
-// apply sets the place in a durable that is to be made.
-func (s Start) apply(cfg *jetstream.ConsumerConfig) {
+// applyStart sets the place in a durable that is to be made.
+func applyStart(s Start, cfg *jetstream.ConsumerConfig) {
 	switch {
 	case s.New:
 		cfg.DeliverPolicy = jetstream.DeliverNewPolicy
@@ -57,7 +57,7 @@ func (s *Subscription) kind() string {
 }
 
 // durableName is the durable of a subscription of a kind.
-func (n Names) durableName(kind, subscription string) string {
+func durableName(n Names, kind, subscription string) string {
 	if kind == KindTap {
 		return n.TapDurable(subscription)
 	}

@@ -38,7 +38,7 @@ const minServerVersion = "2.12.6"
 const minMaxPayload = 64 << 10
 
 // withDefaults fills in unset fields, for streams that are to be created.
-func (t Topology) withDefaults() Topology {
+func withDefaults(t Topology) Topology {
 	t.Replicas = cmp.Or(t.Replicas, 1)
 	t.MaxBytes = cmp.Or(t.MaxBytes, 4<<30)
 	t.MaxDeadBytes = cmp.Or(t.MaxDeadBytes, 1<<30)
@@ -140,12 +140,12 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 		return nil, err
 	}
 	full := map[string]jetstream.StreamConfig{}
-	for _, cfg := range t.withDefaults().firstStreams(m.Names) {
+	for _, cfg := range firstStreams(withDefaults(t), m.Names) {
 		full[cfg.Name] = cfg
 	}
 	var states []StreamState
 	var errs []error
-	for _, want := range t.firstStreams(m.Names) {
+	for _, want := range firstStreams(t, m.Names) {
 		st := StreamState{Stream: want.Name, State: StreamExists}
 		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created)
 		switch differs, ok := errors.AsType[*TopologyError](st.Err); {
@@ -193,7 +193,7 @@ func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
-	all := t.firstStreams(m.Names)
+	all := firstStreams(t, m.Names)
 	errs := make([]error, len(all))
 	_ = eachTogether(len(all), func(i int) error {
 		switch s, err := m.js.Stream(ctx, all[i].Name); {
@@ -212,7 +212,7 @@ func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 // CheckStreams returns an error unless the mesh's streams can store messages now: a [*TopologyError] that names the missing ones, or
 // the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
 func (m engine) CheckStreams(ctx context.Context) error {
-	all := (Topology{}).firstStreams(m.Names)
+	all := firstStreams(Topology{}, m.Names)
 	missing := make([]error, len(all))
 	streams := func() error {
 		return eachTogether(len(all), func(i int) error {

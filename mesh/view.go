@@ -124,8 +124,8 @@ func (v *View) take(msg *streamread.Message) {
 	if v.next == nil {
 		v.countFailure(old, rec)
 	}
-	if rec != nil && v.OnFailedAgain != nil && rec.failedSinceDecision() {
-		v.OnFailedAgain(rec.DecisionID, rec.key())
+	if rec != nil && v.OnFailedAgain != nil && failedSinceDecision(&rec.Record) {
+		v.OnFailedAgain(rec.DecisionID, recordKey(&rec.Record))
 	}
 }
 
@@ -187,7 +187,7 @@ func (s *seen) drop(key string) {
 }
 
 func (s *seen) countAgain(r *Record, n int) {
-	if !r.failedAgain() {
+	if !failedAgain(r) {
 		return
 	}
 	if s.again[r.DecisionID] += n; s.again[r.DecisionID] == 0 {
