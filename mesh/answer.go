@@ -12,7 +12,7 @@ import (
 // finish hands the delivery to the outcome writer, which answers the message after the
 // outcome is stored. When ctx ends before the writer has room, the event is delivered again.
 func (d *delivery) finish(ctx context.Context, s settled) {
-	if s.of, s.inbox = d, d.inbox(); !d.r.m.tell(ctx, s) {
+	if s.of, s.inbox = d, d.inbox(); !d.r.pool.tell(ctx, s) {
 		d.r.forget(d)
 	}
 }
@@ -51,7 +51,7 @@ func (d *delivery) handBack() {
 func (d *delivery) retry(ctx context.Context) {
 	at := d.record.NextRetryAt
 	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
-		return msg.NakWithDelay(max(at.Sub(d.r.m.Now()), 0))
+		return msg.NakWithDelay(max(at.Sub(d.r.bus.Now()), 0))
 	}})
 }
 
@@ -85,17 +85,17 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
 		Msg("message is not a jetmesh event, dead-lettered")
 	// Its publisher left no room for a dead letter's headers.
-	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.m.nc.MaxPayload())-wireReserve)]
+	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-wireReserve)]
 	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
-	e.Consumer, e.Type = parseEventSubject(d.r.m.Names, d.msg.Subject())
-	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.m.Now()}
+	e.Consumer, e.Type = parseEventSubject(d.r.bus.Names, d.msg.Subject())
+	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
 	d.bury(ctx, &e, rec, settled{})
 }
 
 // bury stores a dead letter and then ends the message. While the dead letter cannot be stored
 // the message comes back, without its handler, and holds up no others.
 func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
-	if err := d.r.m.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
+	if err := d.r.dead.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
 		d.finish(ctx, settled{answer: nakAfter(delay)})

@@ -25,10 +25,13 @@ type assignment struct {
 	Handled map[string]handled `json:"handled,omitempty"` // by consumer
 }
 
+// Apply returns the sorted consumers of a subscription whose code has handlers for the coded ones.
+func (a *assignment) Apply(coded []string) []string { return union(except(coded, a.Lost), a.Gained) }
+
 func assignmentKey(subscription string) string { return "assignment." + subscription }
 
-func (m *Mesh) assignment(ctx context.Context, subscription string) (a assignment, err error) {
-	_, _, err = m.checkpoints.Load(ctx, assignmentKey(subscription), &a)
+func (reg *Registry) assignment(ctx context.Context, subscription string) (a assignment, err error) {
+	_, _, err = reg.Checkpoints.Load(ctx, assignmentKey(subscription), &a)
 	return a, err
 }
 
@@ -37,8 +40,8 @@ func (m *Mesh) assignment(ctx context.Context, subscription string) (a assignmen
 const noticeID = "assignment"
 
 // assign changes a subscription's assignment and tells its processes.
-func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assignment)) (assignment, error) {
-	a, err := kv.Change(ctx, m.checkpoints.Bucket, assignmentKey(subscription), func(a *assignment, _ bool) bool {
+func (reg *Registry) assign(ctx context.Context, subscription string, edit func(*assignment)) (assignment, error) {
+	a, err := kv.Change(ctx, reg.Checkpoints.Bucket, assignmentKey(subscription), func(a *assignment, _ bool) bool {
 		edit(a)
 		a.ID = uuid.NewString()
 		return true
@@ -46,20 +49,20 @@ func (m *Mesh) assign(ctx context.Context, subscription string, edit func(*assig
 	if err != nil {
 		return a, err
 	}
-	return a, m.js.Store(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(subscription, noticeID), Data: []byte("{}")})
+	return a, reg.bus.JS.Store(ctx, &nats.Msg{Subject: reg.ledger.decisionSubject(subscription, noticeID), Data: []byte("{}")})
 }
 
 // notice wakes a subscription of this process if the subject is that of its notices.
-func (m *Mesh) notice(subject string) {
-	name, _, _ := strings.Cut(m.ledger.Key(subject), ".")
-	if subject == m.ledger.decisionSubject(name, noticeID) {
-		trySend(m.notices[name], struct{}{})
+func (pool *Pool) notice(subject string) {
+	name, _, _ := strings.Cut(pool.ledger.Key(subject), ".")
+	if subject == pool.ledger.decisionSubject(name, noticeID) {
+		trySend(pool.notices[name], struct{}{})
 	}
 }
 
 // unassign lets a subscription's code decide again which consumers it has.
-func (m *Mesh) unassign(ctx context.Context, subscription string) error {
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, assignmentKey(subscription), func(a *assignment, found bool) bool {
+func (reg *Registry) unassign(ctx context.Context, subscription string) error {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, assignmentKey(subscription), func(a *assignment, found bool) bool {
 		a.ID, a.Lost, a.Gained = uuid.NewString(), nil, nil
 		return found
 	})

@@ -61,9 +61,9 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 		if !d.loadRecord(handlers) {
 			return
 		}
-		if f != nil && overtook(d.record, mine, d.r.m.cfg.Instance) {
+		if f != nil && overtook(d.record, mine, d.r.bus.Instance) {
 			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
-			d.r.m.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
+			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == RecordFailed {
 			d.attempt = lastAttempt(d.record) + 1 // it failed there, but it succeeded here
@@ -101,14 +101,14 @@ func (d *delivery) takeBack(handlers context.Context) {
 	rec.Starts--
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
 	defer cancel()
-	if _, err := d.r.m.ledger.put(ctx, rec, d.revision); err != nil {
+	if _, err := d.r.ledger.Store(ctx, rec, d.revision); err != nil {
 		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot remove the handler's start from the failure record")
 	}
 }
 
 // base is a copy of the record, or a new one.
 func (d *delivery) base() *Record {
-	now := d.r.m.Now()
+	now := d.r.bus.Now()
 	rec := newRecord(&d.event, d.r.sub.Name, now)
 	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
 	if d.record != nil {
@@ -130,7 +130,7 @@ func (d *delivery) base() *Record {
 // next is the record after this attempt.
 func (d *delivery) next(f *Failure, took time.Duration) *Record {
 	rec := d.base()
-	attempt := Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.m.cfg.Instance, StartedAt: d.startedAt, Duration: took}
+	attempt := Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	if f == nil {
 		attempt.ErrorMessage = clip(d.note, maxErrorText)
 	}
@@ -159,7 +159,7 @@ func (d *delivery) outcomeOf(rec *Record) Outcome {
 		o.Earlier = earlier(rec.Attempts[:n-1])
 	}
 	if !rec.NextRetryAt.IsZero() {
-		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.m.Now()), 0)
+		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.bus.Now()), 0)
 	}
 	return o
 }

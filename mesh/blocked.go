@@ -21,17 +21,15 @@ type BlockedKey struct {
 	Followers                  int       // that wait behind it; -1: not known
 }
 
-// Blocked lists the blocked aggregates of an ordered subscription, those that are blocked the longest
-// first, from the failure records; any process may ask. The numbers of followers are the active
-// process's, a second old, and known for up to 1,000 aggregates; messages that it has not
-// taken yet are not counted.
-func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, error) {
-	lease, _, err := m.ledger.readLease(ctx, subscription)
+// Blocked lists the blocked aggregates of an ordered subscription, those that are blocked the longest first, from the
+// failure records; any process may ask. mesh.Mesh.Blocked has the full contract.
+func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]BlockedKey, error) {
+	lease, _, err := l.readLease(ctx, subscription)
 	if err != nil {
 		return nil, err
 	}
 	heads := blockedHeads{}
-	err = m.ledger.each(ctx, m.ledger.subject(subscription, "*"), func(msg *streamread.Message) {
+	err = l.each(ctx, l.RecordSubject(subscription, "*"), func(msg *streamread.Message) {
 		var rec Record
 		if json.Unmarshal(msg.Data, &rec) == nil && blocks(&rec) {
 			heads.add(&rec)
@@ -43,12 +41,12 @@ func (m *Mesh) Blocked(ctx context.Context, subscription string) ([]BlockedKey, 
 	return heads.list(lease), nil
 }
 
-// maxLeaseReads bounds the round trips of [engine.BlockedIn].
+// maxLeaseReads bounds the round trips of [View.Blocked].
 const maxLeaseReads = 100
 
-// BlockedIn is [Mesh.Blocked] for many ordered subscriptions, from the records of a view. The numbers of followers are known for the
+// Blocked is [Mesh.Blocked] for many ordered subscriptions, from the records of a view. The numbers of followers are known for the
 // first 100 subscriptions that have a blocked aggregate.
-func (m engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]BlockedKey, error) {
+func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string][]BlockedKey, error) {
 	if len(ordered) == 0 {
 		return nil, nil
 	}
@@ -68,7 +66,7 @@ func (m engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool)
 		var lease *leaseDocument
 		if i < maxLeaseReads {
 			var err error
-			if lease, _, err = m.ledger.readLease(ctx, name); err != nil {
+			if lease, _, err = v.ledger.readLease(ctx, name); err != nil {
 				return nil, err
 			}
 		}
@@ -83,10 +81,12 @@ func blocks(r *Record) bool {
 }
 
 // blockedHeads has the oldest retrying record of each aggregate.
-type blockedHeads map[laneKey]*Record
+type blockedHeads map[aggregate]*Record
+
+type aggregate struct{ aggregateType, id string }
 
 func (h blockedHeads) add(rec *Record) {
-	key := laneKey{rec.AggregateType, rec.AggregateID}
+	key := aggregate{rec.AggregateType, rec.AggregateID}
 	if other := h[key]; other == nil || rec.CreatedAt.Before(other.CreatedAt) {
 		h[key] = rec
 	}

@@ -6,11 +6,11 @@ import (
 	"jetmesh/internal/jsx/kv"
 )
 
-// checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and name.<subscription>.
-type checkpoints struct{ *kv.Bucket }
+// Checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and name.<subscription>.
+type Checkpoints struct{ *kv.Bucket }
 
 // halfFull reports whether the bucket is known to have less room left than it holds.
-func (f checkpoints) halfFull(ctx context.Context) bool {
+func (f Checkpoints) halfFull(ctx context.Context) bool {
 	s, err := f.JS.Stream(ctx, f.Stream)
 	if err != nil {
 		return false

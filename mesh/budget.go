@@ -1,13 +1,5 @@
 package mesh
 
-import "jetmesh/internal/engine/sibling"
-
-// Within makes a subscription share a budget of memory with others.
-func (engine) Within(s Subscription, b *sibling.Budget) Subscription {
-	s.budget = b
-	return s
-}
-
 // joinBudget returns the function that ends the runner's part in the budget, also for messages that were never answered.
 func (r *runner) joinBudget() (leave func()) {
 	r.mu.Lock()

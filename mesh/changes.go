@@ -26,7 +26,7 @@ type journal struct {
 	Command string               `json:"command"`
 	Pauses  map[string]time.Time `json:"pauses"`          // by subscription: the operator's own pause, which goes on afterwards
 	Plan    *movePlan            `json:"plan,omitempty"`  // from the end of the first stage on
-	Inbox   string               `json:"inbox,omitempty"` // see [moveStore.Target]
+	Inbox   string               `json:"inbox,omitempty"` // see [MoveStore.Target]
 	Applied bool                 `json:"applied,omitempty"`
 }
 
@@ -53,17 +53,17 @@ func unfinished(command string) error {
 }
 
 // UnfinishedChange is the command that is changing subscriptions, or was interrupted while it did; "" if there is none.
-func (m engine) UnfinishedChange(ctx context.Context) (command string, err error) {
+func (reg *Registry) UnfinishedChange(ctx context.Context) (command string, err error) {
 	var j journal
-	_, _, err = m.checkpoints.Load(ctx, journalKey, &j)
+	_, _, err = reg.Checkpoints.Load(ctx, journalKey, &j)
 	return j.Command, err
 }
 
 // RefuseMoving returns a [ChangeError] while a move replaces the durable of a consumer's owner. The consumer seems to have no owner
 // then, but its messages will be delivered.
-func (m engine) RefuseMoving(ctx context.Context, consumer string) error {
+func (reg *Registry) RefuseMoving(ctx context.Context, consumer string) error {
 	var j journal
-	if _, _, err := m.checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, &j); err != nil || j.Plan == nil {
 		return err
 	}
 	if _, moving := j.Plan.Handled[consumer]; moving {
@@ -73,9 +73,9 @@ func (m engine) RefuseMoving(ctx context.Context, consumer string) error {
 }
 
 // refuseChanging refuses a subscription that a command has stopped, from the command's first write to its last.
-func (m *Mesh) refuseChanging(ctx context.Context, subscription string) error {
+func (reg *Registry) refuseChanging(ctx context.Context, subscription string) error {
 	var j journal
-	_, _, err := m.checkpoints.Load(ctx, journalKey, &j)
+	_, _, err := reg.Checkpoints.Load(ctx, journalKey, &j)
 	if _, stopped := j.Pauses[subscription]; stopped {
 		return unfinished(j.Command)
 	}
@@ -83,17 +83,17 @@ func (m *Mesh) refuseChanging(ctx context.Context, subscription string) error {
 }
 
 // changing runs the only change of a mesh, with the journal that an earlier run of the same command left, or a new one.
-func (m *Mesh) changing(ctx context.Context, command string, do func(context.Context, *journal) error) error {
-	if err := m.checkAdmin(ctx); err != nil {
+func (reg *Registry) changing(ctx context.Context, command string, do func(context.Context, *journal) error) error {
+	if err := reg.checkAdmin(ctx); err != nil {
 		return err
 	}
-	ctx, unlock, err := m.lockChanges(ctx)
+	ctx, unlock, err := reg.lockChanges(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
 	j := &journal{Command: command, Pauses: map[string]time.Time{}}
-	if _, _, err := m.checkpoints.Load(ctx, journalKey, j); err != nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, journalKey, j); err != nil {
 		return err
 	}
 	if j.Command != command {
@@ -106,7 +106,7 @@ func (m *Mesh) changing(ctx context.Context, command string, do func(context.Con
 	if err == nil || j.Plan == nil {
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTime)
 		defer cancel()
-		resuming := m.resume(ending, j)
+		resuming := reg.resume(ending, j)
 		if resuming == nil {
 			return err
 		}
@@ -116,9 +116,9 @@ func (m *Mesh) changing(ctx context.Context, command string, do func(context.Con
 }
 
 // checkAdmin tries rights that only the last stages need, on a subject that holds nothing.
-func (m *Mesh) checkAdmin(ctx context.Context) error {
-	for _, stream := range []string{m.Names.EventsStream(), m.ledger.Stream, m.checkpoints.Stream} {
-		if err := kv.Purge(ctx, m.js, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
+func (reg *Registry) checkAdmin(ctx context.Context) error {
+	for _, stream := range []string{reg.bus.Names.EventsStream(), reg.ledger.Stream, reg.Checkpoints.Stream} {
+		if err := kv.Purge(ctx, reg.bus.JS, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
 			if denied := (*PermissionError)(nil); errors.As(err, &denied) {
 				return denied
 			}
@@ -131,16 +131,16 @@ func (m *Mesh) checkAdmin(ctx context.Context) error {
 var errLockLost = errors.New("mesh: the command has lost its lock in NATS: run it again")
 
 // lockChanges returns a context that ends when the lock is lost.
-func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error) {
+func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), error) {
 	me := uuid.NewString()
 	var first uint64
 	for since := time.Now(); ; {
-		revision, held, err := m.checkpoints.Load(ctx, lockKey, new(string))
+		revision, held, err := reg.Checkpoints.Load(ctx, lockKey, new(string))
 		if err != nil {
 			return nil, nil, err
 		}
 		if !held || time.Since(since) > lockTime && revision == first {
-			if err = m.checkpoints.Save(ctx, lockKey, me, revision); err == nil {
+			if err = reg.Checkpoints.Save(ctx, lockKey, me, revision); err == nil {
 				break
 			}
 		}
@@ -157,7 +157,7 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 	var renewing sync.WaitGroup
 	renewing.Go(func() {
 		for pauseFor(ctx, time.Second) == nil {
-			holder, err := kv.Change(ctx, m.checkpoints.Bucket, lockKey, func(holder *string, _ bool) bool { return *holder == me })
+			holder, err := kv.Change(ctx, reg.Checkpoints.Bucket, lockKey, func(holder *string, _ bool) bool { return *holder == me })
 			if err == nil && holder == me {
 				expiry.Reset(lockTime * 2 / 3)
 			}
@@ -169,52 +169,52 @@ func (m *Mesh) lockChanges(ctx context.Context) (context.Context, func(), error)
 		expiry.Stop()
 		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
 		defer cancel()
-		_ = kv.DeleteUnless(ending, m.checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // or it runs out
+		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // or it runs out
 	}, nil
 }
 
 // halt pauses a subscription's durable, if it has one, and tells its processes to stop.
-func (m *Mesh) halt(ctx context.Context, j *journal, s SubscriptionState) error {
+func (reg *Registry) halt(ctx context.Context, j *journal, s SubscriptionState) error {
 	if _, noted := j.Pauses[s.Name]; !noted {
 		j.Pauses[s.Name] = time.Time{}
 		if s.Durable != nil {
 			j.Pauses[s.Name] = s.Durable.PausedUntil
 		}
 	}
-	if err := m.checkpoints.Set(ctx, journalKey, j); err != nil {
+	if err := reg.Checkpoints.Set(ctx, journalKey, j); err != nil {
 		return err
 	}
 	if s.Durable != nil {
-		if _, err := m.setPause(ctx, s.Name, m.Now().Add(MaxPause).UTC()); err != nil {
+		if _, err := reg.setPause(ctx, s.Name, reg.bus.Now().Add(MaxPause).UTC()); err != nil {
 			return err
 		}
 	}
-	_, err := m.assign(ctx, s.Name, func(a *assignment) { a.Command = j.Command })
+	_, err := reg.assign(ctx, s.Name, func(a *assignment) { a.Command = j.Command })
 	return err
 }
 
-func (m *Mesh) resume(ctx context.Context, j *journal) error {
+func (reg *Registry) resume(ctx context.Context, j *journal) error {
 	for name, until := range j.Pauses {
-		if _, err := m.assign(ctx, name, func(a *assignment) { a.Command = "" }); err != nil {
+		if _, err := reg.assign(ctx, name, func(a *assignment) { a.Command = "" }); err != nil {
 			return err
 		}
-		if _, err := m.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
+		if _, err := reg.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
 			return err
 		}
-		if _, err := m.js.PurgeSubject(ctx, m.checkpoints.Stream, m.checkpoints.Subject(reportKey(name, "*"))); err != nil {
+		if _, err := reg.bus.JS.PurgeSubject(ctx, reg.Checkpoints.Stream, reg.Checkpoints.Subject(reportKey(name, "*"))); err != nil {
 			return err
 		}
 	}
-	return m.checkpoints.Delete(ctx, journalKey)
+	return reg.Checkpoints.Delete(ctx, journalKey)
 }
 
 // awaitStopped waits until no process works on a halted subscription, and returns the state of its durable. With idleSuffices,
 // processes that hold no message may go on pulling, as those of an older release do.
-func (m *Mesh) awaitStopped(ctx context.Context, d *Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
+func (reg *Registry) awaitStopped(ctx context.Context, d *Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
 	const calmLooks = 5 // between two pulls nobody seems to wait
 	calm, unacked := 0, 0
 	for began := time.Now(); ; {
-		info, err := m.durableInfo(ctx, d.Name)
+		info, err := reg.durableInfo(ctx, d.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -225,7 +225,7 @@ func (m *Mesh) awaitStopped(ctx context.Context, d *Durable, wait time.Duration,
 			return info, nil
 		}
 		// After AckWait of silence the server, too, takes a process for dead.
-		busy, err := m.stillRunning(ctx, d.Subscription, time.Since(began) < max(info.Config.AckWait, lockTime))
+		busy, err := reg.stillRunning(ctx, d.Subscription, time.Since(began) < max(info.Config.AckWait, lockTime))
 		if err != nil {
 			return nil, err
 		}
@@ -248,12 +248,12 @@ func (m *Mesh) awaitStopped(ctx context.Context, d *Durable, wait time.Duration,
 }
 
 // stillRunning lists the processes of a halted subscription whose handlers run, and on request those that have not answered.
-func (m *Mesh) stillRunning(ctx context.Context, subscription string, silentToo bool) ([]string, error) {
-	a, err := m.assignment(ctx, subscription)
+func (reg *Registry) stillRunning(ctx context.Context, subscription string, silentToo bool) ([]string, error) {
+	a, err := reg.assignment(ctx, subscription)
 	if err != nil {
 		return nil, err
 	}
-	processes, err := m.processes(ctx)
+	processes, err := reg.processes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -263,7 +263,7 @@ func (m *Mesh) stillRunning(ctx context.Context, subscription string, silentToo 
 			running[p.Instance] = silentToo
 		}
 	}
-	err = m.checkpoints.All(ctx, reportKey(subscription, "*"), func(_ string, data []byte, _ uint64) {
+	err = reg.Checkpoints.All(ctx, reportKey(subscription, "*"), func(_ string, data []byte, _ uint64) {
 		var r stopReport
 		if json.Unmarshal(data, &r) == nil && r.Assignment == a.ID {
 			_, listed := running[r.Instance]

@@ -128,8 +128,8 @@ func misplaced(ctx context.Context, stream jetstream.Stream, d Durable, checkpoi
 const checkpointTimeout = 2 * time.Second
 
 // checkpoint stores where the durables stand at the end of Run.
-func (m *Mesh) checkpoint(runners []*runner) {
-	if !m.nc.IsConnected() {
+func (pool *Pool) checkpoint(runners []*runner) {
+	if !pool.bus.Conn.IsConnected() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)

@@ -24,7 +24,7 @@ func nameKey(subscription string) string { return "name." + subscription }
 func ownerKey(consumer string) string    { return "owner." + consumer }
 
 // take claims a key. If the key has another holder, take returns that holder.
-func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
+func (f Checkpoints) take(ctx context.Context, key string, want claim) (taken bool, holder claim, err error) {
 	holder, err = kv.Change(ctx, f.Bucket, key, func(c *claim, found bool) bool {
 		taken = !found
 		if taken {
@@ -36,12 +36,12 @@ func (f checkpoints) take(ctx context.Context, key string, want claim) (taken bo
 }
 
 // release ends a claim, unless it has another holder.
-func (f checkpoints) release(ctx context.Context, key, subscription string) error {
+func (f Checkpoints) release(ctx context.Context, key, subscription string) error {
 	return kv.DeleteUnless(ctx, f.Bucket, key, func(c claim) bool { return c.Subscription != subscription })
 }
 
 // claim makes a name, and the consumers of an owner, the subscription's, or says who has them.
-func (f checkpoints) claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
+func (f Checkpoints) claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
 	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
 	keys := []string{nameKey(subscription)}
 	if kind == KindOwner {
@@ -100,40 +100,40 @@ const claimsKey = "claims.whole"
 
 // restoreClaims claims, once, for durables that have lost their claims with the
 // bucket, or a new subscription might take their names and consumers.
-func (m *Mesh) restoreClaims(ctx context.Context) error {
-	m.restoring.Lock()
-	defer m.restoring.Unlock()
-	if m.restored {
+func (reg *Registry) restoreClaims(ctx context.Context) error {
+	reg.restoring.Lock()
+	defer reg.restoring.Unlock()
+	if reg.restored {
 		return nil
 	}
-	_, whole, err := m.checkpoints.Load(ctx, claimsKey, new(time.Time))
+	_, whole, err := reg.Checkpoints.Load(ctx, claimsKey, new(time.Time))
 	if err != nil {
 		return err
 	}
 	if !whole {
-		list, err := m.Durables(ctx)
+		list, err := reg.Durables(ctx)
 		if err != nil {
 			return err
 		}
 		for _, d := range list {
-			err := m.checkpoints.claim(ctx, d.Kind, d.Subscription, d.Consumers)
+			err := reg.Checkpoints.claim(ctx, d.Kind, d.Subscription, d.Consumers)
 			if err != nil && !errors.As(err, new(*claimedError)) {
 				return err
 			}
 		}
-		if _, err := kv.Change(ctx, m.checkpoints.Bucket, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
+		if _, err := kv.Change(ctx, reg.Checkpoints.Bucket, claimsKey, func(at *time.Time, found bool) bool { *at = time.Now().UTC(); return !found }); err != nil {
 			return err
 		}
 	}
-	m.restored = true
+	reg.restored = true
 	return nil
 }
 
 // ClaimedBy is the name of the subscription that owns a consumer, or owned it and was not ended; "" if there is none.
 // Its durable may be away for the moment.
-func (m engine) ClaimedBy(ctx context.Context, consumer string) (string, error) {
+func (reg *Registry) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 	var c claim
-	if _, _, err := m.checkpoints.Load(ctx, ownerKey(consumer), &c); err != nil {
+	if _, _, err := reg.Checkpoints.Load(ctx, ownerKey(consumer), &c); err != nil {
 		return "", err
 	}
 	return c.Subscription, nil

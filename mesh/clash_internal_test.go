@@ -8,27 +8,19 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/testkit/natstest"
 )
 
 func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {
 	t.Parallel()
-	_, nc := natstest.Start(t)
-	m, err := New(nc, Config{})
-	if err == nil {
-		err = m.ApplyTopology(t.Context(), Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	pool := newPool(t)
 	var log strings.Builder
-	m.log = zerolog.New(&log)
+	pool.bus.Log = zerolog.New(&log)
 	runs := func(name string, since time.Duration, retries int) {
 		p := roster.Process{Instance: name, Program: "acme/" + name, StartedAt: time.Now().Add(-since), SeenAt: time.Now(), Subscriptions: []roster.Subscribed{{Name: "orders", MaxRetries: retries}}}
-		if err := m.checkpoints.Save(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
+		if err := pool.registry.Checkpoints.Save(t.Context(), roster.KeyPrefix+name, p, 0); err != nil {
 			t.Fatal(err)
 		}
-		m.warnOfClashes(t.Context(), p)
+		pool.warnOfClashes(t.Context(), p)
 	}
 	runs("shop", 24*time.Hour, 10)
 	runs("store", time.Minute, 3)

@@ -42,28 +42,28 @@ func (c *clock) now() time.Time {
 const clockEvery = 30 * time.Second
 
 // keepClock follows the server's clock until ctx ends.
-func (m *Mesh) keepClock(ctx context.Context) {
+func (b *Bus) keepClock(ctx context.Context) {
 	for range retry.Every(ctx, clockEvery) {
-		if _, err := m.Events(ctx); err != nil && ctx.Err() == nil {
-			m.log.Debug().Err(err).Msg("cannot read the server's time")
+		if _, err := b.Events(ctx); err != nil && ctx.Err() == nil {
+			b.Log.Debug().Err(err).Msg("cannot read the server's time")
 		}
 	}
 }
 
 // Now is the server's time, as far as the mesh has been told; before that, this process's.
-func (m *Mesh) Now() time.Time { return m.clock.now() }
+func (b *Bus) Now() time.Time { return b.clock.now() }
 
 // Events opens the events stream, with its state and the server's time of now.
-func (m *Mesh) Events(ctx context.Context) (jetstream.Stream, error) {
-	return m.Open(ctx, m.Names.EventsStream())
+func (b *Bus) Events(ctx context.Context) (jetstream.Stream, error) {
+	return b.Open(ctx, b.Names.EventsStream())
 }
 
 // Open opens one of the mesh's streams, with its state and the server's time of now.
-func (m *Mesh) Open(ctx context.Context, stream string) (jetstream.Stream, error) {
-	s, err := m.js.Stream(ctx, stream)
+func (b *Bus) Open(ctx context.Context, stream string) (jetstream.Stream, error) {
+	s, err := b.JS.Stream(ctx, stream)
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open stream %s: %w", stream, err)
 	}
-	m.clock.set(s.CachedInfo().TimeStamp)
+	b.clock.set(s.CachedInfo().TimeStamp)
 	return s, nil
 }

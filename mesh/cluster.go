@@ -81,8 +81,8 @@ func placed(err error) error {
 }
 
 // awaitCluster repeats do while a cluster has no leader or lacks servers, for up to formWithin.
-func (m *Mesh) awaitCluster(ctx context.Context, do func() error) error {
-	clustered := m.nc.ConnectedClusterName() != ""
+func (b *Bus) awaitCluster(ctx context.Context, do func() error) error {
+	clustered := b.Conn.ConnectedClusterName() != ""
 	var last error // more useful than the error of a cancelled attempt
 	for began := time.Now(); ; {
 		err := do()
@@ -93,7 +93,7 @@ func (m *Mesh) awaitCluster(ctx context.Context, do func() error) error {
 			return err
 		}
 		last = err
-		m.log.Info().Err(err).Msg("the cluster is not ready, trying again")
+		b.Log.Info().Err(err).Msg("the cluster is not ready, trying again")
 		retry.Sleep(ctx, time.Second)
 	}
 }

@@ -46,23 +46,11 @@ var (
 	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, activeDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
 )
 
-// Collector tells Prometheus about the mesh's subscriptions. Register it once:
-//
-//	prometheus.MustRegister(m.Collector())
-//
-// Labels are names that are registered in the code; no event adds one. A scrape asks the server one question, at most every
-// 5 s, and some for dead letters, however many subscriptions have them, at most every 30 s. It waits 3 s for the answers and then goes
-// without. Several meshes in one process need [CollectorOf], or [prometheus.WrapRegistererWith] around their registries.
-func (m *Mesh) Collector() prometheus.Collector {
-	return CollectorOf(func() []*Mesh { return []*Mesh{m} })
-}
-
-// CollectorOf is [Mesh.Collector] of all meshes of a process, which may come and go. They are of one prefix and on one server, which is
-// asked on the connection of the first; no two run a subscription of the same name. Without any mesh it tells the program's version alone.
-func CollectorOf(meshes func() []*Mesh) prometheus.Collector { return &collector{of: meshes} }
+// NewCollector exports the metrics of a process's pools, see mesh.CollectorOf.
+func NewCollector(pools func() []*Pool) prometheus.Collector { return &collector{of: pools} }
 
 type collector struct {
-	of func() []*Mesh
+	of func() []*Pool
 
 	mu     sync.Mutex // a scrape that comes while another one asks waits for its answer
 	sample sample
@@ -102,13 +90,13 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	gauge(buildDesc, 1, version.Read().Labels()...)
-	meshes := c.of()
-	if len(meshes) == 0 {
+	pools := c.of()
+	if len(pools) == 0 {
 		return
 	}
-	m := meshes[0]
+	pool := pools[0]
 	var runners []*runner
-	for _, one := range meshes {
+	for _, one := range pools {
 		for _, v := range one.meters.all() {
 			v.Collect(ch)
 		}
@@ -124,7 +112,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(activeDesc, oneIf(active), r.sub.Name)
 		}
 	}
-	s, dead := c.look(m, runners)
+	s, dead := c.look(pool, runners)
 	gauge(upDesc, oneIf(s.err == nil))
 	if s.err != nil {
 		return
@@ -145,7 +133,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		case d.depth == 0:
 			gauge(deadAgeDesc, 0, subscription)
 		case !d.oldest.IsZero():
-			gauge(deadAgeDesc, max(m.Now().Sub(d.oldest).Seconds(), 0), subscription)
+			gauge(deadAgeDesc, max(pool.bus.Now().Sub(d.oldest).Seconds(), 0), subscription)
 		}
 	}
 }
@@ -165,13 +153,13 @@ func oneIf(b bool) float64 {
 }
 
 // look asks the server, unless it was asked a moment ago.
-func (c *collector) look(m *Mesh, runners []*runner) (sample, map[string]deadLetters) {
+func (c *collector) look(pool *Pool, runners []*runner) (sample, map[string]deadLetters) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	if now.Sub(c.sample.at) >= sampleEvery {
 		ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
-		c.sample.durables, c.sample.err = m.sampleDurables(ctx)
+		c.sample.durables, c.sample.err = pool.sampleDurables(ctx)
 		cancel()
 		c.sample.at = time.Now()
 	}
@@ -179,25 +167,25 @@ func (c *collector) look(m *Mesh, runners []*runner) (sample, map[string]deadLet
 		c.dead.next = now.Add(deadEvery)
 		ctx, cancel := context.WithTimeout(context.Background(), deadTime)
 		defer cancel()
-		if err := c.lookAtDead(ctx, m, runners, now); err != nil && m.nc.IsConnected() {
-			m.log.Warn().Err(err).Msg("cannot read dead letters for metrics: check the NATS user's permissions")
+		if err := c.lookAtDead(ctx, pool, runners, now); err != nil && pool.bus.Conn.IsConnected() {
+			pool.bus.Log.Warn().Err(err).Msg("cannot read dead letters for metrics: check the NATS user's permissions")
 		}
 	}
 	return c.sample, c.dead.by
 }
 
 // lookAtDead counts the dead letters of each subscription, by the server's index of subjects, and finds out how old they are.
-func (c *collector) lookAtDead(ctx context.Context, m *Mesh, runners []*runner, now time.Time) error {
+func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runner, now time.Time) error {
 	before := c.dead.by
 	c.dead.by = nil
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+	stream, err := pool.bus.JS.Stream(ctx, pool.bus.Names.DeadStream())
 	if err != nil {
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			c.dead.next = now.Add(refusedEvery)
 		}
-		return fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return fmt.Errorf("mesh: open stream %s: %w", pool.bus.Names.DeadStream(), err)
 	}
-	depths, err := m.deadDepths(ctx, stream)
+	depths, err := pool.dead.deadDepths(ctx, stream)
 	if err != nil {
 		return err
 	}
@@ -214,14 +202,14 @@ func (c *collector) lookAtDead(ctx context.Context, m *Mesh, runners []*runner, 
 		return nil
 	}
 	// The handler user may count dead letters but not read them. Trying would put an error in the logs of client and server.
-	if !m.js.Rights(ctx, m.log).All("$JS.API.STREAM.MSG.GET." + m.Names.DeadStream()) {
+	if !pool.bus.JS.Rights(ctx, pool.bus.Log).All("$JS.API.STREAM.MSG.GET." + pool.bus.Names.DeadStream()) {
 		c.dead.refused = now.Add(refusedEvery)
 		return nil
 	}
 	if ctx.Err() != nil {
 		return nil // the rights are unknown; the next look asks again
 	}
-	if err := m.datesOfDead(ctx, stream, by); err != nil {
+	if err := pool.datesOfDead(ctx, stream, by); err != nil {
 		c.dead.refused = now.Add(refusedEvery)
 		return fmt.Errorf("mesh: read dead letters: %w", err)
 	}
@@ -234,7 +222,7 @@ const (
 )
 
 // datesOfDead finds the oldest dead letter of each subscription that has some, by a number of questions that does not grow with them.
-func (m *Mesh) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
+func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
 	missing := map[string]bool{}
 	for name, d := range by {
 		if d.depth > 0 {
@@ -242,10 +230,10 @@ func (m *Mesh) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[
 		}
 	}
 	if len(missing) > deadAsked {
-		letters := streamread.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
+		letters := streamread.Source{JS: pool.bus.JS, Stream: pool.bus.Names.DeadStream(), Subject: pool.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 		looked := 0
 		err := letters.All(ctx, func(msg *streamread.Message) bool {
-			if name := subscriptionOf(m.Names, msg.Subject); missing[name] {
+			if name := subscriptionOf(pool.bus.Names, msg.Subject); missing[name] {
 				by[name] = deadLetters{by[name].depth, msg.Time}
 				delete(missing, name)
 			}
@@ -261,7 +249,7 @@ func (m *Mesh) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[
 		if asked++; asked > deadAsked {
 			break // others come next time
 		}
-		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(m.Names.DeadSubject(name, "*", ">")))
+		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			by[name] = deadLetters{} // since discarded
 			continue
@@ -274,11 +262,11 @@ func (m *Mesh) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[
 	return nil
 }
 
-func (m *Mesh) sampleDurables(ctx context.Context) ([]Durable, error) {
-	if !m.nc.IsConnected() {
+func (pool *Pool) sampleDurables(ctx context.Context) ([]Durable, error) {
+	if !pool.bus.Conn.IsConnected() {
 		return nil, errors.New("mesh: not connected")
 	}
-	list, err := m.Durables(ctx)
+	list, err := pool.registry.Durables(ctx)
 	if errors.As(err, new(*UnansweredError)) {
 		err = nil // those are missing until they have a leader
 	}

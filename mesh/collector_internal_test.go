@@ -7,37 +7,29 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-
-	"jetmesh/internal/testkit/natstest"
 )
 
 // The ages of dead letters take as many questions at 1,000 subscriptions as at 20.
 func TestAgesOfManyDeadLettersTakeFewQuestions(t *testing.T) {
 	t.Parallel()
-	_, nc := natstest.Start(t)
-	m, err := New(nc, Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
-		t.Fatal(err)
-	}
+	pool := newPool(t)
+	nc := pool.bus.Conn
 	const many = 1000
 	runners := make([]*runner, many+1)
 	for i := range runners {
 		name := fmt.Sprintf("sub-%d", i)
-		runners[i] = &runner{sub: &Subscription{Name: name}}
+		runners[i] = &runner{sub: &plan{Name: name}}
 		if i == many {
 			continue // which has none
 		}
-		if _, err := m.js.PublishMsgAsync(&nats.Msg{Subject: m.Names.DeadSubject(name, "orders", "order.made"), Data: []byte("{}")}); err != nil {
+		if _, err := pool.bus.JS.PublishMsgAsync(&nats.Msg{Subject: pool.bus.Names.DeadSubject(name, "orders", "order.made"), Data: []byte("{}")}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	<-m.js.PublishAsyncComplete()
+	<-pool.bus.JS.PublishAsyncComplete()
 	c := &collector{}
 	asked := nc.Stats().OutMsgs
-	if err := c.lookAtDead(t.Context(), m, runners, time.Now()); err != nil {
+	if err := c.lookAtDead(t.Context(), pool, runners, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if asked = nc.Stats().OutMsgs - asked; asked > 60 {
@@ -51,7 +43,7 @@ func TestAgesOfManyDeadLettersTakeFewQuestions(t *testing.T) {
 
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	if err := c.lookAtDead(late, m, runners, time.Now()); err == nil || !c.dead.next.IsZero() {
+	if err := c.lookAtDead(late, pool, runners, time.Now()); err == nil || !c.dead.next.IsZero() {
 		t.Errorf("after a timeout (%v) the next look waits until %s, as after a denial", err, c.dead.next)
 	}
 }

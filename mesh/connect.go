@@ -73,14 +73,14 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 
 // UntilClosed is a context that ends with ctx, or when the connection is closed permanently. The
 // function must be called; it returns when nothing runs any more.
-func (m engine) UntilClosed(ctx context.Context) (context.Context, func()) {
+func (b *Bus) UntilClosed(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	closed := m.nc.StatusChanged(nats.CLOSED)
+	closed := b.Conn.StatusChanged(nats.CLOSED)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer cancel()
-		if m.nc.IsClosed() {
+		if b.Conn.IsClosed() {
 			return
 		}
 		select {
@@ -91,13 +91,13 @@ func (m engine) UntilClosed(ctx context.Context) (context.Context, func()) {
 	return ctx, func() {
 		cancel()
 		<-done
-		m.nc.RemoveStatusListener(closed)
+		b.Conn.RemoveStatusListener(closed)
 	}
 }
 
 // closedError is the result of an operation that ran until ctx ended or the connection was closed.
-func (m *Mesh) closedError(ctx context.Context, operation string) error {
-	if m.nc.IsClosed() && ctx.Err() == nil {
+func (b *Bus) closedError(ctx context.Context, operation string) error {
+	if b.Conn.IsClosed() && ctx.Err() == nil {
 		return fmt.Errorf("mesh: %s: %w", operation, nats.ErrConnectionClosed)
 	}
 	return nil

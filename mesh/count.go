@@ -34,11 +34,11 @@ func countBetween(ctx context.Context, stream jetstream.Stream, name string, fil
 const snapshotsResetDurables = "2.15.0"
 
 // RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a snapshot.
-func (m engine) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
-	if d.NumAckPending == 0 || m.nc.ConnectedClusterName() == "" || !versionAtLeast(m.nc.ConnectedServerVersion(), snapshotsResetDurables) {
+func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
+	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !versionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotsResetDurables) {
 		return 0, nil
 	}
-	stream, err := m.js.Stream(ctx, d.Stream)
+	stream, err := reg.bus.JS.Stream(ctx, d.Stream)
 	if err != nil {
 		return 0, fmt.Errorf("mesh: open stream %s: %w", d.Stream, err)
 	}

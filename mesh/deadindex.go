@@ -11,10 +11,10 @@ import (
 
 // followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted letters from the index.
 func (v *View) followDead(ctx context.Context) {
-	letters := streamread.Source{JS: v.m.js, Stream: v.m.Names.DeadStream(), Subject: v.m.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
+	letters := streamread.Source{JS: v.bus.JS, Stream: v.bus.Names.DeadStream(), Subject: v.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 	letters.Follow(ctx, streamread.Follower{
 		Every:  viewFresh,
-		Failed: func(err error) { logRare(v.m.log, err).Msg("index of dead letters is stale, trying again") },
+		Failed: func(err error) { logRare(v.bus.Log, err).Msg("index of dead letters is stale, trying again") },
 		Begin: func() { // another stream has other numbers
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -37,7 +37,7 @@ func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter,
 	v.mu.Unlock()
 	var list []DeadLetter
 	for _, seq := range seqs[max(0, len(seqs)-20):] {
-		d, err := v.m.DeadLetter(ctx, seq)
+		d, err := v.letters.DeadLetter(ctx, seq)
 		switch {
 		case errors.Is(err, ErrNoDeadLetter) || err == nil && d.ID != eventID:
 			v.forgetDead(eventID, seq)

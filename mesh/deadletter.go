@@ -29,8 +29,8 @@ const (
 
 // bury publishes the dead letter of an exhausted event. It is idempotent: its message id
 // names event, subscription and generation.
-func (m *Mesh) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) error {
-	msg := e.Message(m.Names.DeadSubject(r.Subscription, e.Consumer, e.Type),
+func (st *Store) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) error {
+	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type),
 		fmt.Sprintf("%s#%s#%d", e.ID, r.Subscription, r.Generation))
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
@@ -51,7 +51,7 @@ func (m *Mesh) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) 
 		}
 		if text := percentEncode(string(data)); len(text) <= deadAttemptsBytes {
 			set(hdrDeadAttempts, text)
-			return m.js.Store(ctx, msg)
+			return st.bus.JS.Store(ctx, msg)
 		}
 		short = short[1:] // "[]" is short enough
 	}

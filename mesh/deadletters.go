@@ -36,11 +36,9 @@ type DeadFilter struct{ Subscription, Consumer, Type string }
 // ErrNoDeadLetter: there is no dead letter of that number.
 var ErrNoDeadLetter = errors.New("mesh: no such dead letter")
 
-// DeadLetters lists dead letters, newest first, without their payloads. limit is 1 to 200; cursor
-// is the one that the page before returned, "" for the first. The cursor returned is "" on the
-// last page. Of a subscription that was renamed, those under its former names are listed too.
-func (m *Mesh) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
-	return m.deadLetters(ctx, f, limit, cursor, deadSearch{func(*DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
+// DeadLetters lists dead letters, newest first, without their payloads. mesh.Mesh.DeadLetters has the full contract.
+func (st *Store) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
+	return st.deadLetters(ctx, f, limit, cursor, deadSearch{func(*DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
 }
 
 // A deadSearch narrows a list of dead letters.
@@ -49,17 +47,17 @@ type deadSearch struct {
 	skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
 }
 
-func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, search deadSearch) (page []DeadLetter, next string, err error) {
+func (st *Store) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, search deadSearch) (page []DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", fieldErrorf("limit", "must be 1 to 200, not %d", limit)
 	}
-	filters, err := m.deadFilters(ctx, f)
+	filters, err := st.deadFilters(ctx, f)
 	if err != nil {
 		return nil, "", err
 	}
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return nil, "", fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return nil, "", fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
 	state := stream.CachedInfo().State
 	below := state.LastSeq + 1
@@ -79,7 +77,7 @@ func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor 
 		if below > window+from {
 			from = below - window
 		}
-		found, err := m.deadBetween(ctx, filters, max(from, 1), below)
+		found, err := st.deadBetween(ctx, filters, max(from, 1), below)
 		if err != nil {
 			return nil, "", err
 		}
@@ -96,19 +94,19 @@ func (m *Mesh) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor 
 }
 
 // EachDeadLetter calls fn with every dead letter that matches, the oldest first, without payloads. An error of fn ends it.
-func (m *Mesh) EachDeadLetter(ctx context.Context, f DeadFilter, fn func(DeadLetter) error) error {
-	filters, err := m.deadFilters(ctx, f)
+func (st *Store) EachDeadLetter(ctx context.Context, f DeadFilter, fn func(DeadLetter) error) error {
+	filters, err := st.deadFilters(ctx, f)
 	if err != nil {
 		return err
 	}
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
 	state := stream.CachedInfo().State
 	const window = 20_000
 	for from := max(state.FirstSeq, 1); from <= state.LastSeq; from += window {
-		found, err := m.deadBetween(ctx, filters, from, min(from+window, state.LastSeq+1))
+		found, err := st.deadBetween(ctx, filters, from, min(from+window, state.LastSeq+1))
 		if err != nil {
 			return err
 		}
@@ -122,22 +120,22 @@ func (m *Mesh) EachDeadLetter(ctx context.Context, f DeadFilter, fn func(DeadLet
 }
 
 // deadFilters are the subjects of the dead letters that match, also of those under former names of a subscription.
-func (m *Mesh) deadFilters(ctx context.Context, f DeadFilter) ([]string, error) {
-	filter, err := m.deadFilter(f)
+func (st *Store) deadFilters(ctx context.Context, f DeadFilter) ([]string, error) {
+	filter, err := st.deadFilter(f)
 	if err != nil || f.Subscription == "" {
 		return []string{filter}, err
 	}
 	filters := []string{filter}
-	former, err := m.formerNames(ctx, f.Subscription)
+	former, err := st.registry.formerNames(ctx, f.Subscription)
 	for _, name := range former {
 		f.Subscription = name
-		filter, _ := m.deadFilter(f)
+		filter, _ := st.deadFilter(f)
 		filters = append(filters, filter)
 	}
 	return filters, err
 }
 
-func (m *Mesh) deadFilter(f DeadFilter) (string, error) {
+func (st *Store) deadFilter(f DeadFilter) (string, error) {
 	var errs []error
 	for _, name := range []string{f.Subscription, f.Consumer} {
 		if name != "" {
@@ -147,14 +145,14 @@ func (m *Mesh) deadFilter(f DeadFilter) (string, error) {
 	if f.Type != "" {
 		errs = append(errs, checkType("eventType", f.Type))
 	}
-	return m.Names.DeadSubject(cmp.Or(f.Subscription, "*"), cmp.Or(f.Consumer, "*"), cmp.Or(f.Type, ">")), errors.Join(errs...)
+	return st.bus.Names.DeadSubject(cmp.Or(f.Subscription, "*"), cmp.Or(f.Consumer, "*"), cmp.Or(f.Type, ">")), errors.Join(errs...)
 }
 
 // deadBetween reads the headers of the dead letters from one number up to, and without, another.
-func (m *Mesh) deadBetween(ctx context.Context, filters []string, from, to uint64) ([]DeadLetter, error) {
+func (st *Store) deadBetween(ctx context.Context, filters []string, from, to uint64) ([]DeadLetter, error) {
 	var found []DeadLetter
 	for _, filter := range filters {
-		letters := streamread.Source{JS: m.js, Stream: m.Names.DeadStream(), Subject: filter, HeadersOnly: true}
+		letters := streamread.Source{JS: st.bus.JS, Stream: st.bus.Names.DeadStream(), Subject: filter, HeadersOnly: true}
 		err := letters.Between(ctx, from, to, func(msg *streamread.Message) bool {
 			found = append(found, parseDeadLetter(msg.Header, nil, msg.Seq))
 			return true
@@ -168,10 +166,10 @@ func (m *Mesh) deadBetween(ctx context.Context, filters []string, from, to uint6
 }
 
 // DeadLetter reads one dead letter with its payload, or [ErrNoDeadLetter].
-func (m *Mesh) DeadLetter(ctx context.Context, seq uint64) (DeadLetter, error) {
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+func (st *Store) DeadLetter(ctx context.Context, seq uint64) (DeadLetter, error) {
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return DeadLetter{}, fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return DeadLetter{}, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
 	msg, err := stream.GetMsg(ctx, seq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -183,27 +181,27 @@ func (m *Mesh) DeadLetter(ctx context.Context, seq uint64) (DeadLetter, error) {
 	return parseDeadLetter(msg.Header, msg.Data, seq), nil
 }
 
-// DeadLetterDepths counts the stored dead letters of each subscription that has some, by the server's index of subjects: two round
-// trips, and one more per 100,000 kinds of events.
-func (m *Mesh) DeadLetterDepths(ctx context.Context) (map[string]uint64, error) {
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+// DeadLetterDepths counts the stored dead letters of each subscription that has some, by the server's index of
+// subjects. mesh.Mesh.DeadLetterDepths has the full contract.
+func (st *Store) DeadLetterDepths(ctx context.Context) (map[string]uint64, error) {
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return nil, fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return nil, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
-	return m.deadDepths(ctx, stream)
+	return st.deadDepths(ctx, stream)
 }
 
-func (m *Mesh) deadDepths(ctx context.Context, stream jetstream.Stream) (map[string]uint64, error) {
+func (st *Store) deadDepths(ctx context.Context, stream jetstream.Stream) (map[string]uint64, error) {
 	depths := map[string]uint64{}
 	if stream.CachedInfo().State.Msgs == 0 {
 		return depths, nil
 	}
-	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(m.Names.DeadSubject("*", "*", ">")))
+	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(st.bus.Names.DeadSubject("*", "*", ">")))
 	if err != nil {
 		return nil, fmt.Errorf("mesh: count dead letters: %w", err)
 	}
 	for subject, n := range info.State.Subjects {
-		depths[subscriptionOf(m.Names, subject)] += n
+		depths[subscriptionOf(st.bus.Names, subject)] += n
 	}
 	return depths, nil
 }
@@ -215,14 +213,14 @@ func subscriptionOf(n Names, subject string) string {
 }
 
 // DiscardDeadLetter deletes a dead letter permanently. The event's row and record stay.
-func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
 	if err := stream.DeleteMsg(ctx, seq); err != nil {
 		// The server's error does not tell a missing message from a fault.
-		if _, missing := m.DeadLetter(ctx, seq); errors.Is(missing, ErrNoDeadLetter) {
+		if _, missing := st.DeadLetter(ctx, seq); errors.Is(missing, ErrNoDeadLetter) {
 			return missing
 		}
 		return fmt.Errorf("mesh: discard dead letter %d: %w", seq, err)

@@ -8,10 +8,10 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// decided are the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
+// OpenDecisions are the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
 // decisions are read before the first delivery, and by a runner whose durable is bound again, its own.
-type decided struct {
-	l ledger
+type OpenDecisions struct {
+	l *Ledger
 
 	beginning sync.Mutex
 	begun     bool // all were read
@@ -26,24 +26,24 @@ type decided struct {
 // decidedSoon is the delay before a runner is reminded of a decision, whose record is stored only after it.
 const decidedSoon = time.Second
 
-func newDecided(l ledger) *decided {
-	return &decided{l: l, open: map[string]map[string]bool{}, told: map[string]func(){}, look: make(chan struct{}, 1)}
+func NewOpenDecisions(l *Ledger) *OpenDecisions {
+	return &OpenDecisions{l: l, open: map[string]map[string]bool{}, told: map[string]func(){}, look: make(chan struct{}, 1)}
 }
 
-func (d *decided) has(subscription, eventID string) bool {
+func (d *OpenDecisions) has(subscription, eventID string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.open[subscription][eventID]
 }
 
 // tell has fn called when a subscription gets decisions. It is called before any are read.
-func (d *decided) tell(subscription string, fn func()) {
+func (d *OpenDecisions) tell(subscription string, fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.told[subscription] = fn
 }
 
-func (d *decided) add(msg *streamread.Message) {
+func (d *OpenDecisions) add(msg *streamread.Message) {
 	var changed func()
 	d.mu.Lock()
 	for _, one := range parseDecisions(msg.Data) {
@@ -60,7 +60,7 @@ func (d *decided) add(msg *streamread.Message) {
 }
 
 // lookSoon schedules a new listing of the open decisions.
-func (d *decided) lookSoon() {
+func (d *OpenDecisions) lookSoon() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.soon {
@@ -71,12 +71,15 @@ func (d *decided) lookSoon() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.soon = false
-		trySend(d.look, struct{}{})
+		select {
+		case d.look <- struct{}{}:
+		default:
+		}
 	})
 }
 
 // begin reads the decisions about all subscriptions, once.
-func (d *decided) begin(ctx context.Context) error {
+func (d *OpenDecisions) begin(ctx context.Context) error {
 	d.beginning.Lock()
 	defer d.beginning.Unlock()
 	if d.begun {
@@ -88,26 +91,26 @@ func (d *decided) begin(ctx context.Context) error {
 }
 
 // load reads the decisions about one subscription.
-func (d *decided) load(ctx context.Context, subscription string) error {
+func (d *OpenDecisions) load(ctx context.Context, subscription string) error {
 	return d.l.each(ctx, d.l.decisionSubject(subscription, "*"), d.add)
 }
 
-// follow keeps the set up to date until ctx ends.
-func (d *decided) follow(ctx context.Context, m *Mesh) {
+// follow keeps the set up to date until ctx ends. notice is called with the subject of each message.
+func (d *OpenDecisions) follow(ctx context.Context, notice func(subject string)) {
 	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, streamread.Follower{
-		Take:   func(msg *streamread.Message) { d.add(msg); d.lookSoon(); m.notice(msg.Subject) },
+		Take:   func(msg *streamread.Message) { d.add(msg); d.lookSoon(); notice(msg.Subject) },
 		Look:   d.look,
-		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch open operator decisions, retrying") },
+		Failed: func(err error) { logRare(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying") },
 		Current: func(streamread.Moment) {
 			if err := d.drop(ctx); err != nil && ctx.Err() == nil {
-				logRare(m.log, err).Msg("cannot list open operator decisions, retrying")
+				logRare(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
 			}
 		},
 	})
 }
 
 // drop forgets closed decisions, which the server does not announce, and reminds runners of the open ones.
-func (d *decided) drop(ctx context.Context) error {
+func (d *OpenDecisions) drop(ctx context.Context) error {
 	known := map[Decision]bool{}
 	d.mu.Lock()
 	for subscription, ids := range d.open {

@@ -28,53 +28,47 @@ type Decision struct {
 	Passing bool `json:"-"`
 }
 
-// Record reads the failure record of an event from the leader, with the revision that
-// a change of it is compared with. A record that does not exist is nil without error.
-func (m *Mesh) Record(ctx context.Context, subscription, eventID string) (*Record, uint64, error) {
-	return m.ledger.get(ctx, subscription, eventID)
-}
-
 // Decide opens a decision and stores the record that states it, if its revision is still the
 // given one, else [ErrConflict]. The decision is opened first: after a crash between the two it
 // speaks of a generation that no record has, and is closed without effect.
-func (m engine) Decide(ctx context.Context, rec *Record, revision uint64) error {
-	_, errs := m.decide(ctx, decisionOf(rec), Recorded{Record: rec, Revision: revision})
+func (l *Ledger) Decide(ctx context.Context, rec *Record, revision uint64) error {
+	_, errs := l.decide(ctx, decisionOf(rec), Recorded{Record: rec, Revision: revision})
 	return errs[0]
 }
 
 // CloseDecision ends a decision that the row has followed and no message can contradict any more, and with it those of
 // its batch.
-func (m engine) CloseDecision(ctx context.Context, d Decision) error {
-	s, err := m.js.Stream(ctx, m.ledger.Stream)
+func (l *Ledger) CloseDecision(ctx context.Context, d Decision) error {
+	s, err := l.bus.JS.Stream(ctx, l.Stream)
 	if err != nil {
 		return fmt.Errorf("mesh: open failure records: %w", err)
 	}
-	if err := s.Purge(ctx, jetstream.WithPurgeSubject(m.ledger.decisionSubject(d.Subscription, cmp.Or(d.Batch, d.EventID)))); err != nil {
+	if err := s.Purge(ctx, jetstream.WithPurgeSubject(l.decisionSubject(d.Subscription, cmp.Or(d.Batch, d.EventID)))); err != nil {
 		return fmt.Errorf("mesh: close decision about event %s: %w", d.EventID, err)
 	}
 	return nil
 }
 
 // OpenDecisions lists the open decisions of all subscriptions.
-func (m engine) OpenDecisions(ctx context.Context) ([]Decision, error) {
+func (l *Ledger) OpenDecisions(ctx context.Context) ([]Decision, error) {
 	var list []Decision
-	err := m.ledger.each(ctx, m.ledger.decisionSubject("*", "*"), func(msg *streamread.Message) {
+	err := l.each(ctx, l.decisionSubject("*", "*"), func(msg *streamread.Message) {
 		list = append(list, parseDecisions(msg.Data)...)
 	})
 	return list, err
 }
 
-func (l ledger) decisionSubject(subscription, eventID string) string {
-	return l.subject(subscription, eventID) + ".open"
+func (l *Ledger) decisionSubject(subscription, eventID string) string {
+	return l.RecordSubject(subscription, eventID) + ".open"
 }
 
 // source is the part of the bucket that matches.
-func (l ledger) source(filter string) streamread.Source {
+func (l *Ledger) source(filter string) streamread.Source {
 	return streamread.Source{JS: l.JS, Stream: l.Stream, Subject: filter}
 }
 
 // each calls fn with the last message of every subject that matches.
-func (l ledger) each(ctx context.Context, filter string, fn func(*streamread.Message)) error {
+func (l *Ledger) each(ctx context.Context, filter string, fn func(*streamread.Message)) error {
 	err := l.source(filter).All(ctx, func(msg *streamread.Message) bool { fn(msg); return true })
 	if err != nil {
 		return fmt.Errorf("mesh: list failure records: %w", err)

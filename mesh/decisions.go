@@ -30,11 +30,11 @@ type Recorded struct {
 }
 
 // Records reads the failure records of events of one subscription, in the order of the ids, from the leader.
-func (m engine) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
+func (l *Ledger) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
 	list := make([]Recorded, len(eventIDs))
 	for from := 0; from < len(list); from += readMost {
 		to := min(from+readMost, len(list))
-		if err := m.ledger.readMany(ctx, subscription, eventIDs[from:to], list[from:to]); err != nil {
+		if err := l.readMany(ctx, subscription, eventIDs[from:to], list[from:to]); err != nil {
 			return nil, err
 		}
 	}
@@ -44,13 +44,13 @@ func (m engine) Records(ctx context.Context, subscription string, eventIDs []str
 // DecideMany is [engine.Decide] for many records of one subscription, in fewer messages: errs has an error, or nil, for
 // each. passing says that none of the events can come as a first delivery of an older generation, as after a failed
 // attempt of its first one. The decisions that were opened are returned for [engine.CloseDecision], one of each batch.
-func (m engine) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
+func (l *Ledger) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
 	ctx, cancel := context.WithTimeout(ctx, decideTimeout)
 	defer cancel()
 	for part := range slices.Chunk(list, decisionsMost) {
 		d := decisionOf(part[0].Record)
-		d.At, d.Batch, d.Passing = m.Now(), "batch-"+uuid.NewString(), passing
-		open, results := m.decide(ctx, d, part...)
+		d.At, d.Batch, d.Passing = l.bus.Now(), "batch-"+uuid.NewString(), passing
+		open, results := l.decide(ctx, d, part...)
 		if errs = append(errs, results...); open {
 			opened = append(opened, d)
 		}
@@ -63,35 +63,35 @@ func decisionOf(r *Record) Decision {
 }
 
 // decide opens a decision about records, then stores each by compare-and-set.
-func (m *Mesh) decide(ctx context.Context, d Decision, list ...Recorded) (opened bool, errs []error) {
+func (l *Ledger) decide(ctx context.Context, d Decision, list ...Recorded) (opened bool, errs []error) {
 	w := decisionsWire{Decision: d, Batch: d.Batch, Passing: d.Passing}
 	msgs := make([]*nats.Msg, len(list))
 	for i, r := range list {
-		data, err := m.ledger.encode(r.Record)
+		data, err := l.encode(r.Record)
 		if err != nil {
 			return false, slices.Repeat([]error{err}, len(list))
 		}
-		msgs[i] = m.ledger.Message(recordKey(r.Record), data, r.Revision)
+		msgs[i] = l.Message(recordKey(r.Record), data, r.Revision)
 		if d.Batch != "" {
 			w.EventID, w.EventIDs, w.Generations = "", append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
 		}
 	}
-	if err := m.openDecision(ctx, w); err != nil {
+	if err := l.openDecision(ctx, w); err != nil {
 		return false, slices.Repeat([]error{err}, len(list))
 	}
-	_, errs = m.js.PublishAll(ctx, msgs...)
+	_, errs = l.bus.JS.PublishAll(ctx, msgs...)
 	for i, r := range list {
-		errs[i] = m.ledger.Explain("write", recordKey(r.Record), errs[i])
+		errs[i] = l.Explain("write", recordKey(r.Record), errs[i])
 	}
 	return true, errs
 }
 
-func (m *Mesh) openDecision(ctx context.Context, w decisionsWire) error {
+func (l *Ledger) openDecision(ctx context.Context, w decisionsWire) error {
 	data, err := json.Marshal(w)
 	if err != nil {
 		return fmt.Errorf("mesh: encode decisions: %w", err)
 	}
-	return m.js.Store(ctx, &nats.Msg{Subject: m.ledger.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
+	return l.bus.JS.Store(ctx, &nats.Msg{Subject: l.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
 // decisionsWire is the stored form: one decision, or a batch of them.

@@ -131,7 +131,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.handler(&d.event)
 	if !ok {
-		d.failure = d.r.m.unhandled(handlers, d.r.sub, &d.event)
+		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
 		if d.held != nil && d.held.tries > 0 { // not at the first try: a process first does what it can, or two would only take turns
 			d.r.order.lease.succession.offer(&d.event)
 		}
@@ -149,9 +149,9 @@ func (d *delivery) call(handlers context.Context) {
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(handlers)))
 	defer d.ran()
 	Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
-		return h(ctx, Delivery[[]byte]{
-			Event: d.event, Data: d.event.Payload, Subscription: d.r.sub.Name,
-			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, note: &d.note, stopping: d.r.stopping, publishedAt: d.publishedAt(),
+		return h(ctx, Call{
+			Event: &d.event, Subscription: d.r.sub.Name,
+			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
 		})
 	})
 }

@@ -41,27 +41,27 @@ func (e *PermissionError) Unwrap() error { return nats.ErrPermissionViolation }
 // OnDenied calls fn, until stop is called, with every permission error on the mesh's
 // connection. fn reports whether it handles the error, and must return soon.
 // The errors may come from other users of the same connection.
-func (m engine) OnDenied(fn func(*PermissionError) bool) (stop func()) {
-	return m.js.OnDenied(func(d *natsconn.Denial) bool { return fn((*PermissionError)(d)) })
+func (b *Bus) OnDenied(fn func(*PermissionError) bool) (stop func()) {
+	return b.JS.OnDenied(func(d *natsconn.Denial) bool { return fn((*PermissionError)(d)) })
 }
 
 // deniedEvery is the least time between two log entries about denials that no caller waits for.
 const deniedEvery = 10 * time.Second
 
 // logDenials logs denials that no caller waits for, such as of acks, until stop is called.
-func (m *Mesh) logDenials() (stop func()) {
+func (b *Bus) logDenials() (stop func()) {
 	var mu sync.Mutex
 	var last time.Time
-	return m.js.OnUnhandled(func(d *natsconn.Denial) bool {
+	return b.JS.OnUnhandled(func(d *natsconn.Denial) bool {
 		e := (*PermissionError)(d)
-		if !mentionsMesh(m.Names, e.Subject) && !e.Inbox {
+		if !mentionsMesh(b.Names, e.Subject) && !e.Inbox {
 			return false
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		if last.IsZero() || time.Since(last) > deniedEvery {
 			last = time.Now()
-			logFault(m.log, e).Msg("the NATS user lacks a permission")
+			logFault(b.Log, e).Msg("the NATS user lacks a permission")
 		}
 		return true
 	})

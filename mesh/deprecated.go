@@ -16,7 +16,7 @@ import (
 //
 // Deprecated: use [Documents.All], or a consumer of your own.
 func (m *Mesh) EachLast(ctx context.Context, stream, filter string, fn func(jetstream.Msg)) error {
-	err := streamread.Source{JS: m.js, Stream: stream, Subject: filter}.All(ctx, func(msg *streamread.Message) bool {
+	err := streamread.Source{JS: m.bus.JS, Stream: stream, Subject: filter}.All(ctx, func(msg *streamread.Message) bool {
 		fn(storedMsg{msg, stream})
 		return true
 	})
@@ -82,4 +82,19 @@ func (e *Event) Sampled() bool {
 		return true
 	}
 	return false
+}
+
+// PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
+// the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
+// durable is left unchanged. It needs a connection of the admin role.
+//
+// Deprecated: use [Mesh.Place] with a [Tap].
+func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
+	var subs []Subscription
+	for _, consumer := range consumers {
+		s := Tap(name, OnRaw(consumer, AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))
+		s.Start = start
+		subs = append(subs, s)
+	}
+	return m.Place(ctx, subs...)
 }

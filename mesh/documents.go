@@ -58,7 +58,7 @@ func (b Documents) All(ctx context.Context, pattern string, fn func(key string, 
 func (b Documents) open() *kv.Bucket {
 	known, ok := b.Mesh.buckets.Load(b.Bucket)
 	if !ok {
-		bucket := kv.Open(b.Mesh.js, b.Bucket)
+		bucket := kv.Open(b.Mesh.bus.JS, b.Bucket)
 		bucket.Secret = true
 		known, _ = b.Mesh.buckets.LoadOrStore(b.Bucket, bucket)
 	}
@@ -68,13 +68,13 @@ func (b Documents) open() *kv.Bucket {
 // Watch calls fn when it has read the bucket, and then whenever a document whose key matches a pattern is stored or deleted, until ctx
 // ends. fn must return soon. It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
-	open, stop := engine{b.Mesh}.UntilClosed(ctx)
+	open, stop := b.Mesh.bus.UntilClosed(ctx)
 	defer stop()
 	documents, current := b.open().Source(pattern), false
 	documents.HeadersOnly = true
 	documents.Follow(open, streamread.Follower{
 		Failed: func(err error) {
-			logFault(b.Mesh.log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
+			logFault(b.Mesh.bus.Log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
 		},
 		Begin: func() { current = false },
 		Take: func(*streamread.Message) {
@@ -89,5 +89,5 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 			}
 		},
 	})
-	return b.Mesh.closedError(ctx, "watch bucket "+b.Bucket)
+	return b.Mesh.bus.closedError(ctx, "watch bucket "+b.Bucket)
 }

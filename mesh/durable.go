@@ -27,15 +27,15 @@ func (r *runner) bind(ctx context.Context) error {
 	if r.binds++; r.binds > 1 {
 		share = bindMost / rebindMost
 	}
-	if err := r.m.binding.Acquire(ctx, share); err != nil {
+	if err := r.pool.binding.Acquire(ctx, share); err != nil {
 		return err
 	}
-	defer r.m.binding.Release(share)
+	defer r.pool.binding.Release(share)
 	var stream jetstream.Stream
 	var assigned assignment
 	if err := together(
-		func() (err error) { stream, err = r.m.Events(ctx); return err },
-		func() (err error) { assigned, err = r.m.assignment(ctx, r.sub.Name); return err },
+		func() (err error) { stream, err = r.bus.Events(ctx); return err },
+		func() (err error) { assigned, err = r.registry.assignment(ctx, r.sub.Name); return err },
 	); err != nil {
 		return err
 	}
@@ -48,12 +48,12 @@ func (r *runner) bind(ctx context.Context) error {
 	}
 	if err := together(
 		func() error {
-			if err := r.m.decided.begin(ctx); err != nil || r.streamOf().IsZero() {
+			if err := r.pool.decided.begin(ctx); err != nil || r.streamOf().IsZero() {
 				return err
 			}
-			return r.m.decided.load(ctx, r.sub.Name)
+			return r.pool.decided.load(ctx, r.sub.Name)
 		},
-		func() error { return r.failedIDs.load(ctx, r.m.ledger, r.sub.Name, r.signs()) },
+		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.signs()) },
 		func() (err error) {
 			if r.sub.tap { // notes the events that were trimmed while it did not run
 				_, err = r.inspect(ctx)
@@ -76,7 +76,7 @@ func (r *runner) bind(ctx context.Context) error {
 func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
 	checkpoint := new(Checkpoint)
-	switch _, found, err := r.m.checkpoints.Load(ctx, want.Durable, checkpoint); {
+	switch _, found, err := r.registry.Checkpoints.Load(ctx, want.Durable, checkpoint); {
 	case err != nil:
 		return nil, err
 	case checkpoint.RenamedTo != "":
@@ -85,28 +85,13 @@ func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream
 	case !found:
 		checkpoint = nil
 	}
-	if err := r.m.restoreClaims(ctx); err != nil {
+	if err := r.registry.restoreClaims(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.m.checkpoints.claim(ctx, r.sub.kind(), r.sub.Name, r.sub.consumers()); err != nil {
+	if err := r.registry.Checkpoints.claim(ctx, r.sub.kind(), r.sub.Name, r.sub.consumers()); err != nil {
 		return nil, err
 	}
 	return r.place(ctx, stream, want, checkpoint)
-}
-
-// PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
-// the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
-// durable is left unchanged. It needs a connection of the admin role.
-//
-// Deprecated: use [Mesh.Place] with a [Tap].
-func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
-	var subs []Subscription
-	for _, consumer := range consumers {
-		s := Tap(name, OnRaw(consumer, AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))
-		s.Start = start
-		subs = append(subs, s)
-	}
-	return m.Place(ctx, subs...)
 }
 
 // place returns the durable, made or put right where that is needed.
@@ -120,7 +105,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		return nil, fmt.Errorf("mesh: bind durable %s: %w", want.Durable, err)
 	}
 	if _, err := stream.Info(ctx); err != nil { // after the durable's state
-		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.m.Names.EventsStream(), err)
+		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
 	}
 	if c != nil {
 		d, _ := durableOf(c.CachedInfo())
@@ -129,7 +114,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 			return c, err
 		}
 		r.log.Error().Str("durable", want.Durable).Str("reason", why).Msg("recreating the durable")
-		if err := r.m.deleteDurable(ctx, want.Durable); err != nil {
+		if err := r.registry.deleteDurable(ctx, want.Durable); err != nil {
 			return nil, err
 		}
 	}
@@ -143,7 +128,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 			return nil, err
 		}
 	}
-	copyPause(checkpoint, &want, r.m.Now())
+	copyPause(checkpoint, &want, r.bus.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
 		c, err = stream.Consumer(ctx, want.Durable)
@@ -155,7 +140,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		return nil, err
 	}
 	d, _ := durableOf(c.CachedInfo())
-	_, err = kv.Change(ctx, r.m.checkpoints.Bucket, want.Durable, func(f *Checkpoint, _ bool) bool {
+	_, err = kv.Change(ctx, r.registry.Checkpoints.Bucket, want.Durable, func(f *Checkpoint, _ bool) bool {
 		setPosition(f, d, stream.CachedInfo())
 		return true
 	})
@@ -163,7 +148,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 }
 
 func (r *runner) durable() jetstream.ConsumerConfig {
-	return durableConfig(r.m.Names, r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
+	return durableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
 }
 
 // durableConfig is the configuration of a subscription's durable; where it begins is not set.

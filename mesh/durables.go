@@ -55,10 +55,9 @@ func (e *UnansweredError) Error() string {
 	return fmt.Sprintf("mesh: durables %s have no leader at the moment, try again in a few seconds", strings.Join(e.Durables, ", "))
 }
 
-// Durables lists the durables of all subscriptions, by name. One listing is one round trip per 256
-// durables of the stream. With an [*UnansweredError] the list is valid and lacks those named there.
-func (m *Mesh) Durables(ctx context.Context) ([]Durable, error) {
-	infos, unanswered, err := m.js.Durables(ctx, m.Names.EventsStream())
+// Durables lists the durables of all subscriptions, by name. mesh.Mesh.Durables has the full contract.
+func (reg *Registry) Durables(ctx context.Context) ([]Durable, error) {
+	infos, unanswered, err := reg.bus.JS.Durables(ctx, reg.bus.Names.EventsStream())
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +69,7 @@ func (m *Mesh) Durables(ctx context.Context) ([]Durable, error) {
 	}
 	slices.SortFunc(list, func(a, b Durable) int { return strings.Compare(a.Name, b.Name) })
 	unanswered = slices.DeleteFunc(unanswered, func(name string) bool {
-		return !strings.HasPrefix(name, m.Names.OwnerDurable("")) && !strings.HasPrefix(name, m.Names.TapDurable(""))
+		return !strings.HasPrefix(name, reg.bus.Names.OwnerDurable("")) && !strings.HasPrefix(name, reg.bus.Names.TapDurable(""))
 	})
 	if len(unanswered) > 0 {
 		return list, &UnansweredError{Durables: unanswered}
@@ -108,10 +107,9 @@ func filtersOf(cfg jetstream.ConsumerConfig) []string {
 	return cfg.FilterSubjects
 }
 
-// Owners lists the consumers that have an owner, and the owner's durable. With an [*UnansweredError]
-// the list is valid and lacks the consumers of the durables that the error names.
-func (m *Mesh) Owners(ctx context.Context) (map[string]string, error) {
-	list, err := m.Durables(ctx)
+// Owners lists the consumers that have an owner, and the owner's durable. mesh.Mesh.Owners has the full contract.
+func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
+	list, err := reg.Durables(ctx)
 	if err != nil && !errors.As(err, new(*UnansweredError)) {
 		return nil, err
 	}
@@ -138,14 +136,14 @@ type OutcomeReader struct {
 
 // OutcomeReaders lists the outboxes that have had a relay on this mesh, in no order. It is one round trip per 256
 // outboxes. With an [*UnansweredError] the list is valid and lacks those named there.
-func (m engine) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
-	infos, unanswered, err := m.js.Durables(ctx, m.Names.OutcomesStream())
+func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
+	infos, unanswered, err := reg.bus.JS.Durables(ctx, reg.bus.Names.OutcomesStream())
 	if err != nil {
 		return nil, err
 	}
 	var list []OutcomeReader
 	for _, info := range infos {
-		if source, ok := strings.CutPrefix(info.Config.Durable, m.Names.OutcomesDurable("")); ok {
+		if source, ok := strings.CutPrefix(info.Config.Durable, reg.bus.Names.OutcomesDurable("")); ok {
 			list = append(list, OutcomeReader{Source: source, Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting, Created: info.Created})
 		}
 	}
@@ -155,10 +153,9 @@ func (m engine) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 	return list, err
 }
 
-// Durable looks up the durable of a name: for a few of them that is much cheaper than [Mesh.Durables]. found is false if the
-// subscriptions have none of that name.
-func (m *Mesh) Durable(ctx context.Context, name string) (d Durable, found bool, err error) {
-	info, err := m.durableInfo(ctx, name)
+// Durable looks up the durable of a name. mesh.Mesh.Durable has the full contract.
+func (reg *Registry) Durable(ctx context.Context, name string) (d Durable, found bool, err error) {
+	info, err := reg.durableInfo(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return d, false, nil
 	}
@@ -169,8 +166,8 @@ func (m *Mesh) Durable(ctx context.Context, name string) (d Durable, found bool,
 	return d, found, nil
 }
 
-func (m *Mesh) durableInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
-	c, err := m.js.Consumer(ctx, m.Names.EventsStream(), name)
+func (reg *Registry) durableInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
+	c, err := reg.bus.JS.Consumer(ctx, reg.bus.Names.EventsStream(), name)
 	if err != nil {
 		return nil, fmt.Errorf("mesh: look up durable %s: %w", name, err)
 	}

@@ -36,7 +36,7 @@ func (f *failedIDs) mayHold(eventID string, signs uint64) bool {
 }
 
 // load lists the records.
-func (f *failedIDs) load(ctx context.Context, l ledger, subscription string, signs uint64) error {
+func (f *failedIDs) load(ctx context.Context, l *Ledger, subscription string, signs uint64) error {
 	ids, err := l.ids(ctx, subscription)
 	if err != nil {
 		return err
@@ -48,8 +48,8 @@ func (f *failedIDs) load(ctx context.Context, l ledger, subscription string, sig
 }
 
 // ids lists the events of a subscription that have a record.
-func (l ledger) ids(ctx context.Context, subscription string) (map[string]bool, error) {
-	prefix := l.subject(subscription, "")
+func (l *Ledger) ids(ctx context.Context, subscription string) (map[string]bool, error) {
+	prefix := l.RecordSubject(subscription, "")
 	records := l.source(prefix + "*")
 	records.HeadersOnly = true
 	ids := map[string]bool{}

@@ -29,7 +29,7 @@ func (v *View) countFailure(old, rec *viewed) {
 
 // Handled returns a counter for each durable, by subscription, that rises when an event is handled. Only the difference between two
 // calls with one view is meaningful. The counter can dip while a retry is due but not delivered.
-func (engine) Handled(v *View, durables []*Durable) map[string]int64 {
+func (v *View) Handled(durables []*Durable) map[string]int64 {
 	parked := v.Parked()
 	v.mu.Lock()
 	failures := maps.Clone(v.failures)

@@ -9,7 +9,7 @@ import (
 // logFailure logs an attempt that failed and will be retried. Repeats of a kind are logged at debug level, and summarised.
 func (d *delivery) logFailure(rec *Record) {
 	level := zerolog.DebugLevel
-	if d.r.m.flood.First(logging.Failure{
+	if d.r.pool.flood.First(logging.Failure{
 		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID, Code: rec.ErrorCode, Text: rec.ErrorMessage,
 	}) {
 		level = zerolog.WarnLevel

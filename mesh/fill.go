@@ -26,7 +26,7 @@ type fill struct {
 }
 
 // takesNew reports whether the bucket has room for a new record. If the check fails, the last result applies.
-func (l ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
+func (l *Ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
 	if time.Since(l.fill.looked) < fillEvery {
@@ -50,7 +50,7 @@ func (l ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 }
 
 // refused notes that the server had no room.
-func (l ledger) refused(log zerolog.Logger) {
+func (l *Ledger) refused(log zerolog.Logger) {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
 	l.fill.looked, l.fill.crowded = time.Now(), true

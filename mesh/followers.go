@@ -79,11 +79,11 @@ func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
 		if h.loaded {
 			continue
 		}
-		if bytes += h.size; bytes > readAheadBytes || o.crowdedLocked(bytes) || !o.r.m.readingAhead.TryAcquire(1) {
+		if bytes += h.size; bytes > readAheadBytes || o.crowdedLocked(bytes) || !o.r.pool.readingAhead.TryAcquire(1) {
 			break
 		}
 		reading.Go(func() {
-			defer o.r.m.readingAhead.Release(1)
+			defer o.r.pool.readingAhead.Release(1)
 			if msg, _ := h.read(ctx); msg != nil {
 				o.r.mu.Lock()
 				defer o.r.mu.Unlock()

@@ -14,25 +14,25 @@ type Ended struct {
 }
 
 // forgetFailures deletes a subscription's data in streams: records, decisions, its lease and dead letters.
-func (m *Mesh) forgetFailures(ctx context.Context, subscription string) (done Ended, err error) {
-	if done.Records, err = m.js.PurgeSubject(ctx, m.ledger.Stream, m.ledger.subject(subscription, "*")); err != nil {
+func (reg *Registry) forgetFailures(ctx context.Context, subscription string) (done Ended, err error) {
+	if done.Records, err = reg.bus.JS.PurgeSubject(ctx, reg.ledger.Stream, reg.ledger.RecordSubject(subscription, "*")); err != nil {
 		return done, err
 	}
-	if _, err = m.js.PurgeSubject(ctx, m.ledger.Stream, m.ledger.subject(subscription, ">")); err != nil {
+	if _, err = reg.bus.JS.PurgeSubject(ctx, reg.ledger.Stream, reg.ledger.RecordSubject(subscription, ">")); err != nil {
 		return done, err
 	}
-	former, err := m.formerNames(ctx, subscription)
+	former, err := reg.formerNames(ctx, subscription)
 	if err != nil {
 		return done, err
 	}
 	for _, name := range append(former, subscription) {
 		var c claim
-		if _, taken, err := m.checkpoints.Load(ctx, nameKey(name), &c); err != nil {
+		if _, taken, err := reg.Checkpoints.Load(ctx, nameKey(name), &c); err != nil {
 			return done, err
 		} else if taken && name != subscription {
 			continue // another subscription has the name now
 		}
-		n, err := m.js.PurgeSubject(ctx, m.Names.DeadStream(), m.Names.DeadSubject(name, "*", ">"))
+		n, err := reg.bus.JS.PurgeSubject(ctx, reg.bus.Names.DeadStream(), reg.bus.Names.DeadSubject(name, "*", ">"))
 		if done.DeadLetters += n; err != nil {
 			return done, err
 		}

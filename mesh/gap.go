@@ -78,24 +78,24 @@ func joinGap(g *Gap, o Gap) {
 }
 
 // Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
-func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
+func (reg *Registry) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 	var f Checkpoint
-	_, _, err := m.checkpoints.Load(ctx, m.Names.TapDurable(subscription), &f)
+	_, _, err := reg.Checkpoints.Load(ctx, reg.bus.Names.TapDurable(subscription), &f)
 	return f.Gaps, err
 }
 
 // NoteTrim is called before the events of consumers below a stream sequence are purged. It counts the
 // events that each tap will miss, and stores the count as the tap's [Gap]. Events counted for an
 // earlier purge that failed or is still pending are not counted again.
-func (m engine) NoteTrim(ctx context.Context, before uint64, consumers ...string) error {
+func (reg *Registry) NoteTrim(ctx context.Context, before uint64, consumers ...string) error {
 	if len(consumers) == 0 {
 		return nil
 	}
-	stream, err := m.Events(ctx)
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
-	list, err := m.Durables(ctx)
+	list, err := reg.Durables(ctx)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (m engine) NoteTrim(ctx context.Context, before uint64, consumers ...string
 			if !slices.Contains(d.Consumers, consumer) {
 				continue
 			}
-			if err := m.noteMissed(ctx, stream, d, consumer, before); err != nil {
+			if err := reg.noteMissed(ctx, stream, d, consumer, before); err != nil {
 				return err
 			}
 		}
@@ -115,14 +115,14 @@ func (m engine) NoteTrim(ctx context.Context, before uint64, consumers ...string
 	return nil
 }
 
-func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, before uint64) error {
+func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, before uint64) error {
 	var g Gap
 	var fault error
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, d.Name, func(f *Checkpoint, _ bool) bool {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, d.Name, func(f *Checkpoint, _ bool) bool {
 		if !sameStream(f, stream.CachedInfo()) {
 			setPosition(f, d, stream.CachedInfo())
 		}
-		if g, fault = m.willMiss(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
+		if g, fault = reg.willMiss(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
 			return false
 		}
 		addGap(f, g)
@@ -134,15 +134,15 @@ func (m *Mesh) noteMissed(ctx context.Context, stream jetstream.Stream, d Durabl
 		return true
 	})
 	if err = errors.Join(err, fault); err == nil && g.Count > 0 {
-		logGap(m, d.Subscription, g)
+		logGap(reg.bus, d.Subscription, g)
 	}
 	return err
 }
 
 // willMiss counts the tap's undelivered and unacked messages in the range to be trimmed. Messages up to the sequence
 // counted were counted earlier. The number of unacked messages is an upper bound.
-func (m *Mesh) willMiss(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, counted, before uint64) (Gap, error) {
-	filter := m.Names.ConsumerFilter(consumer)
+func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, counted, before uint64) (Gap, error) {
+	filter := reg.bus.Names.ConsumerFilter(consumer)
 	ahead, err := countBetween(ctx, stream, trimCounter, []string{filter}, max(d.Delivered, counted)+1, before-1)
 	if err != nil {
 		return Gap{}, err
@@ -167,8 +167,8 @@ func (m *Mesh) willMiss(ctx context.Context, stream jetstream.Stream, d Durable,
 	}, nil
 }
 
-func logGap(m *Mesh, subscription string, g Gap) {
-	m.log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
+func logGap(b *Bus, subscription string, g Gap) {
+	b.Log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
 		Msg("events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`")
 }
 
@@ -233,8 +233,8 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 
 // MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
 // that lie within it are closed for that consumer.
-func (m engine) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.TapDurable(subscription), func(f *Checkpoint, _ bool) (changed bool) {
+func (reg *Registry) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.TapDurable(subscription), func(f *Checkpoint, _ bool) (changed bool) {
 		for i := range f.Gaps {
 			g := &f.Gaps[i]
 			at := slices.Index(g.Open, consumer)

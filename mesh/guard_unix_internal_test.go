@@ -24,7 +24,7 @@ func TestRequestsWithoutDeadlineEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := m.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LIST"})
+	s, err := m.bus.JS.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LIST"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestRequestsWithoutDeadlineEnd(t *testing.T) {
 	ended := map[string]chan error{}
 	for name, ask := range map[string]func(context.Context) error{
 		"an ordered consumer": func(ctx context.Context) error { _, err := ordered.Info(ctx); return err },
-		"a bare request":      func(ctx context.Context) error { _, err := m.js.Request(ctx, jsAPI+"INFO", nil); return err },
+		"a bare request":      func(ctx context.Context) error { _, err := m.bus.JS.Request(ctx, jsAPI+"INFO", nil); return err },
 	} {
 		answer := make(chan error, 1)
 		ended[name] = answer

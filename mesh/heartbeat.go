@@ -60,7 +60,7 @@ func (d *delivery) show(now time.Time) {
 	}
 	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
 	select {
-	case d.r.m.outcomes <- settled{source: d.source(), outcome: o}:
+	case d.r.pool.outcomes <- settled{source: d.source(), outcome: o}:
 		d.shown = true
 	default: // the next look tries again
 	}
@@ -83,10 +83,10 @@ func (r *runner) lapsesLocked() uint64 {
 }
 
 func (r *runner) disconnects() (n uint64) {
-	if !r.m.nc.IsConnected() {
+	if !r.bus.Conn.IsConnected() {
 		n++ // what the reconnect will count
 	}
-	return n + r.m.nc.Stats().Reconnects
+	return n + r.bus.Conn.Stats().Reconnects
 }
 
 // streamOf is when the stream was created that messages come from now.

@@ -58,7 +58,7 @@ func (h *held) Headers() nats.Header { return h.header }
 func (h *held) Subject() string      { return h.subject }
 
 func (h *held) answer(text string) error {
-	if err := h.o.r.m.nc.Publish(h.at.Load().reply, []byte(text)); err != nil {
+	if err := h.o.r.bus.Conn.Publish(h.at.Load().reply, []byte(text)); err != nil {
 		return fmt.Errorf("mesh: answer message %d: %w", h.seq, err)
 	}
 	return nil
@@ -102,7 +102,7 @@ func (d *delivery) load(ctx context.Context) bool {
 	}
 	defer h.o.readAhead(ctx, h)()
 	var msg *jetstream.RawStreamMsg
-	ok := d.r.m.persist(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
+	ok := d.r.pool.persist(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
 		msg, err = h.read(ctx)
 		return err
 	})

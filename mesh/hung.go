@@ -22,10 +22,10 @@ func (r *runner) noteHung(d *delivery, hung bool) {
 }
 
 // hungHandlers describes the handlers that have ignored their Timeout and still run, by subscription.
-func (m *Mesh) hungHandlers() (list []roster.Hung) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, r := range m.runners {
+func (pool *Pool) hungHandlers() (list []roster.Hung) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for _, r := range pool.runners {
 		r.mu.Lock()
 		var oldest *delivery
 		for d := range r.hung {

@@ -43,7 +43,7 @@ type leaseDocument struct {
 const waitingMost = 1000
 
 type lease struct {
-	ledger       ledger
+	ledger       *Ledger
 	subscription string
 	doc          leaseDocument // as this process stored it last
 	revision     uint64
@@ -51,13 +51,13 @@ type lease struct {
 }
 
 func newLease(r *runner) lease {
-	return lease{ledger: r.m.ledger, subscription: r.sub.Name, doc: leaseDocument{Holder: uuid.NewString(), Instance: r.m.cfg.Instance}, succession: &succession{r: r}}
+	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: leaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, succession: &succession{r: r}}
 }
 
 func leaseKey(subscription string) string { return subscription + ".order.lease" }
 
 // readLease returns nil and no error if the lease was never held.
-func (l ledger) readLease(ctx context.Context, subscription string) (*leaseDocument, uint64, error) {
+func (l *Ledger) readLease(ctx context.Context, subscription string) (*leaseDocument, uint64, error) {
 	var doc *leaseDocument
 	revision, _, err := l.Load(ctx, leaseKey(subscription), &doc)
 	return doc, revision, err

@@ -5,8 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine/expiry"
-	"jetmesh/internal/testkit/natstest"
 )
 
 func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
@@ -23,15 +24,8 @@ func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
 
 func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
 	t.Parallel()
-	_, nc := natstest.Start(t)
-	m, err := New(nc, Config{})
-	if err == nil {
-		err = m.ApplyTopology(t.Context(), Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := newLease(&runner{m: m, sub: &Subscription{Name: "orders"}})
+	pool := newPool(t)
+	l := newLease(pool.runnerOf(&plan{Name: "orders"}, zerolog.Nop()))
 	for epoch := range uint64(2) {
 		ctx, cancel := context.WithTimeout(t.Context(), leaseTTL+leaseMargin)
 		_, orderly, ok := l.acquire(ctx, func(err error) { t.Error(err) })

@@ -197,8 +197,8 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
-	_, err := kv.Change(ctx, l.r.m.checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
-		me.Seen = l.r.m.Now()
+	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+		me.Seen = l.r.bus.Now()
 		if !l.justReturned() {
 			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
 		}
@@ -214,7 +214,7 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 // justReturned is called when NATS has answered, and reports whether an outage has only just ended. No process could renew its slots
 // during the outage, so a silent process may still run its handlers.
 func (l *limiter) justReturned() bool {
-	if reconnects := l.r.m.nc.Stats().Reconnects; l.failed || reconnects != l.reconnects {
+	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
 		l.reconnects, l.returned = reconnects, time.Now()
 	}
 	return time.Since(l.returned) < limitReturn
@@ -233,7 +233,7 @@ func (l *limiter) start(got reservation) {
 	}
 	for i := range got.n {
 		at := got.first.Add(time.Duration(i) * interval)
-		time.Sleep(min(at.Sub(l.r.m.Now()), limitHorizon))
+		time.Sleep(min(at.Sub(l.r.bus.Now()), limitHorizon))
 		l.mu.Lock()
 		if len(l.waiting) > 0 && time.Now().Before(expires) {
 			l.slots++

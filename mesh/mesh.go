@@ -17,10 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
-	"golang.org/x/sync/semaphore"
 
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 )
@@ -58,32 +55,18 @@ type Config struct {
 type Mesh struct {
 	Names Names
 
-	nc           *nats.Conn
-	js           *natsconn.JS
-	cfg          Config
-	log          zerolog.Logger
-	flood        logging.Flood
-	ledger       ledger
-	decided      *decided
-	clock        clock
-	checkpoints  checkpoints
-	outcomes     chan settled
-	binding      *semaphore.Weighted // of bindMost
-	readingAhead *semaphore.Weighted // of readAheadMost
-	tracing      tracing
-	meters       meters
-	handlers     handlers
-	notices      map[string]chan struct{} // by subscription: told when its assignment may have changed
+	bus      *Bus
+	topology *Manager
+	ledger   *Ledger
+	registry *Registry
+	dead     *Store
+	pool     *Pool
 
 	buckets sync.Map // of [Documents]: *kv.Bucket by name
-
-	restoring sync.Mutex
-	restored  bool // the claims of all durables are there
 
 	mu      sync.Mutex
 	subs    []Subscription
 	running bool
-	runners []*runner // once Run has made them
 }
 
 // New makes a mesh on a connection, see [Connect]. It starts nothing and never closes
@@ -119,23 +102,16 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	natsconn.LogOutages(nc, cfg.Logger)
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
-	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*PermissionError)(d) })
+	b, err := NewBus(nc, names, busConfig{Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
 	if err != nil {
-		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
+		return nil, err
 	}
-	m := &Mesh{
-		Names: names, nc: nc, js: js, cfg: cfg,
-		log:          cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
-		checkpoints:  checkpoints{kv.Open(js, names.FloorsBucket())},
-		ledger:       ledger{Bucket: kv.Open(js, names.FailuresBucket()), fill: new(fill)},
-		outcomes:     make(chan settled, outcomeBatch),
-		binding:      semaphore.NewWeighted(bindMost),
-		readingAhead: semaphore.NewWeighted(readAheadMost),
-		meters:       newMeters(),
-	}
-	m.flood.Log = m.log
-	m.decided = newDecided(m.ledger)
-	m.tracing.use(cfg.TracerProvider)
+	m := &Mesh{Names: names, bus: b, topology: NewManager(b, cfg.Topology, cfg.CreateStreams), ledger: NewLedger(b)}
+	m.registry = NewRegistry(b, m.ledger)
+	m.dead = NewStore(b, m.registry)
+	m.pool = NewPool(b, m.topology, m.ledger, m.registry, m.dead, poolConfig{
+		DrainTimeout: cfg.DrainTimeout, CheckpointInterval: cfg.CheckpointInterval, MetricEventTypes: cfg.MetricEventTypes,
+	})
 	return m, nil
 }
 
@@ -148,19 +124,19 @@ func defaultInstance() string {
 }
 
 // Conn is the connection the mesh was made on.
-func (m *Mesh) Conn() *nats.Conn { return m.nc }
+func (m *Mesh) Conn() *nats.Conn { return m.bus.Conn }
 
 // JetStream is the mesh's JetStream context.
-func (m *Mesh) JetStream() jetstream.JetStream { return m.js }
+func (m *Mesh) JetStream() jetstream.JetStream { return m.bus.JS }
 
 // Logger returns the logger of the [Config], for components built on a mesh.
-func (m *Mesh) Logger() *zerolog.Logger { return &m.log }
+func (m *Mesh) Logger() *zerolog.Logger { return &m.bus.Log }
 
 // Instance names this process in the delivery log.
-func (m *Mesh) Instance() string { return m.cfg.Instance }
+func (m *Mesh) Instance() string { return m.bus.Instance }
 
-// role is that of the settings, or another where they leave it open.
-func (m *Mesh) role(otherwise Role) Role { return cmp.Or(m.cfg.Role, otherwise) }
+// RoleOr is that of the settings, or another where they leave it open.
+func (b *Bus) RoleOr(otherwise Role) Role { return cmp.Or(b.Role, otherwise) }
 
 // Handle adds subscriptions. [Mesh.Run] reports all their invalid settings at once. It panics when Run was already called.
 func (m *Mesh) Handle(subs ...Subscription) {
@@ -200,83 +176,7 @@ func (m *Mesh) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer m.logDenials()()
-	defer m.flood.Flush()
-	m.meters.limit(subs, m.cfg.MetricEventTypes)
-	runners := make([]*runner, len(subs))
-	m.notices = make(map[string]chan struct{}, len(subs))
-	for i, s := range subs {
-		runners[i], m.notices[s.Name] = newRunner(m, s), make(chan struct{}, 1)
-	}
-	m.mu.Lock()
-	m.runners = runners
-	m.mu.Unlock()
-	if err := m.reach(ctx, "start", func() error { return m.verifyOwn(ctx) }); err != nil || ctx.Err() != nil {
-		return err
-	}
-	if err := m.checkSettling(ctx, subs); err != nil {
-		return err
-	}
-
-	// Handlers outlive ctx, outcomes outlive handlers.
-	settling, stopSettling := context.WithCancel(context.WithoutCancel(ctx))
-	defer stopSettling()
-	var writer, running sync.WaitGroup
-	writer.Go(func() { m.writeOutcomes(settling) })
-	following, stopFollowing := m.Engine(sibling.Only).UntilClosed(settling)
-	writer.Go(func() { m.decided.follow(following, m) })
-	open, stopTaking := m.Engine(sibling.Only).UntilClosed(ctx)
-	taking, refuse := context.WithCancel(open)
-	defer refuse()
-	refused := make([]error, len(runners))
-	for i, r := range runners {
-		running.Go(func() {
-			if refused[i] = m.serve(taking, i, r); refused[i] != nil {
-				refuse()
-			}
-		})
-	}
-	running.Go(func() { m.keepClock(taking) })
-	writer.Go(func() { m.describe(following, subs, taking.Done()) })
-	running.Wait()
-	stopTaking()
-	stopFollowing()
-	close(m.outcomes)
-	stop := time.AfterFunc(m.cfg.DrainTimeout, stopSettling)
-	writer.Wait()
-	stop.Stop()
-	m.flush()
-	m.checkpoint(runners)
-	if err := errors.Join(refused...); err != nil {
-		return err
-	}
-	return m.closedError(ctx, "run subscriptions")
-}
-
-// reach runs a startup step, and retries while the server is unreachable. It returns why it was refused.
-func (m *Mesh) reach(ctx context.Context, what string, do func() error) (refused error) {
-	m.persist(ctx, what, func() error {
-		err := do()
-		if Unreachable(err) {
-			return err
-		}
-		refused = err
-		return nil
-	})
-	if ctx.Err() != nil {
-		return nil
-	}
-	return refused
-}
-
-// flush writes the client's buffer, which may hold the last acks.
-func (m *Mesh) flush() {
-	if !m.nc.IsConnected() {
-		return
-	}
-	if err := m.nc.FlushTimeout(5 * time.Second); err != nil {
-		m.log.Warn().Err(err).Msg("last acks may not have reached the server; their events are delivered again")
-	}
+	return m.pool.Run(ctx, subs)
 }
 
 // clip cuts a text to a length in bytes and makes it valid UTF-8, as JSON and Postgres want it.
@@ -285,4 +185,24 @@ func clip(s string, limit int) string {
 		return strings.ToValidUTF8(s, "\ufffd")
 	}
 	return strings.ToValidUTF8(s[:limit], "") + "…"
+}
+
+// Now is the server's time, as far as the mesh has been told; before that, this process's.
+func (m *Mesh) Now() time.Time {
+	return m.bus.Now()
+}
+
+// Tracer is the tracer of the mesh, nil while there is none, see [Config].
+func (m *Mesh) Tracer() trace.Tracer {
+	return m.bus.Tracer()
+}
+
+// Place claims the names and consumers of subscriptions and makes their durables, without running a handler. From then on the
+// server keeps their place. Durables that exist stay as they are.
+func (m *Mesh) Place(ctx context.Context, subs ...Subscription) error {
+	merged, err := merge(subs)
+	if err != nil {
+		return err
+	}
+	return m.pool.Place(ctx, merged)
 }

@@ -63,7 +63,7 @@ func (m *meters) all() []prometheus.Collector {
 
 // limit folds the subscriptions with the most event types until at most so many types have their own label. The choice
 // depends on the code alone, so all processes of a service export the same series.
-func (m *meters) limit(subs []*Subscription, most int) {
+func (m *meters) limit(subs []*plan, most int) {
 	types, total := map[string]int{}, 0
 	for _, sub := range subs {
 		distinct := map[string]bool{}
@@ -97,7 +97,7 @@ type routeMeters struct {
 	outcomes [len(attemptOutcomes)]prometheus.Counter
 }
 
-func (m *meters) of(sub *Subscription) subscriptionMeters {
+func (m *meters) of(sub *plan) subscriptionMeters {
 	s := subscriptionMeters{
 		routes:     map[route]*routeMeters{},
 		other:      m.route(sub.Name, noRoute),

@@ -39,8 +39,8 @@ type Moved struct {
 	Already   bool // an earlier call had done it
 }
 
-// moveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
-type moveStore interface {
+// MoveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
+type MoveStore interface {
 	// Target names the inbox that gets the notes. A repeated move must have the same one.
 	Target() string
 	// Prepare is called while the subscriptions still run. An error refuses the move.
@@ -65,7 +65,7 @@ type plannedOwner struct {
 }
 
 // MoveConsumers is the part of outbox's Operator.Move that lies in NATS.
-func (m engine) MoveConsumers(ctx context.Context, mv Move, store moveStore) (done Moved, err error) {
+func (reg *Registry) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (done Moved, err error) {
 	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
 	switch {
 	case !validName(mv.To, maxConsumer):
@@ -75,20 +75,20 @@ func (m engine) MoveConsumers(ctx context.Context, mv Move, store moveStore) (do
 	case mv.Wait < 0:
 		return done, fieldErrorf("wait", "must be positive, not %s", mv.Wait)
 	}
-	err = m.changing(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
+	err = reg.changing(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
 		if j.Plan == nil {
 			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
 				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right --to-inbox-url", j.Inbox, store.Target())
 			}
-			from, to, err := m.checkMove(ctx, mv, &done)
+			from, to, err := reg.checkMove(ctx, mv, &done)
 			if err != nil || done.Already {
 				return err
 			}
 			mv.Consumers = done.Consumers
-			if j.Plan, err = m.planMove(ctx, j, mv, from, to, store); err != nil {
+			if j.Plan, err = reg.planMove(ctx, j, mv, from, to, store); err != nil {
 				return err
 			}
-			if err := m.checkpoints.Set(ctx, journalKey, j); err != nil {
+			if err := reg.Checkpoints.Set(ctx, journalKey, j); err != nil {
 				return err
 			}
 		}
@@ -99,21 +99,21 @@ func (m engine) MoveConsumers(ctx context.Context, mv Move, store moveStore) (do
 		if j.Applied {
 			return nil
 		}
-		if err := m.applyMove(ctx, j.Plan); err != nil {
+		if err := reg.applyMove(ctx, j.Plan); err != nil {
 			return err
 		}
 		j.Applied = true
-		return m.checkpoints.Set(ctx, journalKey, j)
+		return reg.Checkpoints.Set(ctx, journalKey, j)
 	})
 	return done, err
 }
 
 // checkMove looks up both subscriptions, and notes which consumers move, or that they have moved.
-func (m *Mesh) checkMove(ctx context.Context, mv Move, done *Moved) (from, to SubscriptionState, err error) {
-	if from, err = m.Subscription(ctx, mv.From); err != nil {
+func (reg *Registry) checkMove(ctx context.Context, mv Move, done *Moved) (from, to SubscriptionState, err error) {
+	if from, err = reg.Subscription(ctx, mv.From); err != nil {
 		return from, to, err
 	}
-	if to, err = m.Subscription(ctx, mv.To); errors.Is(err, ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
+	if to, err = reg.Subscription(ctx, mv.To); errors.Is(err, ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
 		to, err = SubscriptionState{Name: mv.To, Kind: KindOwner}, nil
 	}
 	if done.Consumers = mv.Consumers; len(mv.Consumers) == 0 {
@@ -140,17 +140,17 @@ func (m *Mesh) checkMove(ctx context.Context, mv Move, done *Moved) (from, to Su
 }
 
 // planMove stops both subscriptions and finds out where they are to go on.
-func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to SubscriptionState, store moveStore) (*movePlan, error) {
+func (reg *Registry) planMove(ctx context.Context, j *journal, mv Move, from, to SubscriptionState, store MoveStore) (*movePlan, error) {
 	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
 		return nil, err
 	}
-	if err := m.halt(ctx, j, from); err != nil {
+	if err := reg.halt(ctx, j, from); err != nil {
 		return nil, err
 	}
 	if to.Durable == nil {
 		j.Pauses[to.Name] = j.Pauses[from.Name]
 	}
-	if err := m.halt(ctx, j, to); err != nil {
+	if err := reg.halt(ctx, j, to); err != nil {
 		return nil, err
 	}
 	var stopped []*jetstream.ConsumerInfo
@@ -158,7 +158,7 @@ func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to Subsc
 		if d == nil {
 			continue
 		}
-		info, err := m.awaitStopped(ctx, d, mv.Wait, true)
+		info, err := reg.awaitStopped(ctx, d, mv.Wait, true)
 		if err != nil {
 			return nil, err
 		}
@@ -169,36 +169,36 @@ func (m *Mesh) planMove(ctx context.Context, j *journal, mv Move, from, to Subsc
 	}
 	p := &movePlan{Consumers: mv.Consumers, Handled: map[string]handled{}}
 	for _, info := range stopped {
-		if err := m.findHandled(ctx, info, store, p.Handled); err != nil {
+		if err := reg.findHandled(ctx, info, store, p.Handled); err != nil {
 			return nil, err
 		}
 	}
 	var err error
-	if p.From, err = m.planOwner(ctx, from, except(from.Consumers, mv.Consumers), stopped[0].Config, p.Handled); err != nil {
+	if p.From, err = reg.planOwner(ctx, from, except(from.Consumers, mv.Consumers), stopped[0].Config, p.Handled); err != nil {
 		return nil, err
 	}
 	// A new subscription has the settings of the former owner.
-	if p.To, err = m.planOwner(ctx, to, union(to.Consumers, mv.Consumers), stopped[len(stopped)-1].Config, p.Handled); err != nil {
+	if p.To, err = reg.planOwner(ctx, to, union(to.Consumers, mv.Consumers), stopped[len(stopped)-1].Config, p.Handled); err != nil {
 		return nil, err
 	}
 	if len(p.From.Checkpoint.Consumers) == 0 {
-		for _, r := range append(p.From.Checkpoint.Renames, Rename{From: from.Name, At: m.Now()}) {
+		for _, r := range append(p.From.Checkpoint.Renames, Rename{From: from.Name, At: reg.bus.Now()}) {
 			if r.From != to.Name && !slices.ContainsFunc(p.To.Checkpoint.Renames, func(known Rename) bool { return known.From == r.From }) {
 				p.To.Checkpoint.Renames = append(p.To.Checkpoint.Renames, r)
 			}
 		}
 	}
-	return p, m.checkPlanSize(p, from.Name)
+	return p, reg.checkPlanSize(p, from.Name)
 }
 
 // findHandled notes, for each consumer of a stopped durable, which messages it has answered.
-func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store moveStore, into map[string]handled) error {
+func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]handled) error {
 	d, _ := durableOf(info)
-	a, err := m.assignment(ctx, d.Subscription)
+	a, err := reg.assignment(ctx, d.Subscription)
 	if err != nil {
 		return err
 	}
-	stream, err := m.Events(ctx)
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
@@ -209,8 +209,8 @@ func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, st
 			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}
 		if d.AckPending > 0 { // the server does not tell which ones
-			for _, filter := range m.filtersFor(d.Subscription, consumer) {
-				open, err := m.findUnsettled(ctx, d, filter, store)
+			for _, filter := range reg.filtersFor(d.Subscription, consumer) {
+				open, err := reg.findUnsettled(ctx, d, filter, store)
 				if err != nil {
 					return err
 				}
@@ -224,13 +224,13 @@ func (m *Mesh) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, st
 }
 
 // filtersFor match the messages of one consumer that a subscription gets.
-func (m *Mesh) filtersFor(subscription, consumer string) []string {
-	return []string{m.Names.ConsumerFilter(consumer), m.Names.ReplaySubject(subscription, consumer, ">")}
+func (reg *Registry) filtersFor(subscription, consumer string) []string {
+	return []string{reg.bus.Names.ConsumerFilter(consumer), reg.bus.Names.ReplaySubject(subscription, consumer, ">")}
 }
 
-func (m *Mesh) findUnsettled(ctx context.Context, d Durable, filter string, store moveStore) (open []uint64, err error) {
+func (reg *Registry) findUnsettled(ctx context.Context, d Durable, filter string, store MoveStore) (open []uint64, err error) {
 	const most = 5000 // messages in memory
-	source := streamread.Source{JS: m.js, Stream: m.Names.EventsStream(), Subject: filter, HeadersOnly: true}
+	source := streamread.Source{JS: reg.bus.JS, Stream: reg.bus.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
 		var batch []sibling.Delivered
 		err := source.Between(ctx, next, d.Delivered+1, func(msg *streamread.Message) bool {
@@ -255,15 +255,15 @@ func (m *Mesh) findUnsettled(ctx context.Context, d Durable, filter string, stor
 }
 
 // planOwner places a subscription before the first message that one of its consumers needs.
-func (m *Mesh) planOwner(ctx context.Context, s SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]handled) (plannedOwner, error) {
-	stream, err := m.Events(ctx)
+func (reg *Registry) planOwner(ctx context.Context, s SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]handled) (plannedOwner, error) {
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return plannedOwner{}, err
 	}
 	info := stream.CachedInfo()
 	f := Checkpoint{
 		Subscription: s.Name, Kind: KindOwner, Consumers: consumers, Ordered: like.Metadata[metaOrdered] == "true",
-		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: m.Now().Add(MaxPause).UTC(),
+		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(MaxPause).UTC(),
 	}
 	if s.Floor != nil {
 		f.Renames = s.Floor.Renames
@@ -273,7 +273,7 @@ func (m *Mesh) planOwner(ctx context.Context, s SubscriptionState, consumers []s
 		if len(h.Except) > 0 {
 			f.Seq = min(f.Seq, h.Except[0]-1)
 		}
-		for _, filter := range m.filtersFor(s.Name, consumer) {
+		for _, filter := range reg.filtersFor(s.Name, consumer) {
 			switch msg, err := stream.GetMsg(ctx, h.UpTo+1, jetstream.WithGetMsgSubject(filter)); {
 			case err == nil:
 				f.Seq = min(f.Seq, msg.Sequence-1)

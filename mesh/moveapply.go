@@ -17,60 +17,60 @@ import (
 // list them when the number differs. A relay that missed the move would publish replays to the former owner for up to a minute.
 const relaysNotice = 2500 * time.Millisecond
 
-func (m *Mesh) checkPlanSize(p *movePlan, from string) error {
+func (reg *Registry) checkPlanSize(p *movePlan, from string) error {
 	data, err := json.Marshal(p)
-	if err == nil && len(data) > int(m.nc.MaxPayload())*3/4 {
+	if err == nil && len(data) > int(reg.bus.Conn.MaxPayload())*3/4 {
 		return refuseChange("the list of unsettled events exceeds the server's max_payload: nothing was changed; skip or mend the failing events of %s first", from)
 	}
 	return err
 }
 
 // applyMove replaces the durables by paused ones. Every step may be repeated.
-func (m *Mesh) applyMove(ctx context.Context, p *movePlan) error {
+func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	from, to := p.From.Checkpoint.Subscription, p.To.Checkpoint.Subscription
-	if err := m.checkpoints.claim(ctx, KindOwner, to, nil); err != nil {
+	if err := reg.Checkpoints.claim(ctx, KindOwner, to, nil); err != nil {
 		return err
 	}
 	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
 	// handle the whole stream again.
-	_, err := kv.Change(ctx, m.checkpoints.Bucket, m.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
 	if err != nil {
 		return err
 	}
 	// Claims before durables: they keep processes of older releases from making the former durable again.
-	if err := m.checkpoints.transfer(ctx, p.Consumers, to); err != nil {
+	if err := reg.Checkpoints.transfer(ctx, p.Consumers, to); err != nil {
 		return err
 	}
 	for _, name := range []string{from, to} {
-		if err := m.deleteDurable(ctx, m.Names.OwnerDurable(name)); err != nil {
+		if err := reg.deleteDurable(ctx, reg.bus.Names.OwnerDurable(name)); err != nil {
 			return err
 		}
 	}
 	if err := pauseFor(ctx, relaysNotice); err != nil {
 		return err
 	}
-	copied, err := m.moveRecords(ctx, from, to, p.From.Checkpoint.Consumers)
+	copied, err := reg.ledger.moveRecords(ctx, from, to, p.From.Checkpoint.Consumers)
 	if err != nil {
 		return err
 	}
-	if err := kv.Purge(ctx, m.js, m.ledger.Stream, copied...); err != nil {
+	if err := kv.Purge(ctx, reg.bus.JS, reg.ledger.Stream, copied...); err != nil {
 		return err
 	}
 	for _, consumer := range p.Consumers {
-		if err := m.redirectReplays(ctx, from, to, consumer, p.Handled[consumer]); err != nil {
+		if err := reg.redirectReplays(ctx, from, to, consumer, p.Handled[consumer]); err != nil {
 			return err
 		}
 	}
-	if err := m.placeOwner(ctx, p, p.To, p.Consumers, nil); err != nil {
+	if err := reg.placeOwner(ctx, p, p.To, p.Consumers, nil); err != nil {
 		return err
 	}
-	return m.placeOwner(ctx, p, p.From, nil, p.Consumers)
+	return reg.placeOwner(ctx, p, p.From, nil, p.Consumers)
 }
 
 // placeOwner gives a subscription its assignment, checkpoint and durable.
-func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
+func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
 	name, checkpoint := o.Checkpoint.Subscription, o.Checkpoint
-	_, err := m.assign(ctx, name, func(a *assignment) {
+	_, err := reg.assign(ctx, name, func(a *assignment) {
 		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
 		a.Handled = map[string]handled{}
 		for _, consumer := range checkpoint.Consumers {
@@ -83,18 +83,18 @@ func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gain
 	if len(checkpoint.Consumers) == 0 {
 		checkpoint.Consumers, checkpoint.RenamedTo, checkpoint.PausedUntil = lost, p.To.Checkpoint.Subscription, time.Time{}
 	}
-	durable := m.Names.OwnerDurable(name)
+	durable := reg.bus.Names.OwnerDurable(name)
 	for try := 1; ; try++ { // a process of an older release may make the durable meanwhile, with the consumers of its code
-		if err := m.deleteDurable(ctx, durable); err != nil {
+		if err := reg.deleteDurable(ctx, durable); err != nil {
 			return err
 		}
-		if err := m.checkpoints.Set(ctx, durable, checkpoint); err != nil {
+		if err := reg.Checkpoints.Set(ctx, durable, checkpoint); err != nil {
 			return err
 		}
 		if checkpoint.RenamedTo != "" {
-			return m.checkpoints.release(ctx, nameKey(name), name)
+			return reg.Checkpoints.release(ctx, nameKey(name), name)
 		}
-		if err := m.makeDurable(ctx, checkpoint, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
+		if err := reg.makeDurable(ctx, checkpoint, o.AckWait); !errors.Is(err, jetstream.ErrConsumerExists) || try == 10 {
 			return err
 		}
 	}
@@ -102,12 +102,12 @@ func (m *Mesh) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gain
 
 // redirectReplays publishes the open replays of a consumer to its new owner, and deletes all to the former one: messages that nobody
 // takes would keep the stream from being trimmed.
-func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h handled) error {
-	stream, err := m.Events(ctx)
+func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer string, h handled) error {
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
-	filter, next := m.Names.ReplaySubject(from, consumer, ">"), h.UpTo+1
+	filter, next := reg.bus.Names.ReplaySubject(from, consumer, ">"), h.UpTo+1
 	if len(h.Except) > 0 {
 		next = h.Except[0]
 	}
@@ -116,7 +116,7 @@ func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h
 			return nil
 		}
 		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)
-		if err := m.js.Store(ctx, e.Message(m.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
+		if err := reg.bus.JS.Store(ctx, e.Message(reg.bus.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
 			return err
 		}
 		if err := stream.DeleteMsg(ctx, msg.Sequence); err != nil { // at once: the command may be repeated after the dedupe window
@@ -125,7 +125,7 @@ func (m *Mesh) redirectReplays(ctx context.Context, from, to, consumer string, h
 		return nil
 	})
 	if err == nil {
-		_, err = m.js.PurgeSubject(ctx, m.Names.EventsStream(), filter)
+		_, err = reg.bus.JS.PurgeSubject(ctx, reg.bus.Names.EventsStream(), filter)
 	}
 	return err
 }

@@ -70,9 +70,9 @@ func (o *order) events(ctx context.Context) (jetstream.Stream, error) {
 	if opened != nil {
 		return opened, nil
 	}
-	s, err := o.r.m.js.Stream(ctx, o.r.m.Names.EventsStream())
+	s, err := o.r.bus.JS.Stream(ctx, o.r.bus.Names.EventsStream())
 	if err != nil {
-		return nil, fmt.Errorf("mesh: open stream %s: %w", o.r.m.Names.EventsStream(), err)
+		return nil, fmt.Errorf("mesh: open stream %s: %w", o.r.bus.Names.EventsStream(), err)
 	}
 	o.r.mu.Lock()
 	defer o.r.mu.Unlock()

@@ -22,12 +22,6 @@ type passer struct {
 // typesEvery is how often a tap that works off a backlog looks for new handlers.
 const typesEvery = time.Second
 
-// passesOver applies before defaults are filled in.
-func (s *Subscription) passesOver() bool { return s.tap && s.AwaitHandler == 0 }
-
-// PassesOver reports whether a subscription passes over the event types that it has never handled.
-func (engine) PassesOver(s Subscription) bool { return s.passesOver() }
-
 // passOver acks an event that the tap has no use for, and reports whether the message was dealt with. An event that has failed here,
 // or that an operator replays, keeps to its failure record.
 func (d *delivery) passOver(ctx context.Context) bool {
@@ -68,18 +62,18 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 	if p.types.Handles(e.Consumer, e.Type) {
 		return false, nil
 	}
-	if p.types.Covers(span) && (p.readAt.After(asked) || r.m.readSince(p.readAt, stored)) {
+	if p.types.Covers(span) && (p.readAt.After(asked) || r.pool.readSince(p.readAt, stored)) {
 		return true, nil
 	}
 	began, first := time.Now(), false
 	reading, cancel := context.WithTimeout(ctx, 2*documentTimeout)
 	defer cancel()
-	types, err := kv.Change(reading, r.m.checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
+	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
 		if first = false; t.Handles(e.Consumer, e.Type) || t.Covers(span) {
 			return false
 		}
-		if t.LearnFrom(r.m.otherProcesses(reading, stored), r.sub.Name); !t.Handles(e.Consumer, e.Type) {
-			first = t.Pass(span, r.m.Now())
+		if t.LearnFrom(r.pool.otherProcesses(reading, stored), r.sub.Name); !t.Handles(e.Consumer, e.Type) {
+			first = t.Pass(span, r.bus.Now())
 		}
 		return true
 	})
@@ -98,19 +92,19 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 }
 
 // readSince reports whether a read is recent, and has seen every handler that started before the stream stored an event.
-func (m *Mesh) readSince(read, stored time.Time) bool {
+func (pool *Pool) readSince(read, stored time.Time) bool {
 	age := time.Since(read)
-	return age < typesEvery && m.Now().Add(-age).After(stored)
+	return age < typesEvery && pool.bus.Now().Add(-age).After(stored)
 }
 
 // otherProcesses returns the last known list if the bucket cannot be listed: an event that is passed over by mistake can be refilled.
-func (m *Mesh) otherProcesses(ctx context.Context, since time.Time) []roster.Process {
-	h := &m.handlers
+func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.Process {
+	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !m.readSince(h.at, since) {
-		if err := h.read(ctx, m); err != nil && ctx.Err() == nil {
-			logRare(m.log, err).Msg("cannot read the event types that other processes handle")
+	if !pool.readSince(h.at, since) {
+		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
+			logRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	return slices.Clone(h.others)
@@ -126,7 +120,7 @@ func (r *runner) noteTypes(ctx context.Context) error {
 	for route := range r.sub.routes {
 		routes[route.consumer] = append(routes[route.consumer], route.eventType)
 	}
-	_, err := kv.Change(ctx, r.m.checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.m.Now()) })
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.bus.Now()) })
 	if err != nil && !Unreachable(err) {
 		logRare(r.log, err).Msg("cannot store the event types that the tap handles")
 		return nil

@@ -14,36 +14,32 @@ import (
 // MaxPause bounds a pause, so that a forgotten pause ends by itself.
 const MaxPause = 366 * 24 * time.Hour
 
-// PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across their
-// restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's bound.
-// Running handlers finish. Within two seconds no process starts another, not even for an event that it has already fetched, and an
-// ordered subscription keeps its order. A new pause replaces the current one.
-//
-// The pause is kept in the checkpoint, and the durable follows it even after being recreated, or paused or resumed by another
-// client: the admin API sees to that. The error is [ErrNoSubscription] where no durable is there to pause.
-func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
-	switch left := until.Sub(m.Now()); {
+// PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across
+// their restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's
+// bound. mesh.Mesh.PauseSubscription has the full contract.
+func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+	switch left := until.Sub(reg.bus.Now()); {
 	case left <= 0:
 		return SubscriptionState{}, fieldErrorf("until", "must be in the future, not %s", until.UTC().Format(time.RFC3339))
 	case left > MaxPause:
 		return SubscriptionState{}, fieldErrorf("until", "must be at most %d days away", MaxPause/(24*time.Hour))
 	}
-	if err := m.refuseChanging(ctx, name); err != nil {
+	if err := reg.refuseChanging(ctx, name); err != nil {
 		return SubscriptionState{}, err
 	}
-	return m.setPause(ctx, name, until.UTC())
+	return reg.setPause(ctx, name, until.UTC())
 }
 
 // ResumeSubscription ends a pause; without one it changes nothing.
-func (m *Mesh) ResumeSubscription(ctx context.Context, name string) (SubscriptionState, error) {
-	if err := m.refuseChanging(ctx, name); err != nil {
+func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (SubscriptionState, error) {
+	if err := reg.refuseChanging(ctx, name); err != nil {
 		return SubscriptionState{}, err
 	}
-	return m.setPause(ctx, name, time.Time{})
+	return reg.setPause(ctx, name, time.Time{})
 }
 
-func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
-	s, err := m.Subscription(ctx, name)
+func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+	s, err := reg.Subscription(ctx, name)
 	if err != nil {
 		return s, err
 	}
@@ -51,11 +47,11 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 		return s, fmt.Errorf("%w with a durable: %.80q", ErrNoSubscription, name)
 	}
 	durable := s.Durable.Name
-	if _, err := m.checkpointNow(ctx, durable); err != nil {
+	if _, err := reg.checkpointNow(ctx, durable); err != nil {
 		return s, err
 	}
 	// The checkpoint first: a durable that is made again between the two is paused by it.
-	_, err = kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *Checkpoint, found bool) bool {
 		changed := found && !f.PausedUntil.Equal(until)
 		f.PausedUntil = until
 		return changed
@@ -63,24 +59,24 @@ func (m *Mesh) pauseDurable(ctx context.Context, name string, until time.Time) (
 	if err != nil {
 		return s, err
 	}
-	if err := m.applyPause(ctx, durable); err != nil {
+	if err := reg.applyPause(ctx, durable); err != nil {
 		return s, err
 	}
-	return m.Subscription(ctx, name)
+	return reg.Subscription(ctx, name)
 }
 
 // applyPause lets a durable follow its checkpoint, even if the checkpoint changes concurrently.
-func (m *Mesh) applyPause(ctx context.Context, durable string) error {
+func (reg *Registry) applyPause(ctx context.Context, durable string) error {
 	for range 10 {
 		var f, now Checkpoint
-		if _, found, err := m.checkpoints.Load(ctx, durable, &f); err != nil || !found {
+		if _, found, err := reg.Checkpoints.Load(ctx, durable, &f); err != nil || !found {
 			return err
 		}
 		var err error
-		if f.PausedUntil.After(m.Now()) {
-			_, err = m.js.PauseConsumer(ctx, m.Names.EventsStream(), durable, f.PausedUntil)
+		if f.PausedUntil.After(reg.bus.Now()) {
+			_, err = reg.bus.JS.PauseConsumer(ctx, reg.bus.Names.EventsStream(), durable, f.PausedUntil)
 		} else {
-			_, err = m.js.ResumeConsumer(ctx, m.Names.EventsStream(), durable)
+			_, err = reg.bus.JS.ResumeConsumer(ctx, reg.bus.Names.EventsStream(), durable)
 		}
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			return fmt.Errorf("%w with a durable: %.80q", ErrNoSubscription, durable)
@@ -88,7 +84,7 @@ func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 		if err != nil {
 			return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
 		}
-		if _, _, err := m.checkpoints.Load(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
+		if _, _, err := reg.Checkpoints.Load(ctx, durable, &now); err != nil || now.PausedUntil.Equal(f.PausedUntil) {
 			return err
 		}
 	}
@@ -97,8 +93,8 @@ func (m *Mesh) applyPause(ctx context.Context, durable string) error {
 
 // ReconcilePauses lets every durable follow its checkpoint, which decides: a process may have ended between the two, and of two
 // that meet one may have been late.
-func (m engine) ReconcilePauses(ctx context.Context) error {
-	list, err := m.Subscriptions(ctx)
+func (reg *Registry) ReconcilePauses(ctx context.Context) error {
+	list, err := reg.Subscriptions(ctx)
 	if err != nil {
 		return err
 	}
@@ -107,14 +103,14 @@ func (m engine) ReconcilePauses(ctx context.Context) error {
 			continue
 		}
 		var wanted time.Time
-		if s.Floor.PausedUntil.After(m.Now()) {
+		if s.Floor.PausedUntil.After(reg.bus.Now()) {
 			wanted = s.Floor.PausedUntil
 		}
 		if wanted.Equal(s.Durable.PausedUntil) {
 			continue
 		}
-		m.log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")
-		if err := m.applyPause(ctx, s.Durable.Name); err != nil && !errors.Is(err, ErrNoSubscription) {
+		reg.bus.Log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")
+		if err := reg.applyPause(ctx, s.Durable.Name); err != nil && !errors.Is(err, ErrNoSubscription) {
 			return err
 		}
 	}

@@ -104,7 +104,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 					since = time.Now()
 				}
 				g.openUntil.Store(0) // last: a gate that is both open and paused would skip its next look, and never ask again
-				again = time.After(max(min(time.Since(since)/16, pausedLookMax, until.Sub(g.r.m.Now())), pausedLookMin))
+				again = time.After(max(min(time.Since(since)/16, pausedLookMax, until.Sub(g.r.bus.Now())), pausedLookMin))
 				g.r.tellFreed()
 			}
 		}
@@ -116,7 +116,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 		g.r.startLocked(handlers)
 		g.r.mu.Unlock()
 		if err != nil && ctx.Err() == nil {
-			if g.r.m.nc.IsConnected() { // a lost connection is logged once, elsewhere
+			if g.r.bus.Conn.IsConnected() { // a lost connection is logged once, elsewhere
 				logFault(g.r.log, err).Msg("cannot check whether the subscription is paused: handlers wait until the check succeeds")
 			}
 			retry.Sleep(ctx, pullRetry)
@@ -139,19 +139,19 @@ func (g *pauseGate) rest() bool {
 func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	m, durable := g.r.m, g.r.durableName()
-	info, err := m.durableInfo(ctx, durable)
+	r, durable := g.r, g.r.durableName()
+	info, err := r.registry.durableInfo(ctx, durable)
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):
 		var checkpoint Checkpoint
-		if _, _, err = m.checkpoints.Load(ctx, durable, &checkpoint); checkpoint.PausedUntil.After(m.Now()) {
+		if _, _, err = r.registry.Checkpoints.Load(ctx, durable, &checkpoint); checkpoint.PausedUntil.After(r.bus.Now()) {
 			until = checkpoint.PausedUntil
 		}
 		if errors.Is(err, jetstream.ErrStreamNotFound) { // the pause was lost with the store
 			err = nil
 		}
 	case err == nil && info.Paused:
-		until = m.Now().Add(info.PauseRemaining)
+		until = r.bus.Now().Add(info.PauseRemaining)
 	}
 	return until, err
 }

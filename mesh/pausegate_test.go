@@ -79,12 +79,12 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 			}
 			e.handleOn(m, sub)
 			receive(t, "the first handler", g.started)
-			await(t, "the process to hold all events", func() bool { return m.Taken() >= c.events })
+			await(t, "the process to hold all events", func() bool { return m.Probe().Taken() >= c.events })
 
 			admin.pause("orders", time.Hour)
 			time.Sleep(pauseBound)
 			close(g.open)
-			await(t, "the process to notice the pause", func() bool { return m.SawPause() || len(g.started) > 0 })
+			await(t, "the process to notice the pause", func() bool { return m.Probe().SawPause() || len(g.started) > 0 })
 			time.Sleep(4 * soon)
 			if n := len(g.started); n > 0 {
 				t.Fatalf("%d handlers started during the pause", n)
@@ -117,14 +117,14 @@ func TestHeldEventsWaitOutAPauseWhoseDurableIsLost(t *testing.T) {
 	e.publishMany(5, "orders")
 	p := e.handle(sub)
 	receive(t, "the first handler", g.started)
-	await(t, "an event to be fetched ahead", func() bool { return p.Taken() == 2 })
+	await(t, "an event to be fetched ahead", func() bool { return p.Probe().Taken() == 2 })
 	e.pause("orders", time.Hour)
 	if err := e.js.DeleteConsumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders")); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(pauseBound)
 	close(g.open)
-	await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && p.SawPause() })
+	await(t, "the durable to be there again", func() bool { return e.durable("orders") != nil && p.Probe().SawPause() })
 	if n := len(g.started); n > 0 {
 		t.Fatalf("%d handlers started during the pause", n)
 	}

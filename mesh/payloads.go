@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,17 +32,6 @@ type Payloads struct {
 
 func (p *Payloads) isZero() bool {
 	return !p.RefuseUnknown && !p.RequireFields && p.Upcast == nil && p.VersionHeader == ""
-}
-
-// of makes a typed handler decode by these rules.
-func (p Payloads) of(h Handler) Handler {
-	if p.isZero() {
-		return h
-	}
-	return func(ctx context.Context, d Delivery[[]byte]) error {
-		d.payloads = &p
-		return h(ctx, d)
-	}
 }
 
 // decode puts an event's payload into a value, by the rules if there are any.

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -67,9 +66,9 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			e := Event{Consumer: "orders", Type: "order.placed", Headers: map[string]string{"x-version": c.version}}
+			e := Event{Consumer: "orders", Type: "order.placed", Headers: map[string]string{"x-version": c.version}, Payload: []byte(c.data)}
 			handler, _ := subs[0].handler(&e)
-			err = handler(t.Context(), Delivery[[]byte]{Event: e, Data: json.RawMessage(c.data)})
+			err = handler(t.Context(), Call{Event: &e})
 			if c.want == "" && (err != nil || got.Total != c.total) {
 				t.Errorf("error %v, total %d", err, got.Total)
 			}

@@ -104,7 +104,7 @@ func (l *limiter) release(p *permit) {
 	}
 }
 
-func (l *limiter) inTurnLocked() bool { return time.Now().Before(l.turn) && l.r.m.nc.IsConnected() }
+func (l *limiter) inTurnLocked() bool { return time.Now().Before(l.turn) && l.r.bus.Conn.IsConnected() }
 
 // reuseLocked gives spare slots to waiting deliveries.
 func (l *limiter) reuseLocked() {

@@ -43,9 +43,9 @@ func TestOnlyAHandlerThatStartsUsesUpTheRate(t *testing.T) {
 			}
 			p := e.handle(sub)
 			if when == "while they wait" {
-				await(t, "the events to wait for the limit", func() bool { return p.AwaitingLimit() == len(skipped) })
+				await(t, "the events to wait for the limit", func() bool { return p.Probe().AwaitingLimit() == len(skipped) })
 				e.skip(skipped)
-				await(t, "the process to learn of it", func() bool { return p.KnowsDecision("orders", skipped[len(skipped)-1].ID) })
+				await(t, "the process to learn of it", func() bool { return p.Probe().KnowsDecision("orders", skipped[len(skipped)-1].ID) })
 			}
 			e.publishRaw(limit, nil, []byte(`{}`))
 			e.awaitSettled("orders", uint64(len(skipped)+1))
@@ -107,7 +107,7 @@ func TestBusyProcessYieldsItsSlot(t *testing.T) {
 		return ev
 	})
 	p := e.handle(busy)
-	await(t, "the first process to be busy", func() bool { return p.Taken() > 6 })
+	await(t, "the first process to be busy", func() bool { return p.Probe().Taken() > 6 })
 	h, fn := script()
 	other := withoutAckWait(orders(fn))
 	other.Limit = busy.Limit

@@ -37,7 +37,7 @@ const (
 )
 
 // nearWindow is the most messages that a runner takes from a server next to it.
-func (s *Subscription) nearWindow() int { return (2 + prefetchNear) * s.Concurrency }
+func (s *plan) nearWindow() int { return (2 + prefetchNear) * s.Concurrency }
 
 // arrived notes a message that takes size bytes of memory.
 func (p *prefetch) arrived(size int, now time.Time) {
@@ -53,7 +53,7 @@ func (p *prefetch) arrived(size int, now time.Time) {
 func (p *prefetch) ask(now time.Time) { p.asked, p.received, p.bytes = now, 0, 0 }
 
 // resize follows the handlers' pace and the server's distance.
-func (p *prefetch) resize(sub *Subscription, now time.Time) {
+func (p *prefetch) resize(sub *plan, now time.Time) {
 	trip := slices.Min(p.waits[:])
 	// A count and no rate: slow handlers that end in the same instant would look fast.
 	age := float64(max(now.Sub(p.resized), 1)) / float64(max(prefetchTime, prefetchTrips*trip))

@@ -7,7 +7,7 @@ import (
 
 func TestPrefetchFollowsPaceAndDistance(t *testing.T) {
 	const near, far = 50 * time.Microsecond, 30 * time.Millisecond
-	sub := &Subscription{Concurrency: 16}
+	sub := &plan{Concurrency: 16}
 	for name, c := range map[string]struct {
 		trip, each  time.Duration // each: the handlers' time for a message
 		size        int
@@ -37,14 +37,14 @@ func TestPrefetchFollowsPaceAndDistance(t *testing.T) {
 func TestSlowHandlersThatEndTogetherDoNotLookFast(t *testing.T) {
 	now := time.Now()
 	a := prefetch{resized: now, handled: 16}
-	if a.resize(&Subscription{Concurrency: 16}, now.Add(time.Microsecond)); a.more != 0 {
+	if a.resize(&plan{Concurrency: 16}, now.Add(time.Microsecond)); a.more != 0 {
 		t.Errorf("%d more messages", a.more)
 	}
 }
 
 // Handlers that were fast and have become slow are given no more than slow ones.
 func TestSlowHandlersAreGivenNoMoreThanTheyNeed(t *testing.T) {
-	r := &runner{sub: &Subscription{Concurrency: 100}, gate: new(pauseGate), freed: make(chan struct{}, 1)}
+	r := &runner{sub: &plan{Concurrency: 100}, gate: new(pauseGate), freed: make(chan struct{}, 1)}
 	r.prefetch = prefetch{handled: 1, resized: time.Now().Add(-time.Hour), recent: 800, more: 700}
 	if room := r.awaitPrefetch(t.Context()); room != 200 {
 		t.Errorf("%d messages are asked for, want 200", room)

@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/obs/version"
 )
 
-func (m *Mesh) processes(ctx context.Context) ([]roster.Process, error) {
-	return roster.List(ctx, m.checkpoints.Bucket, m.Now())
+func (reg *Registry) processes(ctx context.Context) ([]roster.Process, error) {
+	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
 }
 
 func handles(s *roster.Subscribed, e *Event) bool {
@@ -27,8 +27,8 @@ var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full an
 
 // describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
 // subscription waits for the processes that are listed.
-func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
-	p := roster.Process{Instance: m.cfg.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: m.Now().UTC(), SkipsUnowned: true}
+func (pool *Pool) describe(ctx context.Context, subs []*plan, stopping <-chan struct{}) {
+	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.routes {
@@ -41,25 +41,25 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
 		})
 	}
-	key := roster.KeyPrefix + KeyToken(m.cfg.Instance)
+	key := roster.KeyPrefix + KeyToken(pool.bus.Instance)
 	tick := time.NewTicker(hungLook)
 	defer tick.Stop()
 	deployed := time.NewTimer(roster.Deploying + roster.Every)
 	defer deployed.Stop()
 	var written time.Time
 	for shown := false; ; {
-		hung, starved, every := m.hungHandlers(), m.starved(), roster.Every
+		hung, starved, every := pool.hungHandlers(), pool.starved(), roster.Every
 		if len(hung)+len(starved) > 0 {
 			every = roster.HungEvery
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
-			p.SeenAt, p.Hung, p.Starved, written = m.Now().UTC(), hung, starved, time.Now()
+			p.SeenAt, p.Hung, p.Starved, written = pool.bus.Now().UTC(), hung, starved, time.Now()
 			err := errNotForProcesses
-			if shown = shown || !m.checkpoints.halfFull(ctx); shown {
-				err = m.checkpoints.Set(ctx, key, p)
+			if shown = shown || !pool.registry.Checkpoints.halfFull(ctx); shown {
+				err = pool.registry.Checkpoints.Set(ctx, key, p)
 			}
 			if err != nil && ctx.Err() == nil {
-				m.log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
+				pool.bus.Log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
 			}
 		}
 		select {
@@ -67,12 +67,12 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 		case <-stopping:
 			p.Stopping, stopping, written = true, nil, time.Time{}
 		case <-deployed.C:
-			m.warnOfClashes(ctx, p)
+			pool.warnOfClashes(ctx, p)
 			deployed.Reset(24 * time.Hour)
 		case <-ctx.Done():
-			if shown && m.nc.IsConnected() {
+			if shown && pool.bus.Conn.IsConnected() {
 				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
-				_ = m.checkpoints.Delete(ending, key) // or it is forgotten later
+				_ = pool.registry.Checkpoints.Delete(ending, key) // or it is forgotten later
 				cancel()
 			}
 			return
@@ -81,7 +81,7 @@ func (m *Mesh) describe(ctx context.Context, subs []*Subscription, stopping <-ch
 }
 
 // types that the subscription has handlers for.
-func (s *Subscription) types() []string {
+func (s *plan) types() []string {
 	var types []string
 	for r := range s.routes {
 		types = append(types, r.eventType)
@@ -91,22 +91,22 @@ func (s *Subscription) types() []string {
 }
 
 // warnOfClashes logs when other processes run one of these subscriptions with another program or MaxRetries.
-func (m *Mesh) warnOfClashes(ctx context.Context, own roster.Process) {
-	processes, err := m.processes(ctx)
+func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
+	processes, err := pool.registry.processes(ctx)
 	if err != nil {
-		m.log.Debug().Err(err).Msg("cannot list the other processes of these subscriptions")
+		pool.bus.Log.Debug().Err(err).Msg("cannot list the other processes of these subscriptions")
 		return
 	}
-	for _, c := range roster.Clashes(processes, m.Now()) {
+	for _, c := range roster.Clashes(processes, pool.bus.Now()) {
 		if own.Subscription(c.Subscription) == nil {
 			continue
 		}
 		if c.Programs != nil {
-			m.log.Warn().Str("subscription", c.Subscription).Strs("programs", c.Programs).
+			pool.bus.Log.Warn().Str("subscription", c.Subscription).Strs("programs", c.Programs).
 				Msg("different services run one subscription and take each other's events: give each a consumer of its own")
 		}
 		if c.MaxRetries != nil {
-			m.log.Warn().Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
+			pool.bus.Log.Warn().Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
 				Msg("processes of one subscription differ in MaxRetries: deploy them all with the same setting")
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
@@ -60,7 +59,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 	if term != nil {
 		defer context.AfterFunc(term, func() { stop(nil) })()
 	}
-	defer r.m.Engine(sibling.Only).OnDenied(func(e *PermissionError) bool {
+	defer r.bus.OnDenied(func(e *PermissionError) bool {
 		if !(*natsconn.Denial)(e).About(p.subject) {
 			return false
 		}
@@ -82,7 +81,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 
 func newPuller(r *runner, handlers context.Context) (*puller, error) {
 	p := &puller{
-		r: r, subject: jsAPI + "CONSUMER.MSG.NEXT." + r.m.Names.EventsStream() + "." + r.durableName(), inbox: r.m.nc.NewInbox(),
+		r: r, subject: jsAPI + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName(), inbox: r.bus.Conn.NewInbox(),
 		closed: make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
 	}
 	switch {
@@ -94,14 +93,14 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 		p.expiry, p.heartbeat = longPull, longPull/2
 	}
 	var err error
-	if p.sub, err = r.m.nc.Subscribe(p.inbox+".*", func(msg *nats.Msg) { p.receive(handlers, msg) }); err != nil {
+	if p.sub, err = r.bus.Conn.Subscribe(p.inbox+".*", func(msg *nats.Msg) { p.receive(handlers, msg) }); err != nil {
 		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), err)
 	}
 	p.sub.SetClosedHandler(func(string) { close(p.closed) })
 	if !p.sub.IsValid() { // closed before the handler was set
 		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), nats.ErrConnectionClosed)
 	}
-	p.connected = r.m.nc.StatusChanged(nats.CONNECTED)
+	p.connected = r.bus.Conn.StatusChanged(nats.CONNECTED)
 	return p, nil
 }
 
@@ -112,9 +111,9 @@ func (p *puller) clustered() bool {
 
 // close gives up the inbox. With drain, messages that are on their way are taken first.
 func (p *puller) close(drain bool) {
-	p.r.m.nc.RemoveStatusListener(p.connected)
+	p.r.bus.Conn.RemoveStatusListener(p.connected)
 	// Without a connection, a drain would wait 10 s for the server.
-	if !drain || !p.r.m.nc.IsConnected() || p.sub.Drain() != nil {
+	if !drain || !p.r.bus.Conn.IsConnected() || p.sub.Drain() != nil {
 		_ = p.sub.Unsubscribe() // fails only if it is closed already
 	}
 	<-p.closed
@@ -151,8 +150,8 @@ func (p *puller) run(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		// Only after a filled request: otherwise a reconnect would have all idle subscriptions list their records at once.
-		if signs := r.signs(); p.due.Load() <= 0 && !r.failedIDs.of(signs) && r.m.nc.IsConnected() {
-			if err := r.failedIDs.load(ctx, r.m.ledger, r.sub.Name, signs); err != nil {
+		if signs := r.signs(); p.due.Load() <= 0 && !r.failedIDs.of(signs) && r.bus.Conn.IsConnected() {
+			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, signs); err != nil {
 				return err
 			}
 		}
@@ -179,7 +178,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.hear()
 	p.silence = 2 * heartbeat
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
-	if err := p.r.m.nc.PublishRequest(p.subject, reply, body); err != nil {
+	if err := p.r.bus.Conn.PublishRequest(p.subject, reply, body); err != nil {
 		p.r.log.Debug().Err(err).Msg("pull request failed") // repeated after the reconnect
 	}
 	return reply
@@ -244,7 +243,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 func (p *puller) lineWorks(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, pullExpiry)
 	defer cancel()
-	return p.r.m.nc.IsConnected() && p.r.m.nc.FlushWithContext(ctx) == nil
+	return p.r.bus.Conn.IsConnected() && p.r.bus.Conn.FlushWithContext(ctx) == nil
 }
 
 // missing returns an error if the durable no longer exists. A durable without a leader does not answer, so the wait is short.

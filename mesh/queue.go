@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 )
@@ -23,16 +22,16 @@ type Queue struct {
 }
 
 // Destination is [Mesh.Subscription] that also finds queues.
-func (m engine) Destination(ctx context.Context, name string) (SubscriptionState, error) {
-	if q, found, err := m.queueNamed(ctx, name); err != nil || found {
+func (reg *Registry) Destination(ctx context.Context, name string) (SubscriptionState, error) {
+	if q, found, err := reg.queueNamed(ctx, name); err != nil || found {
 		return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: &q}, err
 	}
-	return m.Subscription(ctx, name)
+	return reg.Subscription(ctx, name)
 }
 
-func (m *Mesh) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
+func (reg *Registry) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
 	if strings.HasPrefix(name, hookstream.QueuePrefix) && validName(name, maxConsumer) {
-		_, found, err = m.checkpoints.Load(ctx, kv.QueueKey(name), &q)
+		_, found, err = reg.Checkpoints.Load(ctx, kv.QueueKey(name), &q)
 	}
 	return q, found, err
 }
@@ -40,8 +39,8 @@ func (m *Mesh) queueNamed(ctx context.Context, name string) (q Queue, found bool
 var errIsQueue = errors.New("is the queue of a webhook endpoint: use `jetmesh webhooks`")
 
 // noSubscription is the error for a name that has neither durable nor checkpoint.
-func (m *Mesh) noSubscription(ctx context.Context, name string) error {
-	switch _, found, err := m.queueNamed(ctx, name); {
+func (reg *Registry) noSubscription(ctx context.Context, name string) error {
+	switch _, found, err := reg.queueNamed(ctx, name); {
 	case err != nil:
 		return err
 	case found:
@@ -54,28 +53,28 @@ func (m *Mesh) noSubscription(ctx context.Context, name string) error {
 func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
 
 // DecideAt is [engine.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
-func (m engine) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, revision uint64) error {
+func (l *Ledger) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, revision uint64) error {
 	if s.Queue == nil {
-		return m.Decide(ctx, rec, revision)
+		return l.Decide(ctx, rec, revision)
 	}
-	_, err := m.ledger.put(ctx, rec, revision)
+	_, err := l.Store(ctx, rec, revision)
 	return err
 }
 
 // setPause pauses a subscription of either form. While a tap moves to a queue it has both.
-func (m *Mesh) setPause(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
-	s, err := m.pauseDurable(ctx, name, until)
+func (reg *Registry) setPause(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+	s, err := reg.pauseDurable(ctx, name, until)
 	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, ErrNoSubscription) {
 		return s, err
 	}
-	queue, queueErr := m.Engine(sibling.Only).Destination(ctx, name)
+	queue, queueErr := reg.Destination(ctx, name)
 	if queueErr != nil {
 		return s, queueErr
 	}
 	if queue.Queue == nil {
 		return s, err
 	}
-	*queue.Queue, err = kv.Change(ctx, m.checkpoints.Bucket, kv.QueueKey(name), func(q *Queue, found bool) bool {
+	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, kv.QueueKey(name), func(q *Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
 	})

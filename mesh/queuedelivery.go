@@ -16,7 +16,7 @@ import (
 type queued struct {
 	*sibling.Queued
 	event   *Event
-	handle  Handler
+	handle  callHandler
 	backoff Backoff
 }
 
@@ -27,17 +27,17 @@ const (
 
 // HandleQueued makes the next attempt at an event, if one is due. The failure record decides, as at any subscription.
 // After an error the event stays in its queue, and the result's Failed and Delay still apply.
-func (m engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, handle Handler, backoff Backoff) (sibling.QueueResult, error) {
+func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, handle callHandler, backoff Backoff) (sibling.QueueResult, error) {
 	d := queued{q, &e, handle, backoff}
 	if d.Malformed != nil {
 		e = Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
-		return m.buryQueued(ctx, d, &Record{Subscription: d.Queue, ErrorCode: CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: m.Now()})
+		return pool.buryQueued(ctx, d, &Record{Subscription: d.Queue, ErrorCode: CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
 	}
 	var rec *Record
 	var revision uint64
 	if !d.Unrecorded {
 		var err error
-		if rec, revision, err = m.ledger.get(ctx, d.Queue, d.event.ID); err != nil {
+		if rec, revision, err = pool.ledger.Record(ctx, d.Queue, d.event.ID); err != nil {
 			return sibling.QueueResult{}, err
 		}
 	}
@@ -46,19 +46,19 @@ func (m engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, ha
 	case rec.Generation > d.event.Generation, rec.Closed():
 		return sibling.QueueResult{Done: true}, nil
 	case rec.Exhausted:
-		return m.buryQueued(ctx, d, rec)
-	case rec.NextRetryAt.Sub(m.Now()) > retrySlack:
-		return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(m.Now())}, nil
+		return pool.buryQueued(ctx, d, rec)
+	case rec.NextRetryAt.Sub(pool.bus.Now()) > retrySlack:
+		return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
 	}
 	if !d.MayStart() { // the lease may have run out during the reads
 		return sibling.QueueResult{}, nil
 	}
 
-	a := Attempt{Number: 1, Generation: d.event.Generation, Instance: m.cfg.Instance, StartedAt: time.Now()}
+	a := Attempt{Number: 1, Generation: d.event.Generation, Instance: pool.bus.Instance, StartedAt: time.Now()}
 	if rec != nil {
 		a.Number = lastAttempt(rec) + 1
 	}
-	f := m.callQueued(ctx, d, &a)
+	f := pool.callQueued(ctx, d, &a)
 	switch {
 	case f == nil && rec == nil:
 		return sibling.QueueResult{Done: true}, nil
@@ -67,26 +67,26 @@ func (m engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, ha
 	case f != nil && f.Postponed:
 		return sibling.QueueResult{Postponed: true, Delay: f.Delay}, nil
 	}
-	outcome, err := m.recordQueued(ctx, d, rec, revision, a, f)
+	outcome, err := pool.recordQueued(ctx, d, rec, revision, a, f)
 	outcome.Failed = f != nil
 	return outcome, err
 }
 
 // callQueued runs the handler, under a span if the mesh makes any.
-func (m *Mesh) callQueued(ctx context.Context, d queued, a *Attempt) (f *Failure) {
+func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *Failure) {
 	ctx = d.event.TraceContext(ctx)
-	if tracer := m.Tracer(); tracer != nil {
+	if tracer := pool.bus.Tracer(); tracer != nil {
 		var span trace.Span
-		ctx, span = m.openSpan(ctx, tracer, d.event, d.Queue, a.Number, a.Number > 1)
+		ctx, span = pool.openSpan(ctx, tracer, d.event, d.Queue, a.Number, a.Number > 1)
 		defer func() {
-			recordFailure(f, span)
+			RecordFailure(span, f)
 			span.End()
 		}()
 	}
 	note := ""
 	Try(ctx, queueTimeout, &f, func(ctx context.Context) error {
-		return d.handle(ctx, Delivery[[]byte]{
-			Event: *d.event, Data: d.event.Payload, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, note: &note, stopping: d.Stopping,
+		return d.handle(ctx, Call{
+			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping,
 		})
 	})
 	a.Duration, a.ErrorMessage = time.Since(a.StartedAt), clip(note, maxErrorText)
@@ -94,17 +94,17 @@ func (m *Mesh) callQueued(ctx context.Context, d queued, a *Attempt) (f *Failure
 }
 
 // recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
-func (m *Mesh) recordQueued(ctx context.Context, d queued, rec *Record, revision uint64, a Attempt, f *Failure) (sibling.QueueResult, error) {
+func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *Record, revision uint64, a Attempt, f *Failure) (sibling.QueueResult, error) {
 	e := d.event
-	room := rec != nil || m.ledger.takesNew(ctx, m.log)
+	room := rec != nil || pool.ledger.takesNew(ctx, pool.bus.Log)
 	if rec == nil {
-		rec = newRecord(e, d.Queue, m.Now())
+		rec = newRecord(e, d.Queue, pool.bus.Now())
 	}
-	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.MaxRetries, m.Now()
+	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.MaxRetries, pool.bus.Now()
 	conclude(rec, a, f, d.backoff)
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
-		_, err := m.ledger.put(ctx, rec, revision)
+		_, err := pool.ledger.Store(ctx, rec, revision)
 		if natsconn.StreamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
 			return err
@@ -120,7 +120,7 @@ func (m *Mesh) recordQueued(ctx context.Context, d queued, rec *Record, revision
 	case f == nil:
 		return sibling.QueueResult{Done: true}, nil
 	case rec.Exhausted:
-		outcome, err := m.buryQueued(ctx, d, rec)
+		outcome, err := pool.buryQueued(ctx, d, rec)
 		if !room {
 			outcome.Delay = unrecordedDelay
 		}
@@ -128,11 +128,11 @@ func (m *Mesh) recordQueued(ctx context.Context, d queued, rec *Record, revision
 	case !room:
 		return sibling.QueueResult{Delay: unrecordedDelay}, nil
 	}
-	return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(m.Now())}, nil
+	return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
 }
 
-func (m *Mesh) buryQueued(ctx context.Context, d queued, rec *Record) (sibling.QueueResult, error) {
-	if err := m.bury(ctx, d.event, rec, 0); err != nil {
+func (pool *Pool) buryQueued(ctx context.Context, d queued, rec *Record) (sibling.QueueResult, error) {
+	if err := pool.dead.bury(ctx, d.event, rec, 0); err != nil {
 		return sibling.QueueResult{}, err
 	}
 	d.Log.Error().Str("subscription", d.Queue).Str("event_id", d.event.ID).Str("type", d.event.Type).Str("error", rec.ErrorMessage).

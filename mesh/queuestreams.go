@@ -29,21 +29,21 @@ const queueDepth = 10_000
 // StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
 const StreamSkipped = "skipped"
 
-// ApplyWebhookStreams creates the streams by which a mesh serves more than 200 webhook endpoints, with as many replicas as its events have,
-// or changes their sizes and replicas. Call it after [Mesh.ApplyTopology]. Endpoints then move to queues, which the first release does not deliver.
-func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
+// ApplyWebhookStreams creates the streams by which a mesh serves more than 200 webhook endpoints, with as many replicas
+// as its events have, or changes their sizes and replicas. mesh.Mesh.ApplyWebhookStreams has the full contract.
+func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
 	if sizes.QueueBytes < 0 || sizes.FailureBytes < 0 || sizes.QueueDepth < 0 || sizes.QueueDepth == 1 {
 		return nil, fieldErrorf("sizes", "of the webhook streams must be positive, and the depth of a queue at least 2")
 	}
-	err = m.awaitCluster(ctx, func() error {
-		events, err := m.Events(ctx)
+	err = m.bus.awaitCluster(ctx, func() error {
+		events, err := m.bus.Events(ctx)
 		if err != nil {
 			return err
 		}
-		replicas, n := events.CachedInfo().Config.Replicas, hookstream.Of(m.Names)
+		replicas, n := events.CachedInfo().Config.Replicas, hookstream.Of(m.bus.Names)
 		queues := !sizes.NoNewQueues
 		if !queues {
-			if queues, err = hookstream.Usable(ctx, m.JetStream(), n.Queues()); err != nil {
+			if queues, err = hookstream.Usable(ctx, m.bus.JS, n.Queues()); err != nil {
 				return err
 			}
 		}
@@ -67,9 +67,9 @@ func (m *Mesh) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (s
 // Refusals of a stream for lack of storage, and by the account's limit of streams.
 var noRoomForStream = []jetstream.ErrorCode{10047, 10027}
 
-func (m *Mesh) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) StreamState {
+func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) StreamState {
 	st, replicas := StreamState{Stream: cfg.Name, State: StreamExists}, cfg.Replicas
-	s, err := m.js.StreamIfAllowed(ctx, cfg.Name)
+	s, err := m.bus.JS.StreamIfAllowed(ctx, cfg.Name)
 	if err == nil {
 		cfg = s.CachedInfo().Config
 	}
@@ -91,7 +91,7 @@ func (m *Mesh) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstr
 		err = errors.New("a smaller size would drop waiting events: try again when it is empty")
 	default:
 		st.State = StreamChanged
-		_, err = m.js.UpdateStream(ctx, want)
+		_, err = m.bus.JS.UpdateStream(ctx, want)
 	}
 	if err != nil {
 		st.State, st.Err = StreamFailed, fmt.Errorf("mesh: apply stream %s: %w", cfg.Name, err)
@@ -100,9 +100,9 @@ func (m *Mesh) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstr
 }
 
 // optionalStreams looks up the webhook streams that exist and that this user may use.
-func (m *Mesh) optionalStreams(ctx context.Context) (list []*jetstream.StreamInfo, err error) {
-	for _, name := range []string{hookstream.Of(m.Names).Queues(), hookstream.Of(m.Names).Failures()} {
-		switch s, err := m.js.StreamIfAllowed(ctx, name); {
+func (m *Manager) optionalStreams(ctx context.Context) (list []*jetstream.StreamInfo, err error) {
+	for _, name := range []string{hookstream.Of(m.bus.Names).Queues(), hookstream.Of(m.bus.Names).Failures()} {
+		switch s, err := m.bus.JS.StreamIfAllowed(ctx, name); {
 		case err == nil:
 			list = append(list, s.CachedInfo())
 		case !hookstream.Unusable(err):

@@ -17,9 +17,9 @@ import (
 const readTimeout = 10 * time.Second
 
 // readMany is get for one or more events, whose requests are all under way at once and share one subscription.
-func (l ledger) readMany(ctx context.Context, subscription string, eventIDs []string, list []Recorded) (err error) {
+func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []string, list []Recorded) (err error) {
 	// The first read goes through the client, which reports a missing permission at once.
-	list[0].Record, list[0].Revision, err = l.get(ctx, subscription, eventIDs[0])
+	list[0].Record, list[0].Revision, err = l.Record(ctx, subscription, eventIDs[0])
 	if errors.Is(err, ErrUnreadable) {
 		list[0].Err, err = err, nil
 	}
@@ -39,7 +39,7 @@ func (l ledger) readMany(ctx context.Context, subscription string, eventIDs []st
 	for i := 1; i < len(list); i++ {
 		asked, err := json.Marshal(struct {
 			Last string `json:"last_by_subj"`
-		}{l.subject(subscription, eventIDs[i])})
+		}{l.RecordSubject(subscription, eventIDs[i])})
 		if err == nil {
 			err = nc.PublishRequest(jsAPI+"STREAM.MSG.GET."+l.Stream, inbox+"."+strconv.Itoa(i), asked)
 		}

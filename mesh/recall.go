@@ -101,9 +101,9 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 		subject := fmt.Sprintf("$JS.ACK.%s.%s.1.%d.%d.0.0", info.Stream, info.Name, seq, info.Delivered.Consumer)
 		var err error
 		if i < len(sequences)-1 {
-			err = o.r.m.nc.Publish(subject, nakBody)
+			err = o.r.bus.Conn.Publish(subject, nakBody)
 		} else {
-			_, err = o.r.m.js.Request(ctx, subject, nakBody)
+			_, err = o.r.bus.JS.Request(ctx, subject, nakBody)
 		}
 		if err != nil {
 			return err

@@ -138,20 +138,26 @@ const headerRoom = 1 << 10
 // in the bucket, and the event's row alone counts.
 var ErrUnreadable = errors.New("the record does not decode: delete its key in the bucket of failure records")
 
-// ledger reads and writes records. Reads ask the stream's leader: the bucket has no
+// Ledger reads and writes records. Reads ask the stream's leader: the bucket has no
 // direct access, see [Topology].
-type ledger struct {
+type Ledger struct {
 	*kv.Bucket
-	fill *fill
+	bus  *Bus
+	fill fill
 }
 
-func (l ledger) subject(subscription, eventID string) string {
+// NewLedger opens the bucket of failure records.
+func NewLedger(b *Bus) *Ledger {
+	return &Ledger{Bucket: kv.Open(b.JS, b.Names.FailuresBucket()), bus: b}
+}
+
+func (l *Ledger) RecordSubject(subscription, eventID string) string {
 	return l.Subject(subscription + "." + eventID)
 }
 
-// get returns nil without error when there is no record. The revision is 0 only where there
+// Record returns nil without error when there is no record. The revision is 0 only where there
 // never was one: a deleted record has the revision of its deletion.
-func (l ledger) get(ctx context.Context, subscription, eventID string) (r *Record, revision uint64, err error) {
+func (l *Ledger) Record(ctx context.Context, subscription, eventID string) (r *Record, revision uint64, err error) {
 	data, revision, found, err := l.Get(ctx, subscription+"."+eventID)
 	if !found {
 		return nil, revision, err
@@ -162,9 +168,9 @@ func (l ledger) get(ctx context.Context, subscription, eventID string) (r *Recor
 	return r, revision, nil
 }
 
-// put stores the record if its revision is still the given one, else [ErrConflict]. Of a
+// Store stores the record if its revision is still the given one, else [ErrConflict]. Of a
 // record that is larger than the server's max_payload the oldest attempts go.
-func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, error) {
+func (l *Ledger) Store(ctx context.Context, r *Record, revision uint64) (uint64, error) {
 	data, err := l.encode(r)
 	if err != nil {
 		return 0, err
@@ -174,7 +180,7 @@ func (l ledger) put(ctx context.Context, r *Record, revision uint64) (uint64, er
 
 func recordKey(r *Record) string { return r.Subscription + "." + r.EventID }
 
-func (l ledger) encode(r *Record) ([]byte, error) {
+func (l *Ledger) encode(r *Record) ([]byte, error) {
 	for {
 		data, err := json.Marshal(r)
 		if err != nil {

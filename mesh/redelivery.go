@@ -13,8 +13,8 @@ import (
 // loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
 // If ctx ends first, it forgets the delivery and reports false.
 func (d *delivery) loadRecord(ctx context.Context) bool {
-	ok := d.r.m.persist(ctx, "read failure record", func() error {
-		record, revision, err := d.r.m.ledger.get(ctx, d.r.sub.Name, d.event.ID)
+	ok := d.r.pool.persist(ctx, "read failure record", func() error {
+		record, revision, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)
 		if err != nil {
 			return err
 		}
@@ -44,7 +44,7 @@ func (d *delivery) decided(ctx context.Context) bool {
 		d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
 		d.dead(ctx)
-	case rec.NextRetryAt.Sub(d.r.m.Now()) > retrySlack:
+	case rec.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack:
 		d.retry(ctx)
 	default:
 		d.attempt = max(lastAttempt(rec), d.event.LastAttempt) + 1
@@ -65,10 +65,10 @@ func (d *delivery) retell(ctx context.Context) {
 		return
 	}
 	last := rec.Attempts[len(rec.Attempts)-1]
-	if last.Instance == d.r.m.cfg.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
+	if last.Instance == d.r.bus.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
 		return // told, or what failed since was no attempt
 	}
-	d.r.m.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec)})
+	d.r.pool.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 
 // crashLoop is the number of starts without an outcome after which a handler is taken to kill its
@@ -132,12 +132,12 @@ const (
 
 // put stores the record, waiting out faults that end by themselves.
 func (d *delivery) put(ctx context.Context, rec *Record) (result putResult) {
-	l := d.r.m.ledger
-	if d.record == nil && !l.takesNew(ctx, d.r.m.log) {
+	l := d.r.ledger
+	if d.record == nil && !l.takesNew(ctx, d.r.bus.Log) {
 		return putNoRoom
 	}
-	d.r.m.persist(ctx, "write failure record", func() error {
-		revision, err := l.put(ctx, rec, d.revision)
+	d.r.pool.persist(ctx, "write failure record", func() error {
+		revision, err := l.Store(ctx, rec, d.revision)
 		switch {
 		case err == nil:
 			result, d.record, d.revision = putStored, rec, revision
@@ -148,7 +148,7 @@ func (d *delivery) put(ctx context.Context, rec *Record) (result putResult) {
 			return err
 		case natsconn.StreamFull(err):
 			result = putNoRoom
-			l.refused(d.r.m.log)
+			l.refused(d.r.bus.Log)
 		default:
 			return err
 		}

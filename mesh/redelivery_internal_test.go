@@ -3,19 +3,13 @@ package mesh
 import (
 	"context"
 	"testing"
-
-	"jetmesh/internal/testkit/natstest"
 )
 
 // A delivery that stayed active would keep an ordered subscription from ending its next takeover.
 func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
 	t.Parallel()
-	_, nc := natstest.Start(t)
-	m, err := New(nc, Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r := newRunner(m, &Subscription{Name: "orders"})
+	pool := newPool(t)
+	r := newRunner(pool, &plan{Name: "orders"})
 	d := &delivery{r: r, event: Event{ID: "e1"}}
 	r.watchLocked(d)
 	ended, end := context.WithCancel(t.Context())

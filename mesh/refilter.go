@@ -18,13 +18,9 @@ type RefilterOptions struct {
 	KeepPlace bool
 }
 
-// RefilterSubscription changes the consumers of a subscription, before processes start whose code has
-// the new ones. A durable has one place in the stream for all its consumers, and it cannot be moved
-// back: so it is made again at its checkpoint or, where messages of an added consumer are stored below it, at
-// the first of those. The other consumers' handled events from there on are repeated; the result again is their number.
-// An owner's consumers that are dropped are free for another owner, who begins with all that is stored of them:
-// outbox's Operator.Move hands them over without repeating anything.
-func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
+// RefilterSubscription changes the consumers of a subscription, before processes start whose code has the new ones.
+// mesh.Mesh.RefilterSubscription has the full contract.
+func (reg *Registry) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	consumers = union(consumers, nil)
 	if len(consumers) == 0 {
 		return 0, fieldErrorf("consumers", "are empty: to end the subscription, remove it")
@@ -35,22 +31,22 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 	if err != nil {
 		return 0, err
 	}
-	s, err := m.Subscription(ctx, name)
+	s, err := reg.Subscription(ctx, name)
 	if err != nil {
 		return 0, err
 	}
 	if s.Floor != nil && s.Floor.RenamedTo != "" {
 		return 0, fmt.Errorf("mesh: subscription %s was renamed to %s", name, s.Floor.RenamedTo)
 	}
-	if err := m.checkIdle(ctx, s, o.Force); err != nil {
+	if err := reg.checkIdle(ctx, s, o.Force); err != nil {
 		return 0, err
 	}
-	stream, err := m.Events(ctx)
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return 0, err
 	}
 	if s.Kind == KindOwner {
-		list, err := m.Durables(ctx)
+		list, err := reg.Durables(ctx)
 		if err == nil {
 			err = checkConsumersFree(name, consumers, list)
 		}
@@ -58,29 +54,29 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 			return 0, err
 		}
 	}
-	if err := m.checkpoints.claim(ctx, s.Kind, name, consumers); err != nil {
+	if err := reg.Checkpoints.claim(ctx, s.Kind, name, consumers); err != nil {
 		return 0, err
 	}
 
-	durable := durableName(m.Names, s.Kind, name)
+	durable := durableName(reg.bus.Names, s.Kind, name)
 	checkpoint := Checkpoint{}
 	if s.Floor != nil {
 		checkpoint = *s.Floor
 	}
 	var old *jetstream.ConsumerInfo
 	if s.Durable != nil {
-		if old, err = m.durableInfo(ctx, durable); err != nil {
+		if old, err = reg.durableInfo(ctx, durable); err != nil {
 			return 0, err
 		}
-		if checkpoint, err = m.checkpointNow(ctx, durable); err != nil {
+		if checkpoint, err = reg.checkpointNow(ctx, durable); err != nil {
 			return 0, err
 		}
 	}
-	place, again, err := m.placeFor(ctx, stream, checkpoint, consumers, o.KeepPlace)
+	place, again, err := reg.placeFor(ctx, stream, checkpoint, consumers, o.KeepPlace)
 	if err != nil {
 		return 0, err
 	}
-	checkpoint, err = kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
+	checkpoint, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
 		f.Subscription, f.Kind, f.Consumers = name, s.Kind, consumers
 		f.StreamCreated, f.Seq, f.At = stream.CachedInfo().Created, place, stream.CachedInfo().TimeStamp
 		return true
@@ -88,26 +84,26 @@ func (m *Mesh) RefilterSubscription(ctx context.Context, name string, consumers 
 	if err != nil {
 		return 0, err
 	}
-	if err := m.unassign(ctx, name); err != nil {
+	if err := reg.unassign(ctx, name); err != nil {
 		return 0, err
 	}
 	if old != nil {
-		if err := m.deleteDurable(ctx, durable); err != nil {
+		if err := reg.deleteDurable(ctx, durable); err != nil {
 			return 0, err
 		}
-		if err := m.makeDurable(ctx, checkpoint, old.Config.AckWait); err != nil {
+		if err := reg.makeDurable(ctx, checkpoint, old.Config.AckWait); err != nil {
 			return 0, err
 		}
 	}
 	if s.Kind == KindOwner {
-		return again, m.releaseClaims(ctx, name, consumers)
+		return again, reg.releaseClaims(ctx, name, consumers)
 	}
 	return again, nil
 }
 
 // placeFor is the sequence behind which a durable must begin that gets other consumers, and the number
 // of messages of those it keeps that it had answered from there on.
-func (m *Mesh) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
+func (reg *Registry) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
 	if sameStream(&checkpoint, stream.CachedInfo()) {
 		place = checkpoint.Seq
 	}
@@ -115,13 +111,13 @@ func (m *Mesh) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint
 		return place, 0, nil
 	}
 	answered := place
-	kept := []string{m.Names.ReplayFilter(checkpoint.Subscription)}
+	kept := []string{reg.bus.Names.ReplayFilter(checkpoint.Subscription)}
 	for _, c := range consumers {
 		if slices.Contains(checkpoint.Consumers, c) {
-			kept = append(kept, m.Names.ConsumerFilter(c))
+			kept = append(kept, reg.bus.Names.ConsumerFilter(c))
 			continue
 		}
-		msg, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(m.Names.ConsumerFilter(c)))
+		msg, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(reg.bus.Names.ConsumerFilter(c)))
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			continue
 		}

@@ -17,81 +17,76 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// RenameSubscription gives a subscription another name. Its place, failure records, open decisions
-// and replays under way go along; its dead letters keep the old name and are listed under both. A
-// process that still runs it under the old name gets an error that says so. It refuses with [ErrInUse] while
-// the subscription is consumed, unless forced: then the events being handled run again.
-//
-// After a failure, call it again to resume.
-func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bool) error {
+// RenameSubscription gives a subscription another name. mesh.Mesh.RenameSubscription has the full contract.
+func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, force bool) error {
 	if !validName(to, maxConsumer) {
 		return fieldErrorf("name", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", to)
 	}
 	if from == to {
 		return fieldErrorf("name", "is %s already", to)
 	}
-	old, err := m.Subscription(ctx, from)
+	old, err := reg.Subscription(ctx, from)
 	if err != nil {
 		return err
 	}
 	if f := old.Floor; f != nil && f.RenamedTo != "" && f.RenamedTo != to {
 		return fmt.Errorf("mesh: subscription %s was renamed to %s before", from, f.RenamedTo)
 	}
-	switch other, err := m.Subscription(ctx, to); {
+	switch other, err := reg.Subscription(ctx, to); {
 	case errors.Is(err, ErrNoSubscription):
 	case err != nil:
 		return err
 	case other.Floor == nil || !slices.ContainsFunc(other.Floor.Renames, func(r Rename) bool { return r.From == from }):
 		return fmt.Errorf("mesh: there is a subscription %s already", to)
 	}
-	if err := m.checkIdle(ctx, old, force); err != nil {
+	if err := reg.checkIdle(ctx, old, force); err != nil {
 		return err
 	}
-	if err := m.checkpoints.claim(ctx, old.Kind, to, nil); err != nil {
+	if err := reg.Checkpoints.claim(ctx, old.Kind, to, nil); err != nil {
 		return err
 	}
 
 	// The checkpoint under the old name, which from now on keeps the old name's processes out.
-	oldDurable := durableName(m.Names, old.Kind, from)
+	oldDurable := durableName(reg.bus.Names, old.Kind, from)
 	var ackWait time.Duration
 	if old.Durable != nil {
-		info, err := m.durableInfo(ctx, oldDurable)
+		info, err := reg.durableInfo(ctx, oldDurable)
 		if err != nil {
 			return err
 		}
 		ackWait = info.Config.AckWait
-		if _, err := m.checkpointNow(ctx, oldDurable); err != nil {
+		if _, err := reg.checkpointNow(ctx, oldDurable); err != nil {
 			return err
 		}
 	}
-	checkpoint, err := kv.Change(ctx, m.checkpoints.Bucket, oldDurable, func(f *Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
+	checkpoint, err := kv.Change(ctx, reg.Checkpoints.Bucket, oldDurable, func(f *Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
 	if err != nil {
 		return err
 	}
-	if err := m.deleteDurable(ctx, oldDurable); err != nil {
+	if err := reg.deleteDurable(ctx, oldDurable); err != nil {
 		return err
 	}
-	copied, err := m.moveRecords(ctx, from, to, nil)
+	copied, err := reg.ledger.moveRecords(ctx, from, to, nil)
 	if err != nil {
 		return err
 	}
-	if err := m.moveReplays(ctx, checkpoint, from, to); err != nil {
+	if err := reg.moveReplays(ctx, checkpoint, from, to); err != nil {
 		return err
 	}
-	if a, err := m.assignment(ctx, from); err != nil {
+	if a, err := reg.assignment(ctx, from); err != nil {
 		return err
 	} else if a.ID != "" {
-		if _, err := m.assign(ctx, to, func(next *assignment) { *next = a }); err != nil {
+		if _, err := reg.assign(ctx, to, func(next *assignment) { *next = a }); err != nil {
 			return err
 		}
 	}
-	if err := taptypes.Rename(ctx, m.checkpoints.Bucket, from, to); err != nil {
+	if err := taptypes.Rename(ctx, reg.Checkpoints.Bucket, from, to); err != nil {
 		return err
 	}
 
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
 	checkpoint.Renames = append(checkpoint.Renames, Rename{From: from, At: time.Now()})
-	_, err = kv.Change(ctx, m.checkpoints.Bucket, durableName(m.Names, old.Kind, to), func(f *Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durableName(reg.bus.Names, old.Kind, to), func(f *Checkpoint, found bool) bool {
 		*f = checkpoint
 		return !found
 	})
@@ -99,34 +94,34 @@ func (m *Mesh) RenameSubscription(ctx context.Context, from, to string, force bo
 		return err
 	}
 	if old.Kind == KindOwner {
-		if err := m.checkpoints.transfer(ctx, checkpoint.Consumers, to); err != nil {
+		if err := reg.Checkpoints.transfer(ctx, checkpoint.Consumers, to); err != nil {
 			return err
 		}
 	}
 	if ackWait > 0 {
-		if err := m.makeDurable(ctx, checkpoint, ackWait); err != nil {
+		if err := reg.makeDurable(ctx, checkpoint, ackWait); err != nil {
 			return err
 		}
 	}
-	if _, revision, err := m.ledger.readLease(ctx, from); err != nil {
+	if _, revision, err := reg.ledger.readLease(ctx, from); err != nil {
 		return err
 	} else if revision > 0 {
-		copied = append(copied, kv.Version{Subject: m.ledger.Subject(leaseKey(from)), Revision: revision}) // nobody needs it under the new name
+		copied = append(copied, kv.Version{Subject: reg.ledger.Subject(leaseKey(from)), Revision: revision}) // nobody needs it under the new name
 	}
-	if err := kv.Purge(ctx, m.js, m.ledger.Stream, copied...); err != nil {
+	if err := kv.Purge(ctx, reg.bus.JS, reg.ledger.Stream, copied...); err != nil {
 		return err
 	}
-	return m.checkpoints.release(ctx, nameKey(from), from)
+	return reg.Checkpoints.release(ctx, nameKey(from), from)
 }
 
 // moveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
 // consumers that the subscription keeps, and returns the keys that it needs no more.
-func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
+func (l *Ledger) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
 	var records, decisions []*streamread.Message
-	if err := m.ledger.each(ctx, m.ledger.subject(from, "*"), func(msg *streamread.Message) { records = append(records, msg) }); err != nil {
+	if err := l.each(ctx, l.RecordSubject(from, "*"), func(msg *streamread.Message) { records = append(records, msg) }); err != nil {
 		return nil, err
 	}
-	if err := m.ledger.each(ctx, m.ledger.decisionSubject(from, "*"), func(msg *streamread.Message) { decisions = append(decisions, msg) }); err != nil {
+	if err := l.each(ctx, l.decisionSubject(from, "*"), func(msg *streamread.Message) { decisions = append(decisions, msg) }); err != nil {
 		return nil, err
 	}
 	for _, msg := range records {
@@ -139,7 +134,7 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 			continue
 		}
 		r.Subscription = to
-		if _, err := m.ledger.put(ctx, &r, 0); err != nil && !errors.Is(err, ErrConflict) {
+		if _, err := l.Store(ctx, &r, 0); err != nil && !errors.Is(err, ErrConflict) {
 			return nil, err
 		}
 	}
@@ -152,7 +147,7 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 			continue
 		}
 		d.Subscription = to
-		if err := m.openDecision(ctx, d); err != nil {
+		if err := l.openDecision(ctx, d); err != nil {
 			return nil, err
 		}
 	}
@@ -161,21 +156,21 @@ func (m *Mesh) moveRecords(ctx context.Context, from, to string, keeps []string)
 
 // MoveReplays republishes a subscription's replay messages in a half-open range of
 // sequences at the stream's end. Call it before trimming that range.
-func (m engine) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
-	stream, err := m.Events(ctx)
+func (reg *Registry) MoveReplays(ctx context.Context, subscription string, from, below uint64) error {
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
-	return m.copyReplays(ctx, stream, from, below, subscription, subscription)
+	return reg.copyReplays(ctx, stream, from, below, subscription, subscription)
 }
 
-func (m *Mesh) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
-	return eachReplay(ctx, stream, m.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e Event) error {
+func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
+	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e Event) error {
 		id := fmt.Sprintf("%s#%s#%d", e.ID, to, e.Generation)
 		if from == to { // the server may remember the first one's
 			id += fmt.Sprintf("#%d", msg.Sequence)
 		}
-		return m.js.Store(ctx, e.Message(m.Names.ReplaySubject(to, e.Consumer, e.Type), id))
+		return reg.bus.JS.Store(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
 	})
 }
 
@@ -198,11 +193,11 @@ func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, nex
 }
 
 // formerNames are the names that a subscription had before.
-func (m *Mesh) formerNames(ctx context.Context, subscription string) ([]string, error) {
+func (reg *Registry) formerNames(ctx context.Context, subscription string) ([]string, error) {
 	var names []string
 	for _, kind := range []string{KindOwner, KindTap} {
 		var f Checkpoint
-		if _, _, err := m.checkpoints.Load(ctx, durableName(m.Names, kind, subscription), &f); err != nil {
+		if _, _, err := reg.Checkpoints.Load(ctx, durableName(reg.bus.Names, kind, subscription), &f); err != nil {
 			return nil, err
 		}
 		for _, r := range f.Renames {
@@ -213,8 +208,8 @@ func (m *Mesh) formerNames(ctx context.Context, subscription string) ([]string, 
 }
 
 // moveReplays republishes the old name's possibly unacked replays to the new name.
-func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
-	stream, err := m.Events(ctx)
+func (reg *Registry) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
@@ -222,11 +217,11 @@ func (m *Mesh) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to 
 	if sameStream(&checkpoint, stream.CachedInfo()) {
 		next = checkpoint.Seq + 1
 	}
-	return m.copyReplays(ctx, stream, next, math.MaxUint64, from, to)
+	return reg.copyReplays(ctx, stream, next, math.MaxUint64, from, to)
 }
 
 // transfer gives the claims on consumers to an owner, whoever holds them.
-func (f checkpoints) transfer(ctx context.Context, consumers []string, to string) error {
+func (f Checkpoints) transfer(ctx context.Context, consumers []string, to string) error {
 	for _, consumer := range consumers {
 		if err := f.Set(ctx, ownerKey(consumer), claim{Subscription: to, Kind: KindOwner, At: time.Now()}); err != nil {
 			return err

@@ -18,29 +18,29 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	if err := m.topology.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	ctx := t.Context()
 	revisions := map[string]uint64{}
 	for _, id := range []string{"a", "b"} {
-		if revisions[id], err = m.ledger.put(ctx, &Record{EventID: id, Subscription: "old", Status: RecordFailed}, 0); err != nil {
+		if revisions[id], err = m.ledger.Store(ctx, &Record{EventID: id, Subscription: "old", Status: RecordFailed}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	copied, err := m.moveRecords(ctx, "old", "new", nil)
+	copied, err := m.ledger.moveRecords(ctx, "old", "new", nil)
 	if err != nil || len(copied) != 2 {
 		t.Fatal(copied, err)
 	}
-	if _, err := m.ledger.put(ctx, &Record{EventID: "b", Subscription: "old", Status: RecordFailed, RetryCount: 1}, revisions["b"]); err != nil {
+	if _, err := m.ledger.Store(ctx, &Record{EventID: "b", Subscription: "old", Status: RecordFailed, RetryCount: 1}, revisions["b"]); err != nil {
 		t.Fatal(err)
 	}
-	if err := kv.Purge(ctx, m.js, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
+	if err := kv.Purge(ctx, m.bus.JS, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string][2]bool{"old": {false, true}, "new": {true, true}} {
 		for i, id := range []string{"a", "b"} {
-			if rec, _, err := m.Record(ctx, name, id); err != nil || (rec != nil) != want[i] {
+			if rec, _, err := m.ledger.Record(ctx, name, id); err != nil || (rec != nil) != want[i] {
 				t.Errorf("%s at %s: %+v, %v", id, name, rec, err)
 			}
 		}
@@ -55,13 +55,13 @@ func TestCheckpointOfAnUnreadableDurableIsAnError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	if err := m.topology.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.js.DeleteStream(t.Context(), m.Names.EventsStream()); err != nil {
+	if err := m.bus.JS.DeleteStream(t.Context(), m.Names.EventsStream()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.checkpointNow(t.Context(), m.Names.OwnerDurable("orders")); !errors.Is(err, jetstream.ErrStreamNotFound) {
+	if _, err := m.registry.checkpointNow(t.Context(), m.Names.OwnerDurable("orders")); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		t.Errorf("the error is %v, want that of the failed lookup", err)
 	}
 }

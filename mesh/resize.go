@@ -14,13 +14,11 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 )
 
-// ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets. sizes holds bytes by
-// the name of a stream, and wins over t. Durables whose max_ack_pending a limit has lowered get as much as is allowed now.
-//
-// It deletes nothing: a smaller size of which the stream's messages fill more than four fifths is refused. It needs the admin role.
-func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
+// ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets.
+// mesh.Mesh.ChangeStreams has the full contract.
+func (m *Manager) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
-	for _, cfg := range firstStreams(t, m.Names) {
+	for _, cfg := range firstStreams(t, m.bus.Names) {
 		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
 		wanted[cfg.Name] = cfg
 	}
@@ -41,7 +39,7 @@ func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]i
 		st := &states[i]
 		if st.State != StreamFailed {
 			var changes []string
-			st.Err = m.awaitCluster(ctx, func() (err error) {
+			st.Err = m.bus.awaitCluster(ctx, func() (err error) {
 				changes, err = m.changeStream(ctx, wanted[st.Stream])
 				return err
 			})
@@ -62,8 +60,8 @@ func (m *Mesh) ChangeStreams(ctx context.Context, t Topology, sizes map[string]i
 }
 
 // changeStream leaves a stream alone that differs in more than replicas and size.
-func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (changes []string, err error) {
-	stream, err := m.js.Stream(ctx, want.Name)
+func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig) (changes []string, err error) {
+	stream, err := m.bus.JS.Stream(ctx, want.Name)
 	if err != nil {
 		return nil, fmt.Errorf("mesh: look up stream %s: %w", want.Name, err)
 	}
@@ -82,7 +80,7 @@ func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (c
 	if size != got.MaxBytes {
 		changes = append(changes, fmt.Sprintf("max_bytes from %d to %d", got.MaxBytes, size))
 	}
-	if want.Name == m.Names.EventsStream() { // first: durables do not answer while they get new replicas
+	if want.Name == m.bus.Names.EventsStream() { // first: durables do not answer while they get new replicas
 		raised, err := m.raiseAckPending(ctx, stream)
 		if err != nil {
 			return nil, err
@@ -94,8 +92,8 @@ func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (c
 	if replicas == got.Replicas && size == got.MaxBytes {
 		return changes, nil
 	}
-	err = m.js.SetStreamFields(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
-	if denied, ok := errors.AsType[*PermissionError](err); ok && want.Name == m.Names.AuditStream() {
+	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
+	if denied, ok := errors.AsType[*PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}
 	if err != nil {
@@ -105,8 +103,8 @@ func (m *Mesh) changeStream(ctx context.Context, want jetstream.StreamConfig) (c
 }
 
 // raiseAckPending asks again for the max_ack_pending that a limit refused.
-func (m *Mesh) raiseAckPending(ctx context.Context, events jetstream.Stream) (raised int, err error) {
-	durables, _, err := m.js.Durables(ctx, m.Names.EventsStream())
+func (m *Manager) raiseAckPending(ctx context.Context, events jetstream.Stream) (raised int, err error) {
+	durables, _, err := m.bus.JS.Durables(ctx, m.bus.Names.EventsStream())
 	for _, d := range durables {
 		cfg := d.Config
 		if cfg.MaxAckPending = natsconn.WantedAckPending(cfg); cfg.MaxAckPending == d.Config.MaxAckPending {

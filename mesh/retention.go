@@ -18,8 +18,8 @@ func (r *Record) Closed() bool { return r.Status == RecordDispatched || r.Status
 
 // EachRecord reads every failure record, in no order that counts, and calls fn with it and the revision
 // that [engine.ForgetRecord] wants. fn must return soon.
-func (m engine) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
-	return m.ledger.each(ctx, m.ledger.subject("*", "*"), func(msg *streamread.Message) {
+func (l *Ledger) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
+	return l.each(ctx, l.RecordSubject("*", "*"), func(msg *streamread.Message) {
 		if msg.Deleted() {
 			return
 		}
@@ -32,22 +32,22 @@ func (m engine) EachRecord(ctx context.Context, fn func(rec *Record, revision ui
 
 // ForgetRecord deletes a failure record and the decision it states, unless the record has changed since the given
 // revision.
-func (m engine) ForgetRecord(ctx context.Context, subscription, eventID string, revision uint64) error {
+func (l *Ledger) ForgetRecord(ctx context.Context, subscription, eventID string, revision uint64) error {
 	// A decision is stored before its record, so one that is newer than the record stays, too.
-	return kv.Purge(ctx, m.js, m.ledger.Stream, kv.Version{Subject: m.ledger.subject(subscription, eventID), Revision: revision},
-		kv.Version{Subject: m.ledger.decisionSubject(subscription, eventID), Revision: revision})
+	return kv.Purge(ctx, l.bus.JS, l.Stream, kv.Version{Subject: l.RecordSubject(subscription, eventID), Revision: revision},
+		kv.Version{Subject: l.decisionSubject(subscription, eventID), Revision: revision})
 }
 
 // Outstanding is when the oldest message was published, of one consumer and type, that a subscription may not have
 // acked yet; the zero time if there is none. It errs on the side of too old.
-func (m engine) Outstanding(ctx context.Context, subscription, consumer, eventType string) (oldest time.Time, err error) {
-	stream, err := m.js.Stream(ctx, m.Names.EventsStream())
+func (reg *Registry) Outstanding(ctx context.Context, subscription, consumer, eventType string) (oldest time.Time, err error) {
+	stream, err := reg.bus.JS.Stream(ctx, reg.bus.Names.EventsStream())
 	if err != nil {
-		return oldest, fmt.Errorf("mesh: open stream %s: %w", m.Names.EventsStream(), err)
+		return oldest, fmt.Errorf("mesh: open stream %s: %w", reg.bus.Names.EventsStream(), err)
 	}
 	floor := uint64(0) // without a durable, everything may come to one that is made anew
-	for _, name := range []string{m.Names.OwnerDurable(subscription), m.Names.TapDurable(subscription)} {
-		info, err := m.durableInfo(ctx, name)
+	for _, name := range []string{reg.bus.Names.OwnerDurable(subscription), reg.bus.Names.TapDurable(subscription)} {
+		info, err := reg.durableInfo(ctx, name)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			continue
 		}
@@ -59,7 +59,7 @@ func (m engine) Outstanding(ctx context.Context, subscription, consumer, eventTy
 		}
 		floor = info.AckFloor.Stream
 	}
-	for _, subject := range []string{m.Names.EventSubject(consumer, eventType), m.Names.ReplaySubject(subscription, consumer, eventType)} {
+	for _, subject := range []string{reg.bus.Names.EventSubject(consumer, eventType), reg.bus.Names.ReplaySubject(subscription, consumer, eventType)} {
 		msg, err := streamread.First(ctx, stream, subject, floor+1)
 		if err != nil {
 			return oldest, err
@@ -76,18 +76,18 @@ const deadWindow = 1000
 
 // DeadLettersFrom reads dead letters without their payloads, oldest first, from a number in their stream on: some
 // at once, and the number to go on from, which is 0 at the end.
-func (m engine) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
-	stream, err := m.js.Stream(ctx, m.Names.DeadStream())
+func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", m.Names.DeadStream(), err)
+		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
 	state := stream.CachedInfo().State
 	seq = max(seq, state.FirstSeq, 1)
 	if seq > state.LastSeq {
 		return nil, 0, nil
 	}
-	all := m.Names.DeadSubject("*", "*", ">")
-	if letters, err = m.deadBetween(ctx, []string{all}, seq, seq+deadWindow); err != nil {
+	all := st.bus.Names.DeadSubject("*", "*", ">")
+	if letters, err = st.deadBetween(ctx, []string{all}, seq, seq+deadWindow); err != nil {
 		return nil, 0, err
 	}
 	if next = seq + deadWindow; next > state.LastSeq {

@@ -11,7 +11,7 @@ import (
 // noteRetries stores the subscription's retry limit if it has changed.
 func (r *runner) noteRetries(ctx context.Context) {
 	want := r.sub.retries(new(Event))
-	_, err := kv.Change(ctx, r.m.checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want
 		return !same
@@ -23,10 +23,9 @@ func (r *runner) noteRetries(ctx context.Context) {
 
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
-	m := v.m
-	m.checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
+	v.registry.Checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
 		Every:  viewFresh,
-		Failed: func(err error) { logRare(m.log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
+		Failed: func(err error) { logRare(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
 		Take: func(msg *streamread.Message) {
 			n := 0
 			if msg.Deleted() || json.Unmarshal(msg.Data, &n) != nil {
@@ -34,7 +33,7 @@ func (v *View) followRetries(ctx context.Context) {
 			}
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.retries[m.checkpoints.Key(msg.Subject)] = n
+			v.retries[v.registry.Checkpoints.Key(msg.Subject)] = n
 		},
 	})
 }

@@ -19,8 +19,14 @@ const abandonAfter = 2 * time.Second
 
 // A runner is one subscription at work.
 type runner struct {
-	m         *Mesh
-	sub       *Subscription
+	pool *Pool
+	// The pool's, for short.
+	bus      *Bus
+	ledger   *Ledger
+	registry *Registry
+	dead     *Store
+
+	sub       *plan
 	log       zerolog.Logger
 	began     time.Time
 	consumer  jetstream.Consumer
@@ -61,17 +67,16 @@ type runner struct {
 	lapses    uint64 // times that lastBeat lay further back than AckWait
 }
 
-func newRunner(m *Mesh, sub *Subscription) *runner {
-	r := &runner{
-		m: m, sub: sub, log: m.log.With().Str("subscription", sub.Name).Logger(),
-		freed:    make(chan struct{}, 1),
-		began:    time.Now(),
-		again:    make(chan error, 1),
-		outdated: make(chan struct{}, 1),
-		lastBeat: time.Now(),
-		meters:   m.meters.of(sub),
-		hung:     map[*delivery]struct{}{},
-	}
+// runnerOf returns a runner that can bind the subscription's durable. Use newRunner for one that takes messages.
+func (pool *Pool) runnerOf(sub *plan, log zerolog.Logger) *runner {
+	return &runner{pool: pool, bus: pool.bus, ledger: pool.ledger, registry: pool.registry, dead: pool.dead, sub: sub, log: log}
+}
+
+func newRunner(pool *Pool, sub *plan) *runner {
+	r := pool.runnerOf(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger())
+	r.freed, r.again, r.outdated = make(chan struct{}, 1), make(chan error, 1), make(chan struct{}, 1)
+	r.began, r.lastBeat = time.Now(), time.Now()
+	r.meters, r.hung = pool.meters.of(sub), map[*delivery]struct{}{}
 	r.gate = newPauseGate(r)
 	r.warnOfSharedConnection()
 	if sub.Limit != (Limit{}) {
@@ -79,7 +84,7 @@ func newRunner(m *Mesh, sub *Subscription) *runner {
 	}
 	if sub.Ordered {
 		r.order = newOrder(r)
-		m.decided.tell(sub.Name, r.order.decided)
+		pool.decided.tell(sub.Name, r.order.decided)
 	}
 	return r
 }
@@ -128,10 +133,10 @@ func (r *runner) run(ctx context.Context) {
 	select {
 	case <-done:
 		return
-	case <-time.After(r.m.cfg.DrainTimeout):
+	case <-time.After(r.pool.cfg.DrainTimeout):
 	}
 	cutOff() // from here on whatever a handler returns is not counted
-	r.log.Warn().Dur("drain_timeout", r.m.cfg.DrainTimeout).Msg("handlers cancelled at shutdown; their events will be redelivered")
+	r.log.Warn().Dur("drain_timeout", r.pool.cfg.DrainTimeout).Msg("handlers cancelled at shutdown; their events will be redelivered")
 	select {
 	case <-done:
 	case <-time.After(abandonAfter):
@@ -160,4 +165,4 @@ func (r *runner) consume(ctx, handlers, term context.Context) error {
 	return err
 }
 
-func (r *runner) durableName() string { return durableName(r.m.Names, r.sub.kind(), r.sub.Name) }
+func (r *runner) durableName() string { return durableName(r.bus.Names, r.sub.kind(), r.sub.Name) }

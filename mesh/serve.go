@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,10 +19,10 @@ var errOutdated = errors.New("mesh: the subscription was changed")
 const waitLook = time.Minute
 
 // serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
-func (m *Mesh) serve(ctx context.Context, slot int, r *runner) error {
+func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 	code := r.sub
 	for started := false; ; {
-		err := m.reach(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
+		err := pool.reach(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -33,16 +34,16 @@ func (m *Mesh) serve(ctx context.Context, slot int, r *runner) error {
 			return err
 		default:
 			logFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
-			m.awaitNotice(ctx, code.Name, 5*time.Second)
+			pool.awaitNotice(ctx, code.Name, 5*time.Second)
 		}
-		sub := m.awaitTurn(ctx, code)
+		sub := pool.awaitTurn(ctx, code)
 		if sub == nil {
 			return nil
 		}
-		r = newRunner(m, sub)
-		m.mu.Lock()
-		m.runners[slot] = r
-		m.mu.Unlock()
+		r = newRunner(pool, sub)
+		pool.mu.Lock()
+		pool.runners[slot] = r
+		pool.mu.Unlock()
 	}
 }
 
@@ -58,7 +59,7 @@ func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
 }
 
 // ackWaitOf is the durable's, unless no process could keep it: then the durable is refused.
-func ackWaitOf(cfg jetstream.ConsumerConfig, s *Subscription) time.Duration {
+func ackWaitOf(cfg jetstream.ConsumerConfig, s *plan) time.Duration {
 	if cfg.AckWait < time.Second || cfg.AckWait > maxWait {
 		return s.AckWait
 	}
@@ -73,9 +74,9 @@ func (r *runner) runUntilOutdated(ctx context.Context) {
 	r.run(running)
 	stop()
 	watch.Wait()
-	answering, cancel := context.WithTimeout(ctx, r.m.cfg.DrainTimeout)
+	answering, cancel := context.WithTimeout(ctx, r.pool.cfg.DrainTimeout)
 	defer cancel()
-	for len(r.snapshot()) > 0 && pauseFor(answering, 10*time.Millisecond) == nil {
+	for len(r.snapshot()) > 0 && retry.Sleep(answering, 10*time.Millisecond) == nil {
 	}
 }
 
@@ -86,11 +87,11 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 			return
 		case <-r.outdated:
 			return
-		case <-r.m.notices[r.sub.Name]:
+		case <-r.pool.notices[r.sub.Name]:
 		}
-		a, err := r.m.assignment(ctx, r.sub.Name)
+		a, err := r.registry.assignment(ctx, r.sub.Name)
 		if err == nil && a.Command != "" {
-			err = r.m.report(ctx, r.sub.Name, stopReport{Assignment: a.ID})
+			err = r.registry.report(ctx, r.sub.Name, stopReport{Assignment: a.ID})
 		}
 		if err != nil || a.ID != r.sub.assigned.ID {
 			return // after an error, awaitTurn asks again
@@ -99,11 +100,11 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 }
 
 // awaitTurn waits until the subscription can run, and returns it with the server's settings; nil if ctx ended.
-func (m *Mesh) awaitTurn(ctx context.Context, code *Subscription) *Subscription {
-	log := m.log.With().Str("subscription", code.Name).Logger()
-	for seen := ""; ctx.Err() == nil; m.awaitNotice(ctx, code.Name, waitLook) {
-		var sub *Subscription
-		if !m.persist(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = m.inForce(ctx, code); return err }) {
+func (pool *Pool) awaitTurn(ctx context.Context, code *plan) *plan {
+	log := pool.bus.Log.With().Str("subscription", code.Name).Logger()
+	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, code.Name, waitLook) {
+		var sub *plan
+		if !pool.persist(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = pool.inForce(ctx, code); return err }) {
 			return nil
 		}
 		again := seen == sub.assigned.ID
@@ -114,12 +115,13 @@ func (m *Mesh) awaitTurn(ctx context.Context, code *Subscription) *Subscription 
 		case command != "":
 			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
 		case len(sub.consumers()) > 0:
-			if lost := except(code.consumers(), sub.consumers()); len(lost) > 0 {
+			kept := sub.consumers()
+			if lost := slices.DeleteFunc(code.consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
 				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
 			}
 			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
-					Str("command", setCommand(Settings{code.AckWait, &code.Ordered}, code.Name)).
+					Str("command", setCommand(Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
 			}
 			return sub
@@ -131,15 +133,15 @@ func (m *Mesh) awaitTurn(ctx context.Context, code *Subscription) *Subscription 
 }
 
 // inForce is a subscription that has no runner, as the server wants it. A command that waits for it is told that it has stopped.
-func (m *Mesh) inForce(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
+func (pool *Pool) inForce(ctx context.Context, code *plan) (_ *plan, err error) {
 	sub := *code
-	if sub.assigned, err = m.assignment(ctx, sub.Name); err != nil {
+	if sub.assigned, err = pool.registry.assignment(ctx, sub.Name); err != nil {
 		return nil, err
 	}
 	if sub.assigned.Command != "" {
-		return &sub, m.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
+		return &sub, pool.registry.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
 	}
-	switch info, err := m.durableInfo(ctx, durableName(m.Names, sub.kind(), sub.Name)); {
+	switch info, err := pool.registry.durableInfo(ctx, durableName(pool.bus.Names, sub.kind(), sub.Name)); {
 	case err == nil:
 		cfg := info.Config
 		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[metaOrdered] == "true"
@@ -149,10 +151,10 @@ func (m *Mesh) inForce(ctx context.Context, code *Subscription) (_ *Subscription
 	return &sub, nil
 }
 
-func (m *Mesh) awaitNotice(ctx context.Context, subscription string, most time.Duration) {
+func (pool *Pool) awaitNotice(ctx context.Context, subscription string, most time.Duration) {
 	select {
 	case <-ctx.Done():
-	case <-m.notices[subscription]:
+	case <-pool.notices[subscription]:
 	case <-time.After(most):
 	}
 }
@@ -168,9 +170,9 @@ func reportKey(subscription, instance string) string {
 	return "stopped." + subscription + "." + instance
 }
 
-func (m *Mesh) report(ctx context.Context, subscription string, r stopReport) error {
-	r.Instance = m.cfg.Instance
-	return m.checkpoints.Set(ctx, reportKey(subscription, KeyToken(r.Instance)), r)
+func (reg *Registry) report(ctx context.Context, subscription string, r stopReport) error {
+	r.Instance = reg.bus.Instance
+	return reg.Checkpoints.Set(ctx, reportKey(subscription, KeyToken(r.Instance)), r)
 }
 
 // pauseFor sleeps. If ctx ends first, it returns the cause.

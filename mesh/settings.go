@@ -27,10 +27,9 @@ func setCommand(s Settings, subscription string) string {
 	return command
 }
 
-// SetSubscription changes the settings of a subscription while it runs: its processes drain, for at most wait (default 2 min), and go
-// on with the new ones. Its place stays. It returns a [ChangeError] while a process of an older release runs the subscription, and
-// where it would take the order from a process whose code asks for it. It needs the admin role, and may be run again after an error.
-func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
+// SetSubscription changes the settings of a subscription while it runs. mesh.Mesh.SetSubscription has the full
+// contract.
+func (reg *Registry) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
 	switch {
 	case to == Settings{}:
 		return fieldErrorf("settings", "are empty: set AckWait or Ordered")
@@ -39,8 +38,8 @@ func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wa
 	case wait < 0:
 		return fieldErrorf("wait", "must be positive, not %s", wait)
 	}
-	return m.changing(ctx, setCommand(to, name), func(ctx context.Context, j *journal) error {
-		s, err := m.Subscription(ctx, name)
+	return reg.changing(ctx, setCommand(to, name), func(ctx context.Context, j *journal) error {
+		s, err := reg.Subscription(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -48,14 +47,14 @@ func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wa
 			return refuseChange("subscription %s has no durable: the next process makes one with the settings of its code", name)
 		}
 		if to.Ordered != nil && !*to.Ordered {
-			if err := m.checkNobodyNeedsOrder(ctx, name); err != nil {
+			if err := reg.checkNobodyNeedsOrder(ctx, name); err != nil {
 				return err
 			}
 		}
-		if err := m.halt(ctx, j, s); err != nil {
+		if err := reg.halt(ctx, j, s); err != nil {
 			return err
 		}
-		info, err := m.awaitStopped(ctx, s.Durable, cmp.Or(wait, defaultStopWait), false)
+		info, err := reg.awaitStopped(ctx, s.Durable, cmp.Or(wait, defaultStopWait), false)
 		if err != nil {
 			return err
 		}
@@ -64,16 +63,16 @@ func (m *Mesh) SetSubscription(ctx context.Context, name string, to Settings, wa
 		if delete(cfg.Metadata, metaOrdered); ordered {
 			cfg.Metadata[metaOrdered] = "true"
 		}
-		if _, err := m.js.UpdateConsumer(ctx, m.Names.EventsStream(), cfg); err != nil {
+		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
 		}
-		_, err = kv.Change(ctx, m.checkpoints.Bucket, cfg.Durable, func(f *Checkpoint, found bool) bool { f.Ordered = ordered; return found })
+		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *Checkpoint, found bool) bool { f.Ordered = ordered; return found })
 		return err
 	})
 }
 
-func (m *Mesh) checkNobodyNeedsOrder(ctx context.Context, subscription string) error {
-	processes, err := m.processes(ctx)
+func (reg *Registry) checkNobodyNeedsOrder(ctx context.Context, subscription string) error {
+	processes, err := reg.processes(ctx)
 	for _, p := range processes {
 		if s := p.Subscription(subscription); s != nil && s.Ordered {
 			return refuseChange("the code of process %s sets Ordered for subscription %s: deploy it without Ordered first (a killed process counts for %s)",

@@ -65,7 +65,7 @@ func (b *batch) reuse() {
 // writeOutcomes stores outcomes and answers messages afterwards, never before: a message
 // acked without its outcome would leave its row unsettled. It ends when the channel is closed and empty,
 // or when ctx ends; events whose outcomes are not stored by then are redelivered.
-func (m *Mesh) writeOutcomes(ctx context.Context) {
+func (pool *Pool) writeOutcomes(ctx context.Context) {
 	slots := make(chan struct{}, outcomesInFlight)
 	defer func() {
 		for range outcomesInFlight {
@@ -73,14 +73,14 @@ func (m *Mesh) writeOutcomes(ctx context.Context) {
 		}
 	}()
 	for {
-		gathered, open := m.collect(int(m.nc.MaxPayload()) - largestOutcome)
+		gathered, open := pool.collect(int(pool.bus.Conn.MaxPayload()) - largestOutcome)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {
 				defer func() { <-slots }()
-				if m.storeOutcomes(ctx, key, batch.outcomes) {
+				if pool.storeOutcomes(ctx, key, batch.outcomes) {
 					fault("stored")
-					m.answer(ctx, batch.answers)
+					pool.answer(ctx, batch.answers)
 				}
 				batch.reuse()
 			}()
@@ -92,14 +92,14 @@ func (m *Mesh) writeOutcomes(ctx context.Context) {
 }
 
 // tell hands an outcome to the writer. It reports false if ctx ended before there was room.
-func (m *Mesh) tell(ctx context.Context, s settled) bool {
+func (pool *Pool) tell(ctx context.Context, s settled) bool {
 	select {
-	case m.outcomes <- s:
+	case pool.outcomes <- s:
 		return true
 	default:
 	}
 	select {
-	case m.outcomes <- s:
+	case pool.outcomes <- s:
 		return true
 	case <-ctx.Done():
 		return false
@@ -107,8 +107,8 @@ func (m *Mesh) tell(ctx context.Context, s settled) bool {
 }
 
 // collect waits for outcomes and gathers a batch per key, of about as many bytes as there is room for in a message.
-func (m *Mesh) collect(room int) (gathered map[batchKey]*batch, open bool) {
-	first, open := <-m.outcomes
+func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
+	first, open := <-pool.outcomes
 	if !open {
 		return nil, false
 	}
@@ -129,12 +129,12 @@ func (m *Mesh) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	tick := time.NewTicker(outcomeWait)
 	defer tick.Stop()
 	for n < outcomeBatch && size < room {
-		if len(m.outcomes) > 0 { // cheaper than a select with a timer
-			add(<-m.outcomes)
+		if len(pool.outcomes) > 0 { // cheaper than a select with a timer
+			add(<-pool.outcomes)
 			continue
 		}
 		select {
-		case s, open := <-m.outcomes:
+		case s, open := <-pool.outcomes:
 			if !open {
 				return gathered, false
 			}
@@ -151,45 +151,45 @@ func (m *Mesh) collect(room int) (gathered map[batchKey]*batch, open bool) {
 
 // storeOutcomes publishes a batch, again and again until it is stored or ctx ends. A batch
 // stored twice is harmless: a row applies an attempt once.
-func (m *Mesh) storeOutcomes(ctx context.Context, key batchKey, outcomes []Outcome) bool {
+func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []Outcome) bool {
 	if key.source == "" {
 		return true
 	}
-	data, err := OutcomeBatch{Instance: m.cfg.Instance, Outcomes: outcomes}.Encode()
+	data, err := OutcomeBatch{Instance: pool.bus.Instance, Outcomes: outcomes}.Encode()
 	if err != nil {
-		m.log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
+		pool.bus.Log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
 		return false
 	}
-	return m.persist(ctx, "store outcomes", func() error {
+	return pool.persist(ctx, "store outcomes", func() error {
 		header := nats.Header{sibling.InboxHeader: {cmp.Or(key.inbox, sibling.NoInbox)}}
-		return m.js.Store(ctx, &nats.Msg{Subject: m.Names.OutcomeSubject(key.source), Header: header, Data: data})
+		return pool.bus.JS.Store(ctx, &nats.Msg{Subject: pool.bus.Names.OutcomeSubject(key.source), Header: header, Data: data})
 	})
 }
 
 // answer acks, naks and terminates. While the connection is down the client refuses to;
 // an answer is worth keeping until it is back, since without one the handler runs again.
-func (m *Mesh) answer(ctx context.Context, answers []pendingAnswer) {
+func (pool *Pool) answer(ctx context.Context, answers []pendingAnswer) {
 	for _, answer := range answers {
 		if answer.send() != nil {
-			m.persist(ctx, "answer message", answer.send)
+			pool.persist(ctx, "answer message", answer.send)
 		}
 	}
 }
 
 // persist repeats do with growing pauses until it succeeds or ctx ends, or the connection does.
-func (m *Mesh) persist(ctx context.Context, what string, do func() error) bool {
+func (pool *Pool) persist(ctx context.Context, what string, do func() error) bool {
 	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
 		err := do()
 		if err == nil {
 			return true
 		}
-		if ctx.Err() != nil || m.nc.IsClosed() {
-			m.log.Warn().Err(err).Str("what", what).Msg("stopped retrying at shutdown; the events will be redelivered")
+		if ctx.Err() != nil || pool.bus.Conn.IsClosed() {
+			pool.bus.Log.Warn().Err(err).Str("what", what).Msg("stopped retrying at shutdown; the events will be redelivered")
 			return false
 		}
 		denied := errors.Is(err, nats.ErrPermissionViolation)
 		if b.Pause >= time.Second || denied {
-			logFault(m.log, err).Str("what", what).Msg("NATS request failed, retrying")
+			logFault(pool.bus.Log, err).Str("what", what).Msg("NATS request failed, retrying")
 		}
 		if denied {
 			b.Pause = max(b.Pause, time.Second) // it takes a person

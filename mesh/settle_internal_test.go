@@ -26,13 +26,13 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := &Mesh{outcomes: make(chan settled)}
+				pool := &Pool{outcomes: make(chan settled)}
 				over := make(chan struct{})
 				var handlers sync.WaitGroup
 				handlers.Go(func() {
 					for range c.most {
 						select {
-						case m.outcomes <- settled{source: "outbox"}:
+						case pool.outcomes <- settled{source: "outbox"}:
 						case <-over:
 							return
 						}
@@ -40,7 +40,7 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 					}
 				})
 				began := time.Now()
-				gathered, open := m.collect(c.room)
+				gathered, open := pool.collect(c.room)
 				if got, waited := len(gathered[batchKey{source: "outbox"}].outcomes), time.Since(began); got != c.want || waited != c.waits || !open {
 					t.Errorf("%d outcomes after %s, want %d after %s", got, waited, c.want, c.waits)
 				}

@@ -26,7 +26,7 @@ func (r *runner) take(handlers context.Context, msg *nats.Msg) {
 		r.order.take(handlers, msg)
 		return
 	}
-	d := &delivery{r: r, pulled: pulled{nc: r.m.nc, msg: msg}, startedAt: time.Now(), signs: r.disconnects()}
+	d := &delivery{r: r, pulled: pulled{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), signs: r.disconnects()}
 	d.msg = &d.pulled
 	r.mu.Lock()
 	d.signs, d.stream = d.signs+r.lapsesLocked(), r.stream

@@ -15,22 +15,22 @@ import (
 // and linked to it, however often the event is delivered. Attributes are those of OpenTelemetry's conventions for
 // messaging, and never the event's content.
 func (d *delivery) startSpan(ctx context.Context) context.Context {
-	tracer := d.r.m.Tracer()
+	tracer := d.r.bus.Tracer()
 	if tracer == nil {
 		return ctx
 	}
-	ctx, d.span = d.r.m.openSpan(ctx, tracer, &d.event, d.r.sub.Name, d.attempt, d.meta.NumDelivered > 1)
+	ctx, d.span = d.r.pool.openSpan(ctx, tracer, &d.event, d.r.sub.Name, d.attempt, d.meta.NumDelivered > 1)
 	return ctx
 }
 
-func (m *Mesh) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
+func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
 	options := []trace.SpanStartOption{
 		trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(e.SpanAttributes()...),
 		trace.WithAttributes(
 			semconv.MessagingOperationName("process"), semconv.MessagingOperationTypeProcess,
 			semconv.MessagingDestinationSubscriptionName(subscription), semconv.MessagingConsumerGroupName(subscription),
-			semconv.MessagingClientID(m.cfg.Instance),
+			semconv.MessagingClientID(pool.bus.Instance),
 			attribute.Int("jetmesh.attempt", attempt), attribute.Bool("jetmesh.redelivered", redelivered),
 		),
 	}
@@ -42,15 +42,13 @@ func (m *Mesh) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subs
 func (d *delivery) ran() {
 	d.meterRun()
 	if d.span != nil {
-		recordFailure(d.failure, d.span)
+		RecordFailure(d.span, d.failure)
 		d.span.End()
 	}
 }
 
 // RecordFailure marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
-func (engine) RecordFailure(span trace.Span, f *Failure) { recordFailure(f, span) }
-
-func recordFailure(f *Failure, span trace.Span) {
+func RecordFailure(span trace.Span, f *Failure) {
 	if f == nil {
 		return
 	}

@@ -9,10 +9,10 @@ import (
 
 // idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
 func idleDelivery() *delivery {
-	sub := OnRaw("orders", AnyType, func(context.Context, Delivery[[]byte]) error { return nil })
-	m := &Mesh{meters: newMeters()}
+	sub := plan{Name: "orders", routes: map[route]callHandler{{"orders", AnyType}: nil}}
+	pool := &Pool{bus: new(Bus), meters: newMeters()}
 	return &delivery{
-		r: &runner{m: m, sub: &sub, meters: m.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
+		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
 		event: Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 	}
 }

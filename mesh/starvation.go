@@ -43,10 +43,10 @@ func (s *starvation) fed() {
 }
 
 // starved lists the subscriptions whose handlers have got no connection for a while.
-func (m *Mesh) starved() (list []roster.Starved) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, r := range m.runners {
+func (pool *Pool) starved() (list []roster.Starved) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for _, r := range pool.runners {
 		s := &r.starvation
 		s.mu.Lock()
 		if time.Since(s.seen) <= starvedGap && s.seen.Sub(s.since) >= starvedAfter {

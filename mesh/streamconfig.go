@@ -29,7 +29,7 @@ func tooManyConsumers(err error) bool {
 const requiredSize = 128 << 20
 
 // createStream makes a stream, and lowers defaults that exceed a limit. The values that t sets, given in asked, are not lowered.
-func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
+func (m *Manager) createStream(ctx context.Context, t Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
 	if t.Replicas == 0 {
 		if cfg.Replicas, err = m.existingReplicas(ctx); err != nil {
 			return nil, err
@@ -37,7 +37,7 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 	}
 	cfg.MaxConsumers = manyConsumers
 	for {
-		s, err := m.js.CreateStream(ctx, cfg)
+		s, err := m.bus.JS.CreateStream(ctx, cfg)
 		again := false
 		if tooManyConsumers(err) {
 			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
@@ -46,14 +46,14 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 			again = natsconn.Lower(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, requiredSize))
 		}
 		if _, is := natsconn.RefusedWith(err, codeStreamTooLarge); is && asked.MaxBytes == 0 {
-			limits, err := m.js.AccountLimits(ctx)
+			limits, err := m.bus.JS.AccountLimits(ctx)
 			if err != nil {
 				return nil, err
 			}
 			again = natsconn.Lower(&cfg.MaxBytes, limits.MaxStreamBytes)
 		}
 		if text, is := natsconn.RefusedWith(err, codeInvalidStream); is && strings.Contains(err.Error(), "server limit") &&
-			(t.DedupeWindow == 0 || cfg.Name != m.Names.EventsStream()) {
+			(t.DedupeWindow == 0 || cfg.Name != m.bus.Names.EventsStream()) {
 			window, _ := time.ParseDuration(text)
 			again = natsconn.Lower(&cfg.Duplicates, window)
 		}
@@ -64,9 +64,9 @@ func (m *Mesh) createStream(ctx context.Context, t Topology, asked, cfg jetstrea
 }
 
 // existingReplicas is the number of replicas of the mesh's first stream that exists, or 1.
-func (m *Mesh) existingReplicas(ctx context.Context) (int, error) {
-	for _, cfg := range firstStreams(Topology{}, m.Names) {
-		s, err := m.js.Stream(ctx, cfg.Name)
+func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
+	for _, cfg := range firstStreams(Topology{}, m.bus.Names) {
+		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		if err == nil {
 			return s.CachedInfo().Config.Replicas, nil
 		}
@@ -78,22 +78,22 @@ func (m *Mesh) existingReplicas(ctx context.Context) (int, error) {
 }
 
 // compareOwnStream is compareStream with the differences that some of the mesh's streams may have.
-func (m *Mesh) compareOwnStream(want, got jetstream.StreamConfig) error {
+func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
 	switch want.Name {
-	case m.Names.AuditStream():
+	case m.bus.Names.AuditStream():
 		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compared only where it is set, like a size
-	case "KV_" + m.Names.FloorsBucket():
+	case "KV_" + m.bus.Names.FloorsBucket():
 		want.MaxBytes = 0 // the first release made it without a limit
 	}
-	if want.Name != m.Names.EventsStream() {
+	if want.Name != m.bus.Names.EventsStream() {
 		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow less
 	}
 	return compareStream(want, got)
 }
 
 // allowConsumers raises the limit of a stream that was made without one, if the account allows that.
-func (m *Mesh) allowConsumers(ctx context.Context, stream string) error {
-	err := m.js.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": manyConsumers})
+func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
+	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": manyConsumers})
 	if _, sizeless := natsconn.RefusedWith(err, codeMaxBytesRequired); err != nil && !sizeless && !tooManyConsumers(err) {
 		return fmt.Errorf("mesh: raise max_consumers of stream %s: %w", stream, err)
 	}

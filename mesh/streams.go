@@ -125,12 +125,12 @@ func firstStreams(t Topology, n Names) []jetstream.StreamConfig {
 }
 
 // Streams looks up the mesh's streams and the streams of its buckets, with their state and, in a cluster, their
-// replicas. Those that do not exist are missing; with an error, so are those that could not be looked up.
-func (m *Mesh) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
+// replicas. mesh.Mesh.Streams has the full contract.
+func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	for _, cfg := range firstStreams(Topology{}, m.Names) {
-		s, err := m.js.Stream(ctx, cfg.Name)
+	for _, cfg := range firstStreams(Topology{}, m.bus.Names) {
+		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		switch {
 		case err == nil:
 			list = append(list, s.CachedInfo())
@@ -138,7 +138,7 @@ func (m *Mesh) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 			errs = append(errs, fmt.Errorf("mesh: look up stream %s: %w", cfg.Name, err))
 		}
 	}
-	if m.role(RoleAdmin) == RoleAdmin {
+	if m.bus.RoleOr(RoleAdmin) == RoleAdmin {
 		optional, err := m.optionalStreams(ctx)
 		list, errs = append(list, optional...), append(errs, err)
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/internal/engine/sibling"
@@ -51,6 +50,20 @@ func (d Delivery[T]) Note(text string) {
 // headers are not the handler's to change: a dead letter is made of them.
 type Handler func(ctx context.Context, d Delivery[[]byte]) error
 
+// adapt returns the handler as the engine calls it. If it is typed, it decodes by the given rules.
+func (h Handler) adapt(rules Payloads) callHandler {
+	var payloads *Payloads
+	if !rules.isZero() {
+		payloads = new(rules)
+	}
+	return func(ctx context.Context, c Call) error {
+		return h(ctx, Delivery[[]byte]{
+			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, Redelivered: c.Redelivered,
+			note: c.Note, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt,
+		})
+	}
+}
+
 // A Subscription runs handlers for the events of one or more consumers, which it owns:
 // the outcome of its handler is the event's status. Make one with [On] or [OnRaw], or a listening subscription
 // with [Tap], and give it to [Mesh.Handle]; subscriptions of the same name are merged. The zero value of a
@@ -89,8 +102,8 @@ type Subscription struct {
 	// Payloads configures how the typed handlers given here decode payloads. Subscriptions of the same name may differ in it.
 	Payloads Payloads
 
-	tap    bool
-	passer *passer // nil unless it is a tap that passes over event types
+	tap bool
+
 	until  time.Time
 	budget *sibling.Budget // nil: only counts bound the messages that it holds
 	typed  bool            // its handler decodes by Payloads
@@ -100,7 +113,6 @@ type Subscription struct {
 
 	databases map[route]sibling.Database // of the handlers made with outbox.Once
 
-	assigned assignment // as its runner has read it
 }
 
 const (
@@ -114,8 +126,6 @@ const (
 func MaxRetries(n int) int {
 	return max(cmp.Or(n, defaultMaxRetries), 0)
 }
-
-type route struct{ consumer, eventType string }
 
 // On makes a subscription with one handler for one event type of a consumer. The payload
 // is decoded from JSON into T; fields that T does not have are ignored, so that producers
@@ -138,7 +148,7 @@ func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T])
 // OnRaw is the untyped form of [On]: the handler gets the payload's bytes, whatever their
 // content type. The event type may be [AnyType].
 func OnRaw(consumer, eventType string, fn Handler) Subscription {
-	s := Subscription{Name: consumer, routes: map[route]Handler{{consumer, eventType}: fn}}
+	s := Subscription{Name: consumer, routes: map[route]Handler{{consumer: consumer, eventType: eventType}: fn}}
 	s.errs = append(s.errs, checkConsumer(consumer))
 	if eventType != AnyType {
 		s.errs = append(s.errs, checkType("eventType", eventType))
@@ -167,28 +177,11 @@ type undecodableError struct{ error }
 
 func (e *undecodableError) Unwrap() error { return e.error }
 
-// handler finds the handler of an event, the type's own before the consumer's AnyType.
-func (s *Subscription) handler(e *Event) (Handler, bool) {
-	if h, ok := s.routes[route{e.Consumer, e.Type}]; ok {
-		return h, true
-	}
-	h, ok := s.routes[route{e.Consumer, AnyType}]
-	return h, ok
-}
-
-func (s *Subscription) consumers() []string {
-	var coded []string
-	for r := range s.routes {
-		coded = append(coded, r.consumer)
-	}
-	return union(except(coded, s.assigned.Lost), s.assigned.Gained)
-}
-
 // merge joins the subscriptions by name and fills in defaults; it reports everything
 // that is wrong at once.
-func merge(subs []Subscription) ([]*Subscription, error) {
+func merge(subs []Subscription) ([]*plan, error) {
 	var errs []error
-	byName := map[string]*Subscription{}
+	byName := map[string]*merged{}
 	owner := map[string]string{}
 	for _, s := range subs {
 		errs = append(errs, s.errs...)
@@ -197,7 +190,7 @@ func merge(subs []Subscription) ([]*Subscription, error) {
 		}
 		into := byName[s.Name]
 		if into == nil {
-			into = &Subscription{Name: s.Name, tap: s.tap, routes: map[route]Handler{}}
+			into = &merged{plan{Name: s.Name, tap: s.tap, routes: map[route]callHandler{}}}
 			byName[s.Name] = into
 		}
 		if into.tap != s.tap {
@@ -205,8 +198,10 @@ func merge(subs []Subscription) ([]*Subscription, error) {
 		}
 		errs = append(errs, into.take(s))
 	}
+	var list []*plan
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name]
+		list = append(list, &s.plan)
 		errs = append(errs, s.complete())
 		if s.tap {
 			continue
@@ -221,17 +216,20 @@ func merge(subs []Subscription) ([]*Subscription, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	return slices.SortedFunc(maps.Values(byName), func(a, b *Subscription) int { return strings.Compare(a.Name, b.Name) }), nil
+	return list, nil
 }
 
+// merged is the engine's form of the subscriptions of one name, while merge builds it.
+type merged struct{ plan }
+
 // take adds other's handlers and settings to s.
-func (s *Subscription) take(other Subscription) error {
+func (s *merged) take(other Subscription) error {
 	var errs []error
 	for r, h := range other.routes {
 		if _, taken := s.routes[r]; taken {
 			errs = append(errs, fieldErrorf("handler", "for %s %s is registered twice", r.consumer, r.eventType))
 		}
-		s.routes[r] = other.Payloads.of(h)
+		s.routes[r] = h.adapt(other.Payloads)
 	}
 	if s.databases == nil && other.databases != nil {
 		s.databases = map[route]sibling.Database{}
@@ -272,7 +270,7 @@ func agree[T comparable](errs *[]error, name, field string, have *T, want T) {
 const maxWait = 1000 * time.Hour
 
 // complete fills in defaults and checks bounds.
-func (s *Subscription) complete() error {
+func (s *merged) complete() error {
 	var errs []error
 	check := func(ok bool, field, want string, got any) {
 		if !ok {
@@ -283,7 +281,8 @@ func (s *Subscription) complete() error {
 	s.Concurrency = cmp.Or(s.Concurrency, 16)
 	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute)
 	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
-	if s.passesOver() {
+
+	if passesOver(s.tap, s.AwaitHandler) {
 		s.passer = new(passer)
 	}
 	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
@@ -300,4 +299,40 @@ func (s *Subscription) complete() error {
 	check(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	check(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
+}
+
+// Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache. It has
+// its own progress, failure records, dead letters and maxRetries, and its outcome is not the event's status. A consumer has any
+// number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
+//
+//	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
+//
+// A tap passes over, at once, the event types that it has never had a handler for, and records when. Once it gets a handler for such
+// a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap handles, or has handled,
+// is not passed over: its events wait for a handler and then fail, as do all unhandled events if [Subscription.AwaitHandler] is set.
+//
+// If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets those
+// whose rows exist.
+//
+// Nothing is held back for a tap: messages that its owner has settled are trimmed, see [Gap]. The
+// number of retries that an event brings along binds its owner only.
+func Tap(name string, s Subscription) Subscription {
+	s.Name, s.tap = name, true
+	return s
+}
+
+// passesOver reports whether a subscription skips the event types that it has never handled. awaitHandler is the
+// setting before its default is filled in.
+func passesOver(tap bool, awaitHandler time.Duration) bool { return tap && awaitHandler == 0 }
+
+// PublishedAt is when the stream stored the event, by the server's clock. It is zero for a replay or a refill.
+func (d Delivery[T]) PublishedAt() time.Time { return d.publishedAt }
+
+// InDatabase is for package outbox: no program can name its arguments.
+func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {
+	s.databases = map[route]sibling.Database{}
+	for r := range s.routes {
+		s.databases[r] = db
+	}
+	return s
 }

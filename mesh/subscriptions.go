@@ -52,8 +52,8 @@ var ErrNoSubscription = errors.New("mesh: no such subscription")
 var ErrInUse = errors.New("mesh: the subscription is being consumed: stop its processes, or force it")
 
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
-func (m *Mesh) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
-	checkpoints, err := kv.Under[Checkpoint](ctx, m.checkpoints.Bucket, "")
+func (reg *Registry) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
+	checkpoints, err := kv.Under[Checkpoint](ctx, reg.Checkpoints.Bucket, "")
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (m *Mesh) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
 	for key, f := range checkpoints {
 		byDurable[key] = &SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
 	}
-	durables, err := m.Durables(ctx)
+	durables, err := reg.Durables(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -82,14 +82,14 @@ func (m *Mesh) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
 }
 
 // Subscription reads one subscription, or [ErrNoSubscription].
-func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState, error) {
-	list, err := m.Subscriptions(ctx)
+func (reg *Registry) Subscription(ctx context.Context, name string) (SubscriptionState, error) {
+	list, err := reg.Subscriptions(ctx)
 	if err != nil {
 		return SubscriptionState{}, err
 	}
 	found := slices.DeleteFunc(list, func(s SubscriptionState) bool { return s.Name != name })
 	if len(found) == 0 {
-		return SubscriptionState{}, m.noSubscription(ctx, name)
+		return SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
 	// The name may be a former one of another subscription, or have been of another kind before.
 	return slices.MinFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(goneRank(&a), goneRank(&b)) }), nil
@@ -97,14 +97,14 @@ func (m *Mesh) Subscription(ctx context.Context, name string) (SubscriptionState
 
 // checkIdle refuses a subscription whose durable is being pulled from. A process all of
 // whose handlers are busy does not ask, and is not seen.
-func (m *Mesh) checkIdle(ctx context.Context, s SubscriptionState, force bool) error {
-	if err := m.refuseChanging(ctx, s.Name); err != nil {
+func (reg *Registry) checkIdle(ctx context.Context, s SubscriptionState, force bool) error {
+	if err := reg.refuseChanging(ctx, s.Name); err != nil {
 		return err
 	}
 	if s.Durable == nil || force {
 		return nil
 	}
-	seen, err := m.js.Observe(ctx, m.Names.EventsStream(), s.Durable.Name)
+	seen, err := reg.bus.JS.Observe(ctx, reg.bus.Names.EventsStream(), s.Durable.Name)
 	if seen.Pulled {
 		return fmt.Errorf("%w (%s)", ErrInUse, s.Name)
 	}
@@ -118,27 +118,23 @@ type RemoveOptions struct {
 }
 
 // RemoveSubscription is [Mesh.EndSubscription] without the report of deleted data.
-func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOptions) error {
-	_, err := m.EndSubscription(ctx, name, o)
+func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o RemoveOptions) error {
+	_, err := reg.EndSubscription(ctx, name, o)
 	return err
 }
 
-// EndSubscription deletes a subscription's durable and gives its name and consumers free. Its
-// checkpoint stays, and a subscription of the same name goes on from there; so do its records and dead
-// letters, unless all is to be forgotten. New events of an owner's consumers wait in the outbox
-// until they have an owner again, and their failures remain in the outbox rows.
-//
-// After a failure, call it again to resume.
-func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {
-	s, err := m.Subscription(ctx, name)
+// EndSubscription deletes a subscription's durable and gives its name and consumers free. mesh.Mesh.EndSubscription has
+// the full contract.
+func (reg *Registry) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {
+	s, err := reg.Subscription(ctx, name)
 	if errors.Is(err, ErrNoSubscription) {
 		var c claim // of one that never got as far as a durable
-		_, claimed, getErr := m.checkpoints.Load(ctx, nameKey(name), &c)
+		_, claimed, getErr := reg.Checkpoints.Load(ctx, nameKey(name), &c)
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
 		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && validName(name, maxConsumer) { // it may have ended before, and left failures
-			if left, forgetErr := m.forgetFailures(ctx, name); forgetErr != nil || left != (Ended{}) {
+			if left, forgetErr := reg.forgetFailures(ctx, name); forgetErr != nil || left != (Ended{}) {
 				return left, forgetErr
 			}
 		}
@@ -148,39 +144,39 @@ func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions
 	} else if err != nil {
 		return done, err
 	}
-	if err := m.checkIdle(ctx, s, o.Force); err != nil {
+	if err := reg.checkIdle(ctx, s, o.Force); err != nil {
 		return done, err
 	}
 	if s.Durable != nil {
-		if _, err := m.checkpointNow(ctx, s.Durable.Name); err != nil {
+		if _, err := reg.checkpointNow(ctx, s.Durable.Name); err != nil {
 			return done, err
 		}
-		if err := m.deleteDurable(ctx, s.Durable.Name); err != nil {
+		if err := reg.deleteDurable(ctx, s.Durable.Name); err != nil {
 			return done, err
 		}
 	}
 	renamed := s.Floor != nil && s.Floor.RenamedTo != "" // and dead letters under this name are the other's
 	if o.Forget && !renamed {
-		if done, err = m.forgetFailures(ctx, name); err != nil {
+		if done, err = reg.forgetFailures(ctx, name); err != nil {
 			return done, err
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := m.checkpoints.Delete(ctx, durableName(m.Names, s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
+		if err := reg.Checkpoints.Delete(ctx, durableName(reg.bus.Names, s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
 	}
-	if err := m.unassign(ctx, name); err != nil {
+	if err := reg.unassign(ctx, name); err != nil {
 		return done, err
 	}
-	return done, m.releaseClaims(ctx, name, nil)
+	return done, reg.releaseClaims(ctx, name, nil)
 }
 
 // releaseClaims ends a subscription's claims on its name and consumers; with keep, only those on
 // consumers that are not kept.
-func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) error {
+func (reg *Registry) releaseClaims(ctx context.Context, name string, keep []string) error {
 	var keys []string
-	err := m.checkpoints.All(ctx, ownerKey("*"), func(key string, _ []byte, _ uint64) {
+	err := reg.Checkpoints.All(ctx, ownerKey("*"), func(key string, _ []byte, _ uint64) {
 		if consumer := strings.TrimPrefix(key, ownerKey("")); !slices.Contains(keep, consumer) {
 			keys = append(keys, key)
 		}
@@ -192,7 +188,7 @@ func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) er
 		keys = append(keys, nameKey(name))
 	}
 	for _, key := range keys {
-		if err := m.checkpoints.release(ctx, key, name); err != nil {
+		if err := reg.Checkpoints.release(ctx, key, name); err != nil {
 			return err
 		}
 	}
@@ -200,16 +196,16 @@ func (m *Mesh) releaseClaims(ctx context.Context, name string, keep []string) er
 }
 
 // checkpointNow stores a durable's position and returns it. Without the durable, it returns the stored checkpoint.
-func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Checkpoint, error) {
-	stream, err := m.Events(ctx)
+func (reg *Registry) checkpointNow(ctx context.Context, durable string) (Checkpoint, error) {
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return Checkpoint{}, err
 	}
-	d, found, err := m.Durable(ctx, durable)
+	d, found, err := reg.Durable(ctx, durable)
 	if err != nil {
 		return Checkpoint{}, err
 	}
-	return kv.Change(ctx, m.checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
+	return kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
 		if found && (!sameStream(f, stream.CachedInfo()) || !covers(f, d.Consumers) || d.AckFloor > f.Seq) {
 			setPosition(f, d, stream.CachedInfo())
 		}
@@ -217,8 +213,8 @@ func (m *Mesh) checkpointNow(ctx context.Context, durable string) (Checkpoint, e
 	})
 }
 
-func (m *Mesh) deleteDurable(ctx context.Context, name string) error {
-	err := m.js.DeleteConsumer(ctx, m.Names.EventsStream(), name)
+func (reg *Registry) deleteDurable(ctx context.Context, name string) error {
+	err := reg.bus.JS.DeleteConsumer(ctx, reg.bus.Names.EventsStream(), name)
 	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return fmt.Errorf("mesh: delete durable %s: %w", name, err)
 	}
@@ -226,16 +222,16 @@ func (m *Mesh) deleteDurable(ctx context.Context, name string) error {
 }
 
 // makeDurable makes the durable of a subscription behind its checkpoint.
-func (m *Mesh) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Duration) error {
-	stream, err := m.Events(ctx)
+func (reg *Registry) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Duration) error {
+	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
-	cfg := durableConfig(m.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
+	cfg := durableConfig(reg.bus.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
 	if err := startAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
 		return err
 	}
-	copyPause(&f, &cfg, m.Now())
+	copyPause(&f, &cfg, reg.bus.Now())
 	if _, err := stream.CreateConsumer(ctx, cfg); err != nil {
 		return fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
 	}

@@ -22,7 +22,7 @@ func (r *runner) supervise(ctx context.Context) {
 	type moved struct{ taken, round, signs uint64 }
 	var last moved
 	left := 0 // looks that may be left out
-	for range retry.Every(ctx, r.m.cfg.CheckpointInterval) {
+	for range retry.Every(ctx, r.pool.cfg.CheckpointInterval) {
 		now := moved{r.taken.Load(), r.round.Load(), r.signs()}
 		if left--; left >= 0 && now == last {
 			continue
@@ -47,11 +47,11 @@ func (r *runner) supervise(ctx context.Context) {
 func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	name := r.durableName()
 	var checkpoint Checkpoint
-	revision, _, err := r.m.checkpoints.Load(ctx, name, &checkpoint)
+	revision, _, err := r.registry.Checkpoints.Load(ctx, name, &checkpoint)
 	if err != nil {
 		return nil, err
 	}
-	stream, err := r.m.Events(ctx)
+	stream, err := r.bus.Events(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return nil, fmt.Errorf("mesh: look up durable %s: %w", name, err)
 	}
 	if _, err := stream.Info(ctx); err != nil {
-		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.m.Names.EventsStream(), err)
+		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
 	}
 	info := c.CachedInfo()
 	d, ok := durableOf(info)
@@ -97,12 +97,12 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if !moved && next.Ahead == nil && checkpoint.Ahead == nil {
 		return info, nil
 	}
-	err = r.m.checkpoints.Save(ctx, name, next, revision)
+	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
 	switch {
 	case errors.Is(err, ErrConflict): // another process has just done it
 		return info, nil
 	case err == nil && gap != nil:
-		logGap(r.m, r.sub.Name, *gap)
+		logGap(r.bus, r.sub.Name, *gap)
 	}
 	return info, err
 }

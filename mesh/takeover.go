@@ -38,7 +38,7 @@ const recountAfter = time.Second
 // begin opens the term with the takeover of the messages that earlier holders left.
 func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
-	if !o.r.m.persist(ctx, "look up the durable of an ordered subscription", func() (err error) {
+	if !o.r.pool.persist(ctx, "look up the durable of an ordered subscription", func() (err error) {
 		info, err = o.info(ctx)
 		return err
 	}) {
@@ -62,7 +62,7 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	info, err := o.r.m.durableInfo(ctx, o.r.durableName())
+	info, err := o.r.registry.durableInfo(ctx, o.r.durableName())
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return &jetstream.ConsumerInfo{}, nil
 	}
@@ -71,15 +71,15 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 
 // resolve ends takeovers.
 func (o *order) resolve(ctx context.Context) {
-	reconnects := o.r.m.nc.Stats().Reconnects
+	reconnects := o.r.bus.Conn.Stats().Reconnects
 	for retry.Sleep(ctx, takeoverLook) == nil {
 		o.r.mu.Lock()
 		t := o.takeover
 		o.r.mu.Unlock()
-		if t == nil && reconnects == o.r.m.nc.Stats().Reconnects {
+		if t == nil && reconnects == o.r.bus.Conn.Stats().Reconnects {
 			continue
 		}
-		now := o.r.m.nc.Stats().Reconnects
+		now := o.r.bus.Conn.Stats().Reconnects
 		info, err := o.info(ctx)
 		if t == nil {
 			if err == nil {

@@ -8,26 +8,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Tap turns a subscription into a listener beside the owner, under a name of its own: for analytics, webhooks, a cache. It has
-// its own progress, failure records, dead letters and maxRetries, and its outcome is not the event's status. A consumer has any
-// number of taps, and taps of one name are merged, so that one tap may listen to many consumers:
-//
-//	m.Handle(mesh.Tap("analytics", mesh.On("orders", "order.created", count)))
-//
-// A tap passes over, at once, the event types that it has never had a handler for, and records when. Once it gets a handler for such
-// a type, jetmesh doctor prints the command that refills those events. A type that any process of the tap handles, or has handled,
-// is not passed over: its events wait for a handler and then fail, as do all unhandled events if [Subscription.AwaitHandler] is set.
-//
-// If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets those
-// whose rows exist.
-//
-// Nothing is held back for a tap: messages that its owner has settled are trimmed, see [Gap]. The
-// number of retries that an event brings along binds its owner only.
-func Tap(name string, s Subscription) Subscription {
-	s.Name, s.tap = name, true
-	return s
-}
-
 // Start is where a tap begins when its durable is first made: with everything that the stream
 // holds by default. Later it goes on from where it was.
 type Start struct {
@@ -49,7 +29,7 @@ func applyStart(s Start, cfg *jetstream.ConsumerConfig) {
 }
 
 // kind of the subscription's durable.
-func (s *Subscription) kind() string {
+func (s *plan) kind() string {
 	if s.tap {
 		return KindTap
 	}
@@ -65,7 +45,7 @@ func durableName(n Names, kind, subscription string) string {
 }
 
 // retries that bind an event at this subscription: at its owner the event's own come first.
-func (s *Subscription) retries(e *Event) int {
+func (s *plan) retries(e *Event) int {
 	n := e.MaxRetries
 	if n == 0 || s.tap {
 		n = s.MaxRetries
@@ -80,7 +60,7 @@ func (d *delivery) adapt() {
 		return
 	}
 	d.event.Failures, d.event.LastAttempt = 0, 0
-	if own := strings.TrimSuffix(d.r.m.Names.ReplayFilter(d.r.sub.Name), ">"); !strings.HasPrefix(d.msg.Subject(), own) {
+	if own := strings.TrimSuffix(d.r.bus.Names.ReplayFilter(d.r.sub.Name), ">"); !strings.HasPrefix(d.msg.Subject(), own) {
 		d.event.Generation = 0
 	}
 }

@@ -70,13 +70,13 @@ func (e *TopologyError) Error() string {
 		e.Stream, strings.Join(e.Fields, "; "))
 }
 
-// EnsureTopology verifies that streams and buckets have the configuration that a relay needs,
-// ignoring their sizes, and creates missing ones if [Config].CreateStreams is set.
-func (m *Mesh) EnsureTopology(ctx context.Context) error {
+// EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
+// creates missing ones if [Config].CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
+func (m *Manager) EnsureTopology(ctx context.Context) error {
 	err := m.VerifyTopology(ctx, Topology{})
-	if missing := (*TopologyError)(nil); m.cfg.CreateStreams && errors.As(err, &missing) && missing.Missing {
+	if missing := (*TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
 		var states []StreamState
-		states, err = m.applyStreams(ctx, m.cfg.Topology, m.role(RoleRelay))
+		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(RoleRelay))
 		if slices.ContainsFunc(states, func(s StreamState) bool { return s.State == StreamDiffers }) {
 			return m.VerifyTopology(ctx, Topology{}) // perhaps only in size: another process may be creating them too
 		}
@@ -85,12 +85,12 @@ func (m *Mesh) EnsureTopology(ctx context.Context) error {
 }
 
 // verifyOwn is for a start: here sizes that were set must agree.
-func (m *Mesh) verifyOwn(ctx context.Context) error {
-	if m.cfg.CreateStreams {
-		_, err := m.applyStreams(ctx, m.cfg.Topology, m.role(RoleHandler))
+func (m *Manager) verifyOwn(ctx context.Context) error {
+	if m.createStreams {
+		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(RoleHandler))
 		return err
 	}
-	return m.VerifyTopology(ctx, m.cfg.Topology)
+	return m.VerifyTopology(ctx, m.configured)
 }
 
 // States of a stream after [Mesh.ApplyStreams].
@@ -110,42 +110,39 @@ type StreamState struct {
 	Note   string // a remark about an accepted stream; usually ""
 }
 
-// ApplyTopology creates the streams and buckets that do not exist and verifies those that
-// do; it changes nothing but the limit of consumers, where the admin role finds none. All that differ are reported at once, as [TopologyError]s.
-// It is safe to run in many processes at once. A cluster that is not formed yet, or elects a
-// leader, it waits out for up to 30 seconds.
-func (m *Mesh) ApplyTopology(ctx context.Context, t Topology) error {
+// ApplyTopology creates the streams and buckets that do not exist and verifies those that do; it changes nothing but
+// the limit of consumers, where the admin role finds none. mesh.Mesh.ApplyTopology has the full contract.
+func (m *Manager) ApplyTopology(ctx context.Context, t Topology) error {
 	_, err := m.ApplyStreams(ctx, t)
 	return err
 }
 
-// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. The list is empty where nothing was
-// asked for, as of a server without JetStream.
-func (m *Mesh) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
-	return m.applyStreams(ctx, t, m.role(RoleAdmin))
+// ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. mesh.Mesh.ApplyStreams has the full contract.
+func (m *Manager) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
+	return m.applyStreams(ctx, t, m.bus.RoleOr(RoleAdmin))
 }
 
-func (m *Mesh) applyStreams(ctx context.Context, t Topology, r Role) ([]StreamState, error) {
+func (m *Manager) applyStreams(ctx context.Context, t Topology, r Role) ([]StreamState, error) {
 	created := map[string]bool{} // by an attempt before, too
 	var states []StreamState
-	err := m.awaitCluster(ctx, func() (err error) {
+	err := m.bus.awaitCluster(ctx, func() (err error) {
 		states, err = m.applyTopology(ctx, t, r, created)
 		return err
 	})
 	return states, err
 }
 
-func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created map[string]bool) ([]StreamState, error) {
+func (m *Manager) applyTopology(ctx context.Context, t Topology, r Role, created map[string]bool) ([]StreamState, error) {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, err
 	}
 	full := map[string]jetstream.StreamConfig{}
-	for _, cfg := range firstStreams(withDefaults(t), m.Names) {
+	for _, cfg := range firstStreams(withDefaults(t), m.bus.Names) {
 		full[cfg.Name] = cfg
 	}
 	var states []StreamState
 	var errs []error
-	for _, want := range firstStreams(t, m.Names) {
+	for _, want := range firstStreams(t, m.bus.Names) {
 		st := StreamState{Stream: want.Name, State: StreamExists}
 		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created)
 		switch differs, ok := errors.AsType[*TopologyError](st.Err); {
@@ -162,13 +159,13 @@ func (m *Mesh) applyTopology(ctx context.Context, t Topology, r Role, created ma
 }
 
 // applyStream creates a missing stream from full, which includes the defaults, and compares the stream with want.
-func (m *Mesh) applyStream(ctx context.Context, t Topology, r Role, want, full jetstream.StreamConfig, created map[string]bool) (note string, err error) {
-	s, err := m.js.Stream(ctx, want.Name)
+func (m *Manager) applyStream(ctx context.Context, t Topology, r Role, want, full jetstream.StreamConfig, created map[string]bool) (note string, err error) {
+	s, err := m.bus.JS.Stream(ctx, want.Name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		s, err = m.createStream(ctx, t, want, full)
 		created[want.Name] = err == nil
 		if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-			s, err = m.js.Stream(ctx, want.Name)
+			s, err = m.bus.JS.Stream(ctx, want.Name)
 		}
 	}
 	if denied := (*PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jsAPI+"STREAM.CREATE."+want.Name {
@@ -182,21 +179,21 @@ func (m *Mesh) applyStream(ctx context.Context, t Topology, r Role, want, full j
 		note = fmt.Sprintf("has no size limit, and none was set; %d bytes are enough", full.MaxBytes)
 	}
 	err = m.compareOwnStream(want, got)
-	if err == nil && r == RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.Names.AuditStream() { // no role may change the audit log
+	if err == nil && r == RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
 		err = m.allowConsumers(ctx, want.Name)
 	}
 	return note, err
 }
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
-func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
+func (m *Manager) VerifyTopology(ctx context.Context, t Topology) error {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
-	all := firstStreams(t, m.Names)
+	all := firstStreams(t, m.bus.Names)
 	errs := make([]error, len(all))
 	_ = eachTogether(len(all), func(i int) error {
-		switch s, err := m.js.Stream(ctx, all[i].Name); {
+		switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 		case errors.Is(err, jetstream.ErrStreamNotFound):
 			errs[i] = &TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
 		case err != nil:
@@ -211,12 +208,12 @@ func (m *Mesh) VerifyTopology(ctx context.Context, t Topology) error {
 
 // CheckStreams returns an error unless the mesh's streams can store messages now: a [*TopologyError] that names the missing ones, or
 // the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
-func (m engine) CheckStreams(ctx context.Context) error {
-	all := firstStreams(Topology{}, m.Names)
+func (m *Manager) CheckStreams(ctx context.Context) error {
+	all := firstStreams(Topology{}, m.bus.Names)
 	missing := make([]error, len(all))
 	streams := func() error {
 		return eachTogether(len(all), func(i int) error {
-			switch s, err := m.js.Stream(ctx, all[i].Name); {
+			switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
 				missing[i] = &TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
 			case errors.Is(err, nats.ErrPermissionViolation):
@@ -229,10 +226,10 @@ func (m engine) CheckStreams(ctx context.Context) error {
 		})
 	}
 	cluster := func() error { // streams of one replica answer without its leader, but relays cannot list their durables
-		if m.nc.ConnectedClusterName() == "" {
+		if m.bus.Conn.ConnectedClusterName() == "" {
 			return nil
 		}
-		if _, err := m.js.AccountInfo(ctx); Unreachable(err) {
+		if _, err := m.bus.JS.AccountInfo(ctx); Unreachable(err) {
 			return fmt.Errorf("mesh: %w", errNoLeader)
 		}
 		return nil
@@ -242,7 +239,7 @@ func (m engine) CheckStreams(ctx context.Context) error {
 }
 
 // checkTopology checks the server and the settings, before any stream is looked up.
-func (m *Mesh) checkTopology(ctx context.Context, t Topology) error {
+func (m *Manager) checkTopology(ctx context.Context, t Topology) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err
 	}
@@ -341,22 +338,22 @@ func (d *differences) check(field string, got, want any) {
 }
 
 // CheckServer returns an error when the server cannot be reached, is too old for a mesh, allows too little, or has no
-// JetStream for this account. Of a cluster it knows the server to which the connection goes.
-func (m *Mesh) CheckServer(ctx context.Context) error {
+// JetStream for this account. mesh.Mesh.CheckServer has the full contract.
+func (m *Manager) CheckServer(ctx context.Context) error {
 	switch {
-	case m.nc.IsClosed():
+	case m.bus.Conn.IsClosed():
 		return fmt.Errorf("mesh: ask the server: %w", nats.ErrConnectionClosed)
-	case !m.nc.IsConnected():
+	case !m.bus.Conn.IsConnected():
 		return fmt.Errorf("mesh: ask the server: %w", nats.ErrDisconnected)
 	}
-	if v := m.nc.ConnectedServerVersion(); !versionAtLeast(v, minServerVersion) {
+	if v := m.bus.Conn.ConnectedServerVersion(); !versionAtLeast(v, minServerVersion) {
 		return fmt.Errorf("mesh: nats-server %s is too old, %s or newer is needed", v, minServerVersion)
 	}
-	if limit := m.nc.MaxPayload(); limit < minMaxPayload {
+	if limit := m.bus.Conn.MaxPayload(); limit < minMaxPayload {
 		return fmt.Errorf("mesh: the server's max_payload is %d bytes, at least %d are needed", limit, minMaxPayload)
 	}
-	if _, err := m.js.AccountInfo(ctx); err != nil {
-		if m.nc.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || Unreachable(err)) {
+	if _, err := m.bus.JS.AccountInfo(ctx); err != nil {
+		if m.bus.Conn.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || Unreachable(err)) {
 			return fmt.Errorf("mesh: ask for JetStream's limits: %w: %w", errNoLeader, err)
 		}
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) || errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {

@@ -62,4 +62,4 @@ func (t *tracing) get() trace.Tracer {
 }
 
 // Tracer is the tracer of the mesh, nil while there is none, see [Config].
-func (m *Mesh) Tracer() trace.Tracer { return m.tracing.get() }
+func (b *Bus) Tracer() trace.Tracer { return b.tracing.get() }

@@ -39,13 +39,13 @@ const unhandledMost = 10_000
 
 // unhandled deals with an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
 // fails when there was none for the subscription's AwaitHandler.
-func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failure {
-	h := &m.handlers
+func (pool *Pool) unhandled(ctx context.Context, s *plan, e *Event) *Failure {
+	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.at) > handlersEvery {
-		if err := h.read(ctx, m); err != nil && ctx.Err() == nil {
-			logRare(m.log, err).Msg("cannot read the event types that other processes handle")
+		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
+			logRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	key := s.Name + " " + e.Type
@@ -60,7 +60,7 @@ func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failur
 	met := h.alone[key]
 	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {
 		met.first = now
-		m.log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
+		pool.bus.Log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
 			Msg("no process of the subscription handles this event type: its events fail unless a handler starts in time")
 	}
 	met.last = now
@@ -74,15 +74,15 @@ func (m *Mesh) unhandled(ctx context.Context, s *Subscription, e *Event) *Failur
 	return f
 }
 
-func (h *handlers) read(ctx context.Context, m *Mesh) error {
+func (h *handlers) read(ctx context.Context, pool *Pool) error {
 	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
 	defer cancel()
 	h.at = time.Now()
-	processes, err := m.processes(ctx)
+	processes, err := pool.registry.processes(ctx)
 	if err != nil {
 		return err
 	}
-	h.others = slices.DeleteFunc(processes, func(p roster.Process) bool { return p.Instance == m.cfg.Instance || p.Stopping })
+	h.others = slices.DeleteFunc(processes, func(p roster.Process) bool { return p.Instance == pool.bus.Instance || p.Stopping })
 	return nil
 }
 

@@ -14,8 +14,8 @@ func (d *delivery) forTaps() bool {
 
 // SkipsUnowned reports whether a subscription has running processes, and all of them skip the messages that were published for
 // taps alone. Processes of older releases handle those messages.
-func (m engine) SkipsUnowned(ctx context.Context, subscription string) (skips bool, err error) {
-	processes, err := m.processes(ctx)
+func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (skips bool, err error) {
+	processes, err := reg.processes(ctx)
 	if err != nil {
 		return false, err
 	}

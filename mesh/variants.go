@@ -57,10 +57,10 @@ func (v *View) Matches(d *DeadLetter, f ErrorFilter) bool {
 // DeadLetters is [Mesh.DeadLetters] for the letters whose errors match.
 func (v *View) DeadLetters(ctx context.Context, f DeadFilter, by ErrorFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
 	if by.empty() {
-		return v.m.DeadLetters(ctx, f, limit, cursor)
+		return v.letters.DeadLetters(ctx, f, limit, cursor)
 	}
 	candidates, indexed := v.candidates(by)
-	return v.m.deadLetters(ctx, f, limit, cursor, deadSearch{
+	return v.letters.deadLetters(ctx, f, limit, cursor, deadSearch{
 		keep: func(d *DeadLetter) bool { return v.Matches(d, by) },
 		skip: func(below uint64) uint64 {
 			if below > indexed+1 {

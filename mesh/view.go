@@ -22,7 +22,10 @@ type View struct {
 	// record's DecisionID and <subscription>.<event id>. It must return soon, and must not use the view. Set it before Run.
 	OnFailedAgain func(job, key string)
 
-	m *Mesh
+	bus      *Bus
+	ledger   *Ledger
+	registry *Registry
+	letters  *Store
 
 	mu    sync.Mutex
 	*seen                     // what is shown
@@ -61,9 +64,12 @@ func newSeen() *seen {
 	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, again: map[string]int{}}
 }
 
-// NewView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func NewView(m *Mesh) *View {
-	return &View{m: m, seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{}}
+// newView makes a view; it is empty and stale until [View.Run] has read the bucket.
+func newView(b *Bus, l *Ledger, reg *Registry, letters *Store) *View {
+	return &View{
+		bus: b, ledger: l, registry: reg, letters: letters,
+		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
+	}
 }
 
 // viewFresh is how long a view may go without a sign of life from the server and still count as
@@ -73,10 +79,10 @@ const viewFresh = 5 * time.Second
 // Run keeps the view up to date until ctx ends. It waits out faults, while the view says that it is stale.
 // It returns [nats.ErrConnectionClosed] when the connection was closed permanently.
 func (v *View) Run(ctx context.Context) error {
-	open, stop := engine{v.m}.UntilClosed(ctx)
+	open, stop := v.bus.UntilClosed(ctx)
 	defer stop()
 	v.follow(open)
-	return v.m.closedError(ctx, "follow failure records")
+	return v.bus.closedError(ctx, "follow failure records")
 }
 
 func (v *View) follow(ctx context.Context) {
@@ -85,9 +91,9 @@ func (v *View) follow(ctx context.Context) {
 	followers.Go(func() { v.followDead(ctx) })
 	followers.Go(func() { v.followRetries(ctx) })
 	failed := func(err error) {
-		logFault(v.m.log, err).Msg("view of failure records is stale, trying again")
+		logFault(v.bus.Log, err).Msg("view of failure records is stale, trying again")
 	}
-	v.m.ledger.Source(">").Follow(ctx, streamread.Follower{
+	v.ledger.Source(">").Follow(ctx, streamread.Follower{
 		Every: viewFresh / 5, Failed: failed, Take: v.take,
 		Begin: func() {
 			v.mu.Lock()
@@ -131,7 +137,7 @@ func (v *View) take(msg *streamread.Message) {
 
 // readTaps lists the subscriptions that are taps, and those that own consumers.
 func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[string]string, err error) {
-	durables, err := v.m.Durables(ctx)
+	durables, err := v.registry.Durables(ctx)
 	if err != nil && !errors.As(err, new(*UnansweredError)) {
 		return nil, nil, err
 	}
@@ -219,7 +225,7 @@ func (v *View) Of(eventID string) ([]Record, Freshness) {
 
 // Parked counts, by subscription, the failed events that wait for their next attempt.
 func (v *View) Parked() map[string]int {
-	now := v.m.Now()
+	now := v.bus.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	parked := map[string]int{}

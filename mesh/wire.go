@@ -110,7 +110,7 @@ func (e *Event) Header() nats.Header {
 }
 
 // SetHeaders sets the headers that [Event.Message] would make.
-func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
+func SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
 	e.each(b.Set)
 }

@@ -23,7 +23,7 @@ type succession struct {
 func (s *succession) offer(e *Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h := &s.r.m.handlers
+	h := &s.r.pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if s.needs == nil && h.announced(s.r.sub.Name, e, h.unclaimed[s.r.sub.Name]) {
@@ -51,12 +51,12 @@ func (s *succession) mayTake(n *needed) bool {
 // taking notes that this process is about to follow the given holder.
 func (s *succession) taking(before *leaseDocument) {
 	if before != nil && !s.mayTake(before.Needs) {
-		h := &s.r.m.handlers
+		h := &s.r.pool.handlers
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.unclaimed == nil {
 			h.unclaimed = map[string]time.Time{}
 		}
-		h.unclaimed[s.r.sub.Name] = s.r.m.Now()
+		h.unclaimed[s.r.sub.Name] = s.r.bus.Now()
 	}
 }

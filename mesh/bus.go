@@ -1,0 +1,47 @@
+package mesh
+
+import (
+	"fmt"
+
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/jsx/natsconn"
+)
+
+// A Bus is a mesh's connection to NATS, with the names, log, clock and tracer that every layer above it uses.
+// It is safe for concurrent use.
+type Bus struct {
+	Conn     *nats.Conn
+	JS       *natsconn.JS
+	Names    Names
+	Log      zerolog.Logger
+	Instance string // names this process in the delivery log
+	Role     Role   // "" if the settings leave it open
+
+	clock   clock
+	tracing tracing
+}
+
+// busConfig is the part of mesh.Config that a [Bus] needs, with the defaults filled in.
+type busConfig struct {
+	Instance       string
+	Role           Role
+	Logger         zerolog.Logger
+	TracerProvider trace.TracerProvider
+}
+
+// NewBus makes a bus on a connection, which it never closes.
+func NewBus(nc *nats.Conn, names Names, cfg busConfig) (*Bus, error) {
+	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*PermissionError)(d) })
+	if err != nil {
+		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
+	}
+	b := &Bus{
+		Conn: nc, JS: js, Names: names, Instance: cfg.Instance, Role: cfg.Role,
+		Log: cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
+	}
+	b.tracing.use(cfg.TracerProvider)
+	return b, nil
+}

@@ -1,0 +1,10 @@
+package mesh
+
+// A Store writes and reads the stream of dead letters.
+type Store struct {
+	bus      *Bus
+	registry *Registry // knows the former names of a subscription
+}
+
+// NewStore makes the store of a mesh's dead letters.
+func NewStore(b *Bus, reg *Registry) *Store { return &Store{bus: b, registry: reg} }
