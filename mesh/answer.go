@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bounds"
 )
 
 // finish hands the delivery to the outcome writer, which answers the message after the
@@ -58,7 +60,7 @@ func (d *delivery) retry(ctx context.Context) {
 // postpone has the event delivered later, without an attempt.
 func (d *delivery) postpone(ctx context.Context, f *Failure, took time.Duration) {
 	o := d.outcome()
-	o.Code, o.Message, o.Duration = f.Code, clip(f.Text, maxErrorText), took
+	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
 	o.RetryCount, o.RetryIn = d.base().RetryCount, f.Delay
 	d.waitInRow(ctx, o)
 }
@@ -85,7 +87,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
 		Msg("message is not a jetmesh event, dead-lettered")
 	// Its publisher left no room for a dead letter's headers.
-	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-wireReserve)]
+	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
 	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = parseEventSubject(d.r.bus.Names, d.msg.Subject())
 	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}

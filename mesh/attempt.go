@@ -3,6 +3,8 @@ package mesh
 import (
 	"context"
 	"time"
+
+	"jetmesh/internal/engine/bounds"
 )
 
 // settle turns the handler's result into record, dead letter, outcome and answer.
@@ -12,7 +14,7 @@ func (d *delivery) settle(handlers context.Context, f *Failure) {
 	switch {
 	case f == nil && d.record == nil && alone:
 		o := d.outcome()
-		o.Duration, o.Message = took, clip(d.note, maxErrorText)
+		o.Duration, o.Message = took, bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
 		d.finish(handlers, settled{source: d.source(), outcome: o, answer: message.Ack})
 		return
@@ -132,7 +134,7 @@ func (d *delivery) next(f *Failure, took time.Duration) *Record {
 	rec := d.base()
 	attempt := Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	if f == nil {
-		attempt.ErrorMessage = clip(d.note, maxErrorText)
+		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
 	}
 	conclude(rec, attempt, f, d.r.sub.Backoff)
 	return rec

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/retry"
 )
 
@@ -22,7 +23,7 @@ func (b Backoff) Delay(retry int) time.Duration {
 }
 
 func (b Backoff) withDefaults() Backoff {
-	return Backoff{Base: cmp.Or(b.Base, defaultBackoffBase), Cap: cmp.Or(b.Cap, defaultBackoffCap)}
+	return Backoff{Base: cmp.Or(b.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(b.Cap, bounds.DefaultBackoffCap)}
 }
 
 func (b Backoff) delay(n int) time.Duration {
@@ -32,7 +33,7 @@ func (b Backoff) delay(n int) time.Duration {
 // Validate checks the bounds; zero values stand for their defaults.
 func (b Backoff) Validate() error {
 	b = b.withDefaults()
-	if b.Base < 0 || b.Cap < b.Base || b.Cap > maxWait {
+	if b.Base < 0 || b.Cap < b.Base || b.Cap > bounds.MaxWait {
 		return fieldErrorf("backoff", "must be positive, with a cap between the base and 1000h, not %v", b)
 	}
 	return nil

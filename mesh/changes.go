@@ -14,7 +14,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A change of running subscriptions has three stages. Its journal says which one is next, so the same command goes on after a failure.
@@ -167,7 +169,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 		lose(nil)
 		renewing.Wait()
 		expiry.Stop()
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), publishTimeout)
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), natsconn.PublishTimeout)
 		defer cancel()
 		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, lockKey, func(holder string) bool { return holder != me }) // or it runs out
 	}, nil
@@ -237,7 +239,7 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *Durable, wait time.Dur
 			return info, nil
 		case late && len(busy) > 0:
 			return nil, refuseChange("after %s subscription %s still runs in %s: nothing was changed; wait longer, or stop these processes",
-				wait, d.Subscription, clip(strings.Join(busy, ", "), 500))
+				wait, d.Subscription, bounds.Clip(strings.Join(busy, ", "), 500))
 		case late && info.NumWaiting > 0:
 			return nil, refuseChange("a process with an older jetmesh runs subscription %s: nothing was changed; upgrade or stop it, then try again", d.Subscription)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 )
@@ -36,7 +37,7 @@ func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 }
 
 func isRoleUser(user string) bool {
-	return only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(Roles(), RoleReceiver), func(r Role) bool {
+	return bounds.Only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(Roles(), RoleReceiver), func(r Role) bool {
 		return user == string(r) || strings.HasSuffix(user, "-"+string(r))
 	})
 }
@@ -102,8 +103,3 @@ func (b *Bus) closedError(ctx context.Context, operation string) error {
 	}
 	return nil
 }
-
-const (
-	jsAPI          = jetstream.DefaultAPIPrefix
-	publishTimeout = natsconn.PublishTimeout
-)

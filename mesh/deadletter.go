@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"jetmesh/internal/engine/bounds"
 )
 
 // A dead letter is the event's message, published to MESH_DEAD with the event's headers and
@@ -35,13 +37,13 @@ func (st *Store) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
 	set(hdrDeadCode, r.ErrorCode)
-	set(hdrDeadMessage, percentEncode(clip(r.ErrorMessage, deadText)))
+	set(hdrDeadMessage, percentEncode(bounds.Clip(r.ErrorMessage, deadText)))
 	set(hdrRetryCount, strconv.Itoa(r.RetryCount))
 	set(hdrDeadAt, r.UpdatedAt.UTC().Format(time.RFC3339Nano))
 	set(hdrDeadSeq, strconv.FormatUint(streamSeq, 10))
 	short := []Attempt{}
 	for _, a := range r.Attempts[max(0, len(r.Attempts)-deadAttempts):] {
-		a.ErrorMessage = clip(a.ErrorMessage, deadText/2)
+		a.ErrorMessage = bounds.Clip(a.ErrorMessage, deadText/2)
 		short = append(short, a)
 	}
 	for {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 )
@@ -159,7 +160,7 @@ func durableConfig(n Names, kind, subscription string, consumers []string, ackWa
 	}
 	cfg := jetstream.ConsumerConfig{
 		Durable:        durableName(n, kind, subscription),
-		Description:    clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
+		Description:    bounds.Clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
 		FilterSubjects: filters,
 		DeliverPolicy:  jetstream.DeliverAllPolicy,
 		AckPolicy:      jetstream.AckExplicitPolicy,
@@ -167,7 +168,7 @@ func durableConfig(n Names, kind, subscription string, consumers []string, ackWa
 		// No BackOff: it distorts the delay of a nak. Attempts are counted in records,
 		// since a message that reaches MaxDeliver is stuck for ever.
 		MaxDeliver:    -1,
-		MaxAckPending: maxAckPending,
+		MaxAckPending: natsconn.MaxAckPending,
 		Metadata:      map[string]string{metaKind: kind, metaConsumers: strings.Join(consumers, ",")},
 	}
 	if ordered {

@@ -36,9 +36,6 @@ const (
 	CodeUnpublished = "unpublishable"     // the relay can never publish the row
 )
 
-// maxErrorText bounds the stored text of a handler's error: enough for a person, too little to fill a table.
-const maxErrorText = 2048
-
 // PermanentError is the error that [Permanent] returns.
 type PermanentError struct{ Err error }
 

@@ -9,22 +9,17 @@ import (
 	"unicode/utf8"
 
 	"github.com/google/uuid"
+
+	"jetmesh/internal/engine/bounds"
 )
 
-// Bounds of an event. Names end up in subjects and durables, so they are short and
-// plain; the rest is what an index entry and a header line carry without harm.
+// Bounds of an event: what an index entry and a header line carry without harm.
 const (
-	maxConsumer    = 64
-	maxType        = 128
-	maxAggregate   = 255
 	maxTraceID     = 128
 	maxContentType = 128
 	maxHeaders     = 64
 	maxHeaderKey   = 128
 	maxHeaderBytes = 60 << 10 // of the server's 64 KiB; the rest is for replays and dead letters
-
-	// wireReserve is kept free of a server's max_payload for the bytes that replays and dead letters add to the headers of an event.
-	wireReserve = 4 << 10
 
 	// DefaultMaxPayload is the server's max_payload that is assumed until the relay
 	// has met the server: the default of nats-server, in bytes.
@@ -113,8 +108,8 @@ func (e *Event) Validate() error {
 	}
 	add(checkConsumer(e.Consumer))
 	add(checkType("eventType", e.Type))
-	add(checkText("aggregateType", e.AggregateType, maxAggregate))
-	add(checkText("aggregateId", e.AggregateID, maxAggregate))
+	add(checkText("aggregateType", e.AggregateType, bounds.MaxAggregate))
+	add(checkText("aggregateId", e.AggregateID, bounds.MaxAggregate))
 	if e.IdempotencyKey != "" {
 		add(ValidateKey(e.IdempotencyKey))
 	}
@@ -148,7 +143,7 @@ func (e *Event) checkTime() error {
 func (e *Event) checkTraceContext() error {
 	var errs []error
 	for _, f := range []struct{ name, value string }{{"traceParent", e.TraceParent}, {"traceState", e.TraceState}} {
-		if !only(f.value, func(c byte) bool { return c >= ' ' && c < 0x7f }) || strings.TrimSpace(f.value) != f.value {
+		if !bounds.Only(f.value, func(c byte) bool { return c >= ' ' && c < 0x7f }) || strings.TrimSpace(f.value) != f.value {
 			errs = append(errs, fieldErrorf(f.name, "must be printable ASCII without outer white space, not %.80q", f.value))
 		}
 	}
@@ -193,16 +188,16 @@ func (e *Event) CheckSize(maxPayload int) error {
 	if maxPayload <= 0 {
 		maxPayload = DefaultMaxPayload
 	}
-	if most := e.sizeAtMost(); most <= min(maxHeaderBytes, maxPayload-wireReserve) {
+	if most := e.sizeAtMost(); most <= min(maxHeaderBytes, maxPayload-bounds.WireReserve) {
 		return nil
 	}
 	headers := e.headerSize()
 	if headers > maxHeaderBytes {
 		return fieldErrorf("headers", "take %d bytes on the wire, more than the limit of %d", headers, maxHeaderBytes)
 	}
-	if size, limit := headers+len(e.Payload), maxPayload-wireReserve; size > limit {
+	if size, limit := headers+len(e.Payload), maxPayload-bounds.WireReserve; size > limit {
 		return fieldErrorf("payload", "takes %d bytes with its headers, more than the limit of %d (the server's max_payload %d less %d)",
-			size, limit, maxPayload, wireReserve)
+			size, limit, maxPayload, bounds.WireReserve)
 	}
 	return nil
 }
@@ -218,39 +213,19 @@ func (e *Event) sizeAtMost() int {
 	return names + numbers + 3*text + len(e.Payload)
 }
 
-func checkConsumer(s string) error {
-	if !validName(s, maxConsumer) {
-		return fieldErrorf("consumer", "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", maxConsumer, s)
+// fieldError is nil without a reason.
+func fieldError(field, reason string) error {
+	if reason == "" {
+		return nil
 	}
-	return nil
+	return &FieldError{Field: field, Reason: reason}
 }
 
-func checkType(field, s string) error {
-	if len(s) <= maxType {
-		ok := true
-		for token := range strings.SplitSeq(s, ".") {
-			ok = ok && validName(token, maxType)
-		}
-		if ok {
-			return nil
-		}
-	}
-	return fieldErrorf(field, "must be tokens of A-Z a-z 0-9 _ - joined by dots, at most %d bytes, not %.80q", maxType, s)
-}
+func checkConsumer(s string) error { return fieldError("consumer", bounds.BadConsumer(s)) }
 
-func checkText(field, s string, limit int) error {
-	switch {
-	case s == "":
-		return fieldErrorf(field, "is empty")
-	case len(s) > limit:
-		return fieldErrorf(field, "has %d bytes, more than the limit of %d", len(s), limit)
-	case !utf8.ValidString(s):
-		return fieldErrorf(field, "is not valid UTF-8")
-	case hasControl(s):
-		return fieldErrorf(field, "holds a control character: %.80q", s)
-	}
-	return nil
-}
+func checkType(field, s string) error { return fieldError(field, bounds.BadType(s)) }
+
+func checkText(field, s string, limit int) error { return fieldError(field, bounds.BadText(s, limit)) }
 
 func checkHeaders(headers map[string]string) error {
 	if len(headers) == 0 {
@@ -276,7 +251,7 @@ func checkHeaders(headers map[string]string) error {
 			errs = append(errs, fieldErrorf(field, "stands twice, in different case"))
 		case !utf8.ValidString(value):
 			errs = append(errs, fieldErrorf(field, "is not valid UTF-8"))
-		case hasControl(value):
+		case bounds.HasControl(value):
 			errs = append(errs, fieldErrorf(field, "holds a control character"))
 		case strings.TrimSpace(value) != value:
 			errs = append(errs, fieldErrorf(field, "begins or ends with white space, which headers do not keep"))
@@ -294,46 +269,19 @@ func reservedHeader(lower string) bool {
 	return strings.HasPrefix(lower, "ce-") || strings.HasPrefix(lower, "nats-") || strings.HasPrefix(lower, "mesh-")
 }
 
-func validName(s string, limit int) bool {
-	return len(s) >= 1 && len(s) <= limit && only(s, func(c byte) bool { return alphanumeric(c) || c == '_' || c == '-' })
-}
-
 func validHeaderKey(s string) bool {
 	return len(s) >= 1 && len(s) <= maxHeaderKey &&
-		only(s, func(c byte) bool { return alphanumeric(c) || c == '_' || c == '-' || c == '.' })
+		bounds.Only(s, func(c byte) bool { return bounds.Alphanumeric(c) || c == '_' || c == '-' || c == '.' })
 }
 
 func validTraceID(s string) bool {
 	return len(s) >= 1 && len(s) <= maxTraceID &&
-		only(s, func(c byte) bool { return alphanumeric(c) || strings.IndexByte("._@:/-", c) >= 0 })
-}
-
-func alphanumeric(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
-}
-
-func only(s string, ok func(byte) bool) bool {
-	for i := range len(s) {
-		if !ok(s[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-// hasControl reports C0, DEL and C1 controls and the two line separators of Unicode.
-func hasControl(s string) bool {
-	for _, r := range s {
-		if r < 0x20 || r >= 0x7f && r < 0xa0 || r == '\u2028' || r == '\u2029' {
-			return true
-		}
-	}
-	return false
+		bounds.Only(s, func(c byte) bool { return bounds.Alphanumeric(c) || strings.IndexByte("._@:/-", c) >= 0 })
 }
 
 // NeededMaxPayload is the smallest max_payload in bytes of a server that [Event.CheckSize]
 // accepts the event for.
-func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) + wireReserve }
+func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) + bounds.WireReserve }
 
 // CheckWire reports why a server with the given max_payload could never deliver or dead-letter the event. It
 // is for events that were inserted into the outbox without this package's validation.

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/obs/spans"
 )
 
@@ -55,7 +56,7 @@ type coded interface{ ErrorCode() string }
 // a plain name, else [CodeError].
 func errorCode(err error) string {
 	if c := coded(nil); errors.As(err, &c) {
-		if code := c.ErrorCode(); validName(code, maxConsumer) {
+		if code := c.ErrorCode(); bounds.ValidName(code, bounds.MaxConsumer) {
 			return code
 		}
 	}

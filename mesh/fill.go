@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // New failure records may fill nine tenths of their bucket. The rest is for records that exist, for leases, and for operators, who could not
@@ -33,7 +35,7 @@ func (l *Ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 		return !l.fill.crowded
 	}
 	// Other failures wait for the answer: by an old one, a burst of them could use up the operators' reserve.
-	looking, cancel := context.WithTimeout(ctx, publishTimeout)
+	looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	s, err := l.JS.Stream(looking, l.Stream)
 	cancel()
 	l.fill.looked = time.Now()

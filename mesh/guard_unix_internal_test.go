@@ -38,7 +38,10 @@ func TestRequestsWithoutDeadlineEnd(t *testing.T) {
 	ended := map[string]chan error{}
 	for name, ask := range map[string]func(context.Context) error{
 		"an ordered consumer": func(ctx context.Context) error { _, err := ordered.Info(ctx); return err },
-		"a bare request":      func(ctx context.Context) error { _, err := m.bus.JS.Request(ctx, jsAPI+"INFO", nil); return err },
+		"a bare request": func(ctx context.Context) error {
+			_, err := m.bus.JS.Request(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+			return err
+		},
 	} {
 		answer := make(chan error, 1)
 		ended[name] = answer

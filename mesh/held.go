@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A held is one message of an ordered subscription in the hands of its active process, from the
@@ -125,7 +127,7 @@ func (d *delivery) load(ctx context.Context) bool {
 
 // read fetches the message from the stream. It returns nil if the message is gone.
 func (h *held) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	stream, err := h.o.events(ctx)
 	if err != nil {

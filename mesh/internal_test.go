@@ -12,6 +12,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 func TestVersionsAreComparedAsNumbers(t *testing.T) {
@@ -41,7 +44,7 @@ func TestVersionsAreComparedAsNumbers(t *testing.T) {
 
 func TestDelayIsWithinItsCeilingForEveryRetry(t *testing.T) {
 	for _, b := range []Backoff{
-		{time.Second, 10 * time.Minute}, {1, 1}, {1, maxWait}, {10 * time.Minute, maxWait}, {5 * time.Second, 24 * time.Hour}, {maxWait, maxWait},
+		{time.Second, 10 * time.Minute}, {1, 1}, {1, bounds.MaxWait}, {10 * time.Minute, bounds.MaxWait}, {5 * time.Second, 24 * time.Hour}, {bounds.MaxWait, bounds.MaxWait},
 	} {
 		for retry := 1; retry <= 1000; retry++ {
 			ceiling := math.Min(float64(b.Base)*math.Pow(2, float64(retry-1)), float64(b.Cap))
@@ -87,7 +90,7 @@ func TestClippedTextIsShortAndValid(t *testing.T) {
 	for text, want := range map[string]string{
 		"short": "short", "a\xffb": "a\ufffdb", "1234567890": "1234567890", "12345678901": "1234567890…", "123456789é": "123456789…", "123456789\xff1": "123456789…",
 	} {
-		if got := clip(text, 10); got != want {
+		if got := bounds.Clip(text, 10); got != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}
@@ -97,25 +100,25 @@ func TestClippedTextIsShortAndValid(t *testing.T) {
 func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 	year9999 := time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.FixedZone("", 14*60*60))
 	for _, text := range []string{"success", "", "<", "\x01", `"`, "\u2028", "é"} {
-		code := strings.Repeat("c", maxConsumer)
+		code := strings.Repeat("c", bounds.MaxConsumer)
 		if text == "success" {
 			text, code = "", ""
 		}
 		o := Outcome{
-			EventID: strings.Repeat("i", maxConsumer), Generation: math.MaxInt, Attempt: math.MaxInt, Code: code,
-			Message: clip(strings.Repeat(text, maxErrorText), maxErrorText), RetryCount: math.MaxInt, Exhausted: true, RetryIn: math.MaxInt64,
+			EventID: strings.Repeat("i", bounds.MaxConsumer), Generation: math.MaxInt, Attempt: math.MaxInt, Code: code,
+			Message: bounds.Clip(strings.Repeat(text, bounds.MaxErrorText), bounds.MaxErrorText), RetryCount: math.MaxInt, Exhausted: true, RetryIn: math.MaxInt64,
 			StartedAt: year9999, Duration: math.MaxInt64, StreamSeq: math.MaxUint64, PublishedAt: year9999,
 		}
 		failed := Attempt{
-			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", maxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
-			ErrorCode: strings.Repeat("c", maxConsumer), ErrorMessage: o.Message,
+			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", bounds.MaxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
+			ErrorCode: strings.Repeat("c", bounds.MaxConsumer), ErrorMessage: o.Message,
 		}
 		if o.Earlier = earlier(slices.Repeat([]Attempt{failed}, keptAttempts)); len(o.Earlier) == 0 {
 			t.Errorf("no room for an earlier attempt with a text of %.5q", text)
 		}
-		data, err := OutcomeBatch{Instance: strings.Repeat("<", maxAggregate), Outcomes: []Outcome{o}}.Encode()
+		data, err := OutcomeBatch{Instance: strings.Repeat("<", bounds.MaxAggregate), Outcomes: []Outcome{o}}.Encode()
 		alone, _ := OutcomeBatch{}.Encode()
-		if size := len(data) - len(alone) - 6*maxAggregate; err != nil || size > o.maxSize() || len(data)+headerRoom > largestOutcome {
+		if size := len(data) - len(alone) - 6*bounds.MaxAggregate; err != nil || size > o.maxSize() || len(data)+headerRoom > largestOutcome {
 			t.Errorf("outcome of %d bytes with a text of %.5q, bound %d (%v)", size, text, o.maxSize(), err)
 		}
 	}
@@ -228,7 +231,7 @@ func TestStalledDurableIsTold(t *testing.T) {
 		"no room":          {func(*jetstream.ConsumerInfo) {}, false, 1, false},
 		"paused":           {func(i *jetstream.ConsumerInfo) { i.Paused = true }, true, 1, false},
 		"at a lower limit": {func(i *jetstream.ConsumerInfo) { i.NumAckPending, i.Config.MaxAckPending = 50, 50 }, true, 1, false},
-		"full of retries":  {func(i *jetstream.ConsumerInfo) { i.NumAckPending = maxAckPending }, true, 1, false},
+		"full of retries":  {func(i *jetstream.ConsumerInfo) { i.NumAckPending = natsconn.MaxAckPending }, true, 1, false},
 		"just bound again": {func(*jetstream.ConsumerInfo) {}, true, 2, false},
 	} {
 		var i idle

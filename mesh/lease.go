@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -98,7 +99,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 	var seen uint64
 	var seenAt time.Time
 	for ctx.Err() == nil {
-		looking, cancel := context.WithTimeout(ctx, publishTimeout)
+		looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 		doc, revision, err := l.ledger.readLease(looking, l.subscription)
 		if err == nil && (revision != seen || seenAt.IsZero()) {
 			seen, seenAt = revision, time.Now()
@@ -132,7 +133,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 // renew tries once, for no longer than the lease lasts, and returns when it ends now.
 func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[string]int) (expiry.Deadline, error) {
 	began := time.Now()
-	ctx, cancel := context.WithDeadline(ctx, minTime(ends.Monotonic, began.Add(publishTimeout)))
+	ctx, cancel := context.WithDeadline(ctx, minTime(ends.Monotonic, began.Add(natsconn.PublishTimeout)))
 	defer cancel()
 	l.doc.Waiting = waiting
 	if err := l.store(ctx, l.revision); err != nil {

@@ -9,7 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
 )
 
 // A Limit bounds the handlers of a subscription in all its processes together. Zero means no bound. An event that waits for the
@@ -25,7 +27,7 @@ type Limit struct {
 }
 
 func validLimit(l Limit) bool {
-	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= maxWait && (l.Per == 0 || l.Rate > 0)
+	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
 }
 
 // startInterval is the time between two starts, 0 without a rate.
@@ -147,7 +149,7 @@ type reservation struct {
 func newLimiter(r *runner) *limiter {
 	l := &limiter{r: r, id: uuid.NewString()}
 	l.wake = make(chan struct{}, 1)
-	l.linger = time.AfterFunc(maxWait, func() { trySend(l.wake, struct{}{}) })
+	l.linger = time.AfterFunc(bounds.MaxWait, func() { trySend(l.wake, struct{}{}) })
 	l.linger.Stop()
 	return l
 }
@@ -194,7 +196,7 @@ func (l *limiter) run(ctx context.Context) {
 
 // reserve may be repeated after a write of unknown outcome: a process states its totals.
 func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (reservation, error) {
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
 	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {

@@ -1,9 +1,5 @@
 package mesh
 
-import (
-	"jetmesh/internal/jsx/natsconn"
-)
-
 // The mesh asks for its defaults first, since programs of the first release compare them exactly. Only when the server refuses does
 // it ask for less. A server tells its own limits nowhere but at the end of that refusal.
 
@@ -16,5 +12,3 @@ const (
 
 // maxDescription leaves room for an ellipsis within the 4,096 bytes that a server allows a consumer's description.
 const maxDescription = 4093
-
-const maxAckPending = natsconn.MaxAckPending

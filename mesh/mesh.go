@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 )
@@ -86,9 +87,9 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		return nil, fieldErrorf("checkpointInterval", "must be positive, not %s", cfg.CheckpointInterval)
 	}
 	if cfg.Role != "" && !slices.Contains(Roles(), cfg.Role) {
-		return nil, fieldErrorf("role", "must be one of %v, not %q", Roles(), clip(string(cfg.Role), 40))
+		return nil, fieldErrorf("role", "must be one of %v, not %q", Roles(), bounds.Clip(string(cfg.Role), 40))
 	}
-	if err := checkText("instance", cfg.Instance, maxAggregate); err != nil {
+	if err := checkText("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
 	}
 	if cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100); cfg.MetricEventTypes < 0 {
@@ -117,7 +118,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 
 func defaultInstance() string {
 	host, err := os.Hostname()
-	if err != nil || hasControl(host) {
+	if err != nil || bounds.HasControl(host) {
 		host = "unknown"
 	}
 	return fmt.Sprintf("%.100s-%d-%s", host, os.Getpid(), strings.ToLower(uuid.NewString()[:4]))
@@ -177,14 +178,6 @@ func (m *Mesh) Run(ctx context.Context) error {
 		return err
 	}
 	return m.pool.Run(ctx, subs)
-}
-
-// clip cuts a text to a length in bytes and makes it valid UTF-8, as JSON and Postgres want it.
-func clip(s string, limit int) string {
-	if len(s) <= limit {
-		return strings.ToValidUTF8(s, "\ufffd")
-	}
-	return strings.ToValidUTF8(s[:limit], "") + "…"
 }
 
 // Now is the server's time, as far as the mesh has been told; before that, this process's.

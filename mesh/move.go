@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
@@ -68,7 +69,7 @@ type plannedOwner struct {
 func (reg *Registry) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (done Moved, err error) {
 	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
 	switch {
-	case !validName(mv.To, maxConsumer):
+	case !bounds.ValidName(mv.To, bounds.MaxConsumer):
 		return done, fieldErrorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
 	case mv.From == mv.To:
 		return done, fieldErrorf("to", "must differ from %s: a new name keeps the former service's processes out", mv.From)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"jetmesh/internal/engine/bounds"
 )
 
 // Names are the names of a mesh on the wire. Subscriptions, relays and operators of
@@ -15,7 +17,7 @@ const defaultPrefix = "mesh"
 // NewNames checks the prefix: 1 to 32 of a-z and 0-9; "" means "mesh".
 func NewNames(prefix string) (Names, error) {
 	prefix = cmp.Or(prefix, defaultPrefix)
-	if len(prefix) > 32 || !only(prefix, func(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }) {
+	if len(prefix) > 32 || !bounds.Only(prefix, func(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }) {
 		return Names{}, fieldErrorf("prefix", "must be 1 to 32 of a-z 0-9, not %.60q", prefix)
 	}
 	return Names{prefix}, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -209,7 +210,7 @@ func (o *order) handOver() {
 			break // it comes again after AckWait
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), publishTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), natsconn.PublishTimeout)
 	defer cancel()
 	if err := o.lease.release(ctx); err != nil {
 		o.r.log.Debug().Err(err).Msg("cannot release the lease")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -137,7 +138,7 @@ func (g *pauseGate) rest() bool {
 
 // look returns the end of the pause, zero without one. For a durable that is missing, the checkpoint answers.
 func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	r, durable := g.r, g.r.durableName()
 	info, err := r.registry.durableInfo(ctx, durable)

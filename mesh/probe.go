@@ -1,5 +1,7 @@
 package mesh
 
+import "jetmesh/internal/engine/bounds"
+
 // A Probe lets the end-to-end tests of package mesh wait for states of a pool that NATS does not show.
 type Probe struct{ Pool *Pool }
 
@@ -36,7 +38,7 @@ func (p Probe) SawPause() bool {
 
 // AssumeNoPause lets the first subscription start handlers without news from NATS, until its next delivery.
 func (p Probe) AssumeNoPause() {
-	ofRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(maxWait)) })
+	ofRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(bounds.MaxWait)) })
 }
 
 // AwaitingLimit counts the first subscription's deliveries that wait for its Limit.

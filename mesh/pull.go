@@ -81,7 +81,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 
 func newPuller(r *runner, handlers context.Context) (*puller, error) {
 	p := &puller{
-		r: r, subject: jsAPI + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName(), inbox: r.bus.Conn.NewInbox(),
+		r: r, subject: jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName(), inbox: r.bus.Conn.NewInbox(),
 		closed: make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
 	}
 	switch {

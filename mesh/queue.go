@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
 )
@@ -30,7 +31,7 @@ func (reg *Registry) Destination(ctx context.Context, name string) (Subscription
 }
 
 func (reg *Registry) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
-	if strings.HasPrefix(name, hookstream.QueuePrefix) && validName(name, maxConsumer) {
+	if strings.HasPrefix(name, hookstream.QueuePrefix) && bounds.ValidName(name, bounds.MaxConsumer) {
 		_, found, err = reg.Checkpoints.Load(ctx, kv.QueueKey(name), &q)
 	}
 	return q, found, err

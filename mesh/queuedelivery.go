@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 )
@@ -89,7 +90,7 @@ func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *Fail
 			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping,
 		})
 	})
-	a.Duration, a.ErrorMessage = time.Since(a.StartedAt), clip(note, maxErrorText)
+	a.Duration, a.ErrorMessage = time.Since(a.StartedAt), bounds.Clip(note, bounds.MaxErrorText)
 	return f
 }
 

@@ -41,7 +41,7 @@ func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []s
 			Last string `json:"last_by_subj"`
 		}{l.RecordSubject(subscription, eventIDs[i])})
 		if err == nil {
-			err = nc.PublishRequest(jsAPI+"STREAM.MSG.GET."+l.Stream, inbox+"."+strconv.Itoa(i), asked)
+			err = nc.PublishRequest(jetstream.DefaultAPIPrefix+"STREAM.MSG.GET."+l.Stream, inbox+"."+strconv.Itoa(i), asked)
 		}
 		if err != nil {
 			return fmt.Errorf("mesh: read failure records: %w", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 )
 
@@ -56,7 +57,7 @@ func (o *order) nextMatch(ctx context.Context, next map[string]uint64, from uint
 	first := uint64(math.MaxUint64)
 	for filter := range next {
 		if next[filter] < from {
-			asking, cancel := context.WithTimeout(ctx, publishTimeout)
+			asking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 			msg, err := streamread.First(asking, stream, filter, from)
 			cancel()
 			if err != nil {
@@ -94,7 +95,7 @@ func (o *order) nakRange(ctx context.Context, info *jetstream.ConsumerInfo, firs
 	if !live {
 		return errors.New("the lease has ended")
 	}
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	for i, seq := range sequences {
 		// Delivery count, stream sequence, delivery number, time, pending. Any delivery number above the ack floor is accepted.

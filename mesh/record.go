@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 )
 
@@ -66,7 +67,7 @@ func (r *Record) Fail(code, message string) {
 func (r *Record) FailWith(f *Failure, b Backoff) {
 	r.Status, r.Marked = RecordFailed, false
 	r.RetryCount++
-	r.ErrorCode, r.ErrorMessage = f.Code, clip(f.Text, maxErrorText)
+	r.ErrorCode, r.ErrorMessage = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText)
 	r.Exhausted, r.NextRetryAt = f.Permanent || r.exhausted(), time.Time{}
 	if r.Exhausted {
 		return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
@@ -19,7 +20,7 @@ import (
 
 // RenameSubscription gives a subscription another name. mesh.Mesh.RenameSubscription has the full contract.
 func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, force bool) error {
-	if !validName(to, maxConsumer) {
+	if !bounds.ValidName(to, bounds.MaxConsumer) {
 		return fieldErrorf("name", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", to)
 	}
 	if from == to {

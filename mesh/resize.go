@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/natsconn"
 )
 
@@ -24,7 +25,7 @@ func (m *Manager) ChangeStreams(ctx context.Context, t Topology, sizes map[strin
 	}
 	for name, size := range sizes {
 		if _, ok := wanted[name]; !ok {
-			return nil, fieldErrorf("size", "names no stream of the mesh: %q is not one of %s", clip(name, 60), strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
+			return nil, fieldErrorf("size", "names no stream of the mesh: %q is not one of %s", bounds.Clip(name, 60), strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
 		}
 		if size <= 0 {
 			return nil, fieldErrorf("size", "of %s must be a positive number of bytes, not %d", name, size)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
 )
@@ -54,7 +56,7 @@ func (pool *Pool) checkSettling(ctx context.Context, subs []*plan) error {
 
 // consuming are the subjects by which a durable's messages are pulled and acked.
 func consuming(stream, durable string) []string {
-	return []string{jsAPI + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
+	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
 func (m *Manager) need(rights natsrights.Rights, role Role, subjects ...string) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/retry"
 )
 
@@ -60,7 +61,7 @@ func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
 
 // ackWaitOf is the durable's, unless no process could keep it: then the durable is refused.
 func ackWaitOf(cfg jetstream.ConsumerConfig, s *plan) time.Duration {
-	if cfg.AckWait < time.Second || cfg.AckWait > maxWait {
+	if cfg.AckWait < time.Second || cfg.AckWait > bounds.MaxWait {
 		return s.AckWait
 	}
 	return cfg.AckWait

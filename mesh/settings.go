@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 )
@@ -33,7 +34,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to Settin
 	switch {
 	case to == Settings{}:
 		return fieldErrorf("settings", "are empty: set AckWait or Ordered")
-	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > maxWait):
+	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > bounds.MaxWait):
 		return fieldErrorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)
 	case wait < 0:
 		return fieldErrorf("wait", "must be positive, not %s", wait)

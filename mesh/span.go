@@ -8,6 +8,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/obs/spans"
 )
 
@@ -62,7 +63,7 @@ func RecordFailure(span trace.Span, f *Failure) {
 	}
 	span.SetAttributes(attribute.String("jetmesh.error_code", f.Code))
 	message := strings.TrimSuffix(f.Text, "\n"+f.stack)
-	spans.Exception{Type: f.goType, Message: clip(message, maxErrorText), Stack: f.stack}.Record(span, errorType)
+	spans.Exception{Type: f.goType, Message: bounds.Clip(message, bounds.MaxErrorText), Stack: f.stack}.Record(span, errorType)
 }
 
 // SpanAttributes are the attributes of a span about the event. They include none of its content.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/sibling"
 )
 
@@ -115,16 +116,10 @@ type Subscription struct {
 
 }
 
-const (
-	defaultMaxRetries  = 10
-	defaultBackoffBase = time.Second
-	defaultBackoffCap  = 10 * time.Minute
-)
-
 // MaxRetries is the number of retries that an Event.MaxRetries means where no subscription
 // sets another default.
 func MaxRetries(n int) int {
-	return max(cmp.Or(n, defaultMaxRetries), 0)
+	return max(cmp.Or(n, bounds.DefaultMaxRetries), 0)
 }
 
 // On makes a subscription with one handler for one event type of a consumer. The payload
@@ -266,9 +261,6 @@ func agree[T comparable](errs *[]error, name, field string, have *T, want T) {
 	}
 }
 
-// maxWait keeps times that are reckoned from a setting far from overflow.
-const maxWait = 1000 * time.Hour
-
 // complete fills in defaults and checks bounds.
 func (s *merged) complete() error {
 	var errs []error
@@ -277,7 +269,7 @@ func (s *merged) complete() error {
 			errs = append(errs, fieldErrorf(field, "of subscription %s must be %s, not %v", s.Name, want, got))
 		}
 	}
-	s.MaxRetries = cmp.Or(s.MaxRetries, defaultMaxRetries)
+	s.MaxRetries = cmp.Or(s.MaxRetries, bounds.DefaultMaxRetries)
 	s.Concurrency = cmp.Or(s.Concurrency, 16)
 	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute)
 	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
@@ -286,15 +278,15 @@ func (s *merged) complete() error {
 		s.passer = new(passer)
 	}
 	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
-	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, defaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, defaultBackoffCap)}
-	check(validName(s.Name, maxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
-	check(len(s.Title) <= 200 && !hasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
+	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
+	check(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
+	check(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	check(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	check(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
 	check(validLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
-	check(s.Timeout > 0 && s.Timeout <= maxWait, "timeout", "positive, at most 1000h", s.Timeout)
-	check(s.AckWait >= time.Second && s.AckWait <= maxWait, "ackWait", "between 1s and 1000h", s.AckWait)
-	check(s.AwaitHandler > 0 && s.AwaitHandler <= maxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
+	check(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
+	check(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
+	check(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
 	check(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
 	check(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	check(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 )
@@ -133,7 +134,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o RemoveO
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
-		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && validName(name, maxConsumer) { // it may have ended before, and left failures
+		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && bounds.ValidName(name, bounds.MaxConsumer) { // it may have ended before, and left failures
 			if left, forgetErr := reg.forgetFailures(ctx, name); forgetErr != nil || left != (Ended{}) {
 				return left, forgetErr
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -141,7 +142,7 @@ type idle struct {
 const stallAfter = 3 * pullExpiry
 
 func (i *idle) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, now time.Time) bool {
-	if !room || info.NumPending == 0 || info.Paused || info.NumAckPending >= cmp.Or(info.Config.MaxAckPending, maxAckPending) {
+	if !room || info.NumPending == 0 || info.Paused || info.NumAckPending >= cmp.Or(info.Config.MaxAckPending, natsconn.MaxAckPending) {
 		*i = idle{}
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -60,7 +61,7 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 
 // info asks for the durable's state; a missing durable has delivered nothing.
 func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	info, err := o.r.registry.durableInfo(ctx, o.r.durableName())
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {

@@ -168,7 +168,7 @@ func (m *Manager) applyStream(ctx context.Context, t Topology, r Role, want, ful
 			s, err = m.bus.JS.Stream(ctx, want.Name)
 		}
 	}
-	if denied := (*PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jsAPI+"STREAM.CREATE."+want.Name {
+	if denied := (*PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
 		return "", &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/sibling"
 )
 
@@ -116,7 +117,7 @@ func SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source
-// and a time, whether they are set yet or not. The sequence is left to wireReserve: a relay must not refuse what a writer accepted.
+// and a time, whether they are set yet or not. The sequence is left to WireReserve: a relay must not refuse what a writer accepted.
 func (e *Event) headerSize() int {
 	const uuidLen, timeLen = 36, len("2006-01-02T15:04:05.999999999Z")
 	line := func(key, value int) int { return key + len(": \r\n") + value }
@@ -247,10 +248,10 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	case err != nil:
 	case version != "1.0":
 		err = fieldErrorf(hdrSpecVersion, "is %.20q, not 1.0", version)
-	case !validName(e.ID, maxConsumer):
-		err = fieldErrorf(hdrID, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", maxConsumer, e.ID)
-	case e.Source != "" && !validName(e.Source, maxConsumer):
-		err = fieldErrorf(hdrSource, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", maxConsumer, e.Source)
+	case !bounds.ValidName(e.ID, bounds.MaxConsumer):
+		err = fieldErrorf(hdrID, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.ID)
+	case e.Source != "" && !bounds.ValidName(e.Source, bounds.MaxConsumer):
+		err = fieldErrorf(hdrSource, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.Source)
 	default:
 		err = errors.Join(checkConsumer(e.Consumer), checkType(hdrType, e.Type))
 	}
@@ -272,7 +273,7 @@ func lowerKey(key string) string {
 // percentEncode writes a header value as the CloudEvents bindings demand: everything
 // but printable ASCII, and also space, quote and percent, becomes %XX.
 func percentEncode(s string) string {
-	if only(s, plainByte) {
+	if bounds.Only(s, plainByte) {
 		return s
 	}
 	const hex = "0123456789ABCDEF"
