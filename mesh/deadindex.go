@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/jsx/streamread"
 )
 
@@ -23,7 +24,7 @@ func (v *View) followDead(ctx context.Context) {
 		Take: func(msg *streamread.Message) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			id := strings.Clone(percentDecode(msg.Header.Get(hdrID))) // "" of a malformed message, which a search must still find
+			id := strings.Clone(cloudevent.PercentDecode(msg.Header.Get(cloudevent.HdrID))) // "" of a malformed message, which a search must still find
 			v.dead[id] = append(v.dead[id], msg.Seq)
 		},
 	})

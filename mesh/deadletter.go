@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/cloudevent"
 )
 
 // A dead letter is the event's message, published to MESH_DEAD with the event's headers and
@@ -37,8 +38,8 @@ func (st *Store) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
 	set(hdrDeadCode, r.ErrorCode)
-	set(hdrDeadMessage, percentEncode(bounds.Clip(r.ErrorMessage, deadText)))
-	set(hdrRetryCount, strconv.Itoa(r.RetryCount))
+	set(hdrDeadMessage, cloudevent.PercentEncode(bounds.Clip(r.ErrorMessage, deadText)))
+	set(cloudevent.HdrRetryCount, strconv.Itoa(r.RetryCount))
 	set(hdrDeadAt, r.UpdatedAt.UTC().Format(time.RFC3339Nano))
 	set(hdrDeadSeq, strconv.FormatUint(streamSeq, 10))
 	short := []Attempt{}
@@ -51,7 +52,7 @@ func (st *Store) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64
 		if err != nil {
 			return fmt.Errorf("mesh: encode attempts of event %s: %w", e.ID, err)
 		}
-		if text := percentEncode(string(data)); len(text) <= deadAttemptsBytes {
+		if text := cloudevent.PercentEncode(string(data)); len(text) <= deadAttemptsBytes {
 			set(hdrDeadAttempts, text)
 			return st.bus.JS.Store(ctx, msg)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/jsx/streamread"
 )
 
@@ -235,10 +236,10 @@ func parseDeadLetter(header nats.Header, data []byte, seq uint64) DeadLetter {
 	d := DeadLetter{Event: event, Seq: seq}
 	d.Subscription = header.Get(hdrDeadSubscription)
 	d.ErrorCode = header.Get(hdrDeadCode)
-	d.ErrorMessage = percentDecode(header.Get(hdrDeadMessage))
-	d.RetryCount, _ = strconv.Atoi(header.Get(hdrRetryCount))
+	d.ErrorMessage = cloudevent.PercentDecode(header.Get(hdrDeadMessage))
+	d.RetryCount, _ = strconv.Atoi(header.Get(cloudevent.HdrRetryCount))
 	d.DiedAt, _ = time.Parse(time.RFC3339Nano, header.Get(hdrDeadAt))
 	d.StreamSeq, _ = strconv.ParseUint(header.Get(hdrDeadSeq), 10, 64)
-	_ = json.Unmarshal([]byte(percentDecode(header.Get(hdrDeadAttempts))), &d.Attempts) // left empty, see above
+	_ = json.Unmarshal([]byte(cloudevent.PercentDecode(header.Get(hdrDeadAttempts))), &d.Attempts) // left empty, see above
 	return d
 }

@@ -11,98 +11,15 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/sibling"
 )
-
-// The wire form is a CloudEvents 1.0 message in binary mode. These names are read by
-// other CloudEvents clients too; renaming one breaks them and every stored message.
-// Type, consumer and key repeat the subject and the message id, but released handlers read only these headers.
-const (
-	hdrSpecVersion    = "ce-specversion"
-	hdrID             = "ce-id"
-	hdrSource         = "ce-source"
-	hdrType           = "ce-type"
-	hdrSubject        = "ce-subject"
-	hdrTime           = "ce-time"
-	hdrContentType    = "ce-datacontenttype"
-	hdrConsumer       = "ce-consumer"
-	hdrAggregateType  = "ce-aggregatetype"
-	hdrIdempotencyKey = "ce-idempotencykey"
-	hdrTraceID        = "ce-traceid"
-	hdrMaxRetries     = "ce-maxretries"
-	hdrTraceParent    = "traceparent"
-	hdrTraceState     = "tracestate"
-
-	// The mesh's own: absent means 0.
-	hdrGeneration  = "mesh-generation"
-	hdrRetryCount  = "mesh-retry-count"
-	hdrLastAttempt = "mesh-last-attempt"
-	hdrSequence    = "mesh-seq"
-	// Present, as "1", where an earlier message of the event may have been handled.
-	hdrRepublished = "mesh-republished"
-)
-
-// each calls fn for every header of e on the wire, in a fixed order.
-func (e *Event) each(fn func(key, value string)) {
-	attr := func(key, value string) {
-		if value != "" {
-			fn(key, percentEncode(value))
-		}
-	}
-	fn(hdrSpecVersion, "1.0")
-	attr(hdrID, e.ID)
-	attr(hdrSource, e.Source)
-	attr(hdrType, e.Type)
-	attr(hdrSubject, e.AggregateID)
-	if !e.Time.IsZero() {
-		fn(hdrTime, e.Time.UTC().Format(time.RFC3339Nano))
-	}
-	if e.ContentType == "" {
-		fn(hdrContentType, DefaultContentType)
-	} else {
-		attr(hdrContentType, e.ContentType)
-	}
-	attr(hdrConsumer, e.Consumer)
-	attr(hdrAggregateType, e.AggregateType)
-	attr(hdrIdempotencyKey, e.IdempotencyKey)
-	attr(hdrTraceID, e.TraceID)
-	switch {
-	case e.MaxRetries > 0:
-		fn(hdrMaxRetries, strconv.Itoa(e.MaxRetries))
-	case e.MaxRetries == NoRetries:
-		fn(hdrMaxRetries, "0")
-	}
-	if e.TraceParent != "" {
-		fn(hdrTraceParent, e.TraceParent)
-	}
-	if e.TraceState != "" {
-		fn(hdrTraceState, e.TraceState)
-	}
-	if e.Sequence > 0 {
-		fn(hdrSequence, strconv.FormatInt(e.Sequence, 10))
-	}
-	if e.Generation > 0 {
-		fn(hdrGeneration, strconv.Itoa(e.Generation))
-	}
-	if e.Failures > 0 {
-		fn(hdrRetryCount, strconv.Itoa(e.Failures))
-	}
-	if e.LastAttempt > 0 {
-		fn(hdrLastAttempt, strconv.Itoa(e.LastAttempt))
-	}
-	if e.Republished {
-		fn(hdrRepublished, "1")
-	}
-	for key, value := range e.Headers {
-		fn(key, value)
-	}
-}
 
 // Header is e's header on the wire, without the message id.
 func (e *Event) Header() nats.Header {
 	const most = 14 // of one without a past, with its message id: a map of more takes twice the memory
 	header, values := make(nats.Header, most+len(e.Headers)), make([]string, 0, most+len(e.Headers))
-	e.each(func(key, value string) {
+	(*cloudevent.Event)(e).Each(func(key, value string) {
 		n := len(values)
 		values = append(values, value)
 		header[key] = values[n : n+1 : n+1]
@@ -113,7 +30,7 @@ func (e *Event) Header() nats.Header {
 // SetHeaders sets the headers that [Event.Message] would make.
 func SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
 	b.Set(nats.MsgIdHdr, msgID)
-	e.each(b.Set)
+	(*cloudevent.Event)(e).Each(b.Set)
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source
@@ -122,19 +39,19 @@ func (e *Event) headerSize() int {
 	const uuidLen, timeLen = 36, len("2006-01-02T15:04:05.999999999Z")
 	line := func(key, value int) int { return key + len(": \r\n") + value }
 	size := len("NATS/1.0\r\n\r\n") + line(len(nats.MsgIdHdr), len(e.msgIDForSize()))
-	e.each(func(key, value string) {
-		if key != hdrSequence {
+	(*cloudevent.Event)(e).Each(func(key, value string) {
+		if key != cloudevent.HdrSequence {
 			size += line(len(key), len(value))
 		}
 	})
 	if e.ID == "" {
-		size += line(len(hdrID), uuidLen)
+		size += line(len(cloudevent.HdrID), uuidLen)
 	}
 	if e.Source == "" {
-		size += line(len(hdrSource), uuidLen)
+		size += line(len(cloudevent.HdrSource), uuidLen)
 	}
 	if e.Time.IsZero() {
-		size += line(len(hdrTime), timeLen)
+		size += line(len(cloudevent.HdrTime), timeLen)
 	}
 	return size
 }
@@ -170,7 +87,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	var version string
 	var err error
 	text := func(dst *string, key, value string) {
-		if *dst = percentDecode(value); !utf8.ValidString(*dst) {
+		if *dst = cloudevent.PercentDecode(value); !utf8.ValidString(*dst) {
 			err = fieldErrorf(key, "is not valid UTF-8: %.60q", value)
 		}
 	}
@@ -188,51 +105,51 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		}
 		value := values[0]
 		switch lower := lowerKey(key); lower {
-		case hdrSpecVersion:
+		case cloudevent.HdrSpecVersion:
 			version = value
-		case hdrID:
+		case cloudevent.HdrID:
 			text(&e.ID, lower, value)
-		case hdrSource:
+		case cloudevent.HdrSource:
 			text(&e.Source, lower, value)
-		case hdrType:
+		case cloudevent.HdrType:
 			text(&e.Type, lower, value)
-		case hdrSubject:
+		case cloudevent.HdrSubject:
 			text(&e.AggregateID, lower, value)
-		case hdrTime:
+		case cloudevent.HdrTime:
 			t, timeErr := time.Parse(time.RFC3339Nano, value)
 			if e.Time = t; timeErr != nil || e.checkTime() != nil {
-				err = fieldErrorf(hdrTime, "is not an RFC 3339 time: %.60q", value)
+				err = fieldErrorf(cloudevent.HdrTime, "is not an RFC 3339 time: %.60q", value)
 			}
-		case hdrContentType:
+		case cloudevent.HdrContentType:
 			text(&e.ContentType, lower, value)
-		case hdrConsumer:
+		case cloudevent.HdrConsumer:
 			text(&e.Consumer, lower, value)
-		case hdrAggregateType:
+		case cloudevent.HdrAggregateType:
 			text(&e.AggregateType, lower, value)
-		case hdrIdempotencyKey:
+		case cloudevent.HdrIdempotencyKey:
 			text(&e.IdempotencyKey, lower, value)
-		case hdrTraceID:
+		case cloudevent.HdrTraceID:
 			text(&e.TraceID, lower, value)
-		case hdrTraceParent:
+		case cloudevent.HdrTraceParent:
 			e.TraceParent = value
-		case hdrTraceState:
+		case cloudevent.HdrTraceState:
 			e.TraceState = value
-		case hdrMaxRetries:
+		case cloudevent.HdrMaxRetries:
 			number(&e.MaxRetries, lower, value)
 			if e.MaxRetries == 0 {
 				e.MaxRetries = NoRetries
 			}
-		case hdrGeneration:
+		case cloudevent.HdrGeneration:
 			number(&e.Generation, lower, value)
-		case hdrRetryCount:
+		case cloudevent.HdrRetryCount:
 			number(&e.Failures, lower, value)
-		case hdrLastAttempt:
+		case cloudevent.HdrLastAttempt:
 			number(&e.LastAttempt, lower, value)
-		case hdrSequence:
+		case cloudevent.HdrSequence:
 			if n, convErr := strconv.ParseInt(value, 10, 64); convErr == nil && n > 0 { // an event is handled without it
 				e.Sequence = n
 			}
-		case hdrRepublished:
+		case cloudevent.HdrRepublished:
 			e.Republished = true
 		default:
 			if reservedHeader(lower) || !validHeaderKey(key) {
@@ -247,13 +164,13 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	switch {
 	case err != nil:
 	case version != "1.0":
-		err = fieldErrorf(hdrSpecVersion, "is %.20q, not 1.0", version)
+		err = fieldErrorf(cloudevent.HdrSpecVersion, "is %.20q, not 1.0", version)
 	case !bounds.ValidName(e.ID, bounds.MaxConsumer):
-		err = fieldErrorf(hdrID, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.ID)
+		err = fieldErrorf(cloudevent.HdrID, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.ID)
 	case e.Source != "" && !bounds.ValidName(e.Source, bounds.MaxConsumer):
-		err = fieldErrorf(hdrSource, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.Source)
+		err = fieldErrorf(cloudevent.HdrSource, "must be 1 to %d of A-Z a-z 0-9 _ -, not %.80q", bounds.MaxConsumer, e.Source)
 	default:
-		err = errors.Join(checkConsumer(e.Consumer), checkType(hdrType, e.Type))
+		err = errors.Join(checkConsumer(e.Consumer), checkType(cloudevent.HdrType, e.Type))
 	}
 	if err != nil {
 		return e, fmt.Errorf("mesh: message is not an event: %w", err)
@@ -264,48 +181,8 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 // lowerKey is [strings.ToLower], but quicker for the keys that every message has.
 func lowerKey(key string) string {
 	switch key {
-	case hdrSpecVersion, hdrID, hdrSource, hdrType, hdrSubject, hdrTime, hdrContentType, hdrConsumer, hdrAggregateType, hdrIdempotencyKey, hdrTraceID, hdrSequence:
+	case cloudevent.HdrSpecVersion, cloudevent.HdrID, cloudevent.HdrSource, cloudevent.HdrType, cloudevent.HdrSubject, cloudevent.HdrTime, cloudevent.HdrContentType, cloudevent.HdrConsumer, cloudevent.HdrAggregateType, cloudevent.HdrIdempotencyKey, cloudevent.HdrTraceID, cloudevent.HdrSequence:
 		return key
 	}
 	return strings.ToLower(key)
-}
-
-// percentEncode writes a header value as the CloudEvents bindings demand: everything
-// but printable ASCII, and also space, quote and percent, becomes %XX.
-func percentEncode(s string) string {
-	if bounds.Only(s, plainByte) {
-		return s
-	}
-	const hex = "0123456789ABCDEF"
-	var b strings.Builder
-	for i := range len(s) {
-		if c := s[i]; plainByte(c) {
-			b.WriteByte(c)
-		} else {
-			b.Write([]byte{'%', hex[c>>4], hex[c&15]})
-		}
-	}
-	return b.String()
-}
-
-func plainByte(c byte) bool { return c > ' ' && c < 0x7f && c != '"' && c != '%' }
-
-// percentDecode reads it back. A percent sign that begins no %XX stands for itself, as
-// the bindings advise.
-func percentDecode(s string) string {
-	if strings.IndexByte(s, '%') < 0 {
-		return s
-	}
-	b := make([]byte, 0, len(s))
-	for i := 0; i < len(s); i++ {
-		if s[i] == '%' && i+2 < len(s) {
-			if n, err := strconv.ParseUint(s[i+1:i+3], 16, 8); err == nil {
-				b = append(b, byte(n))
-				i += 2
-				continue
-			}
-		}
-		b = append(b, s[i])
-	}
-	return string(b)
 }
