@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/mesh/event"
 )
 
 // Message handling in the active process of an ordered subscription.
@@ -37,7 +39,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		subject: msg.Subject, header: msg.Header, data: msg.Data, size: memoryOf(msg), loaded: true,
 	}
 	h.at.Store(&arrival{reply: msg.Reply, meta: meta})
-	if e, err := ParseMessage(h.header, h.data); err == nil {
+	if e, err := event.ParseMessage(h.header, h.data); err == nil {
 		h.id, h.key = e.ID, laneKey{e.AggregateType, e.AggregateID}
 	} else {
 		h.key = laneKey{"", fmt.Sprintf("message %d", h.seq)}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/mesh/event"
 )
 
 // finish hands the delivery to the outcome writer, which answers the message after the
@@ -88,15 +89,15 @@ func (d *delivery) reject(ctx context.Context, why error) {
 		Msg("message is not a jetmesh event, dead-lettered")
 	// Its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
-	e := Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
+	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = parseEventSubject(d.r.bus.Names, d.msg.Subject())
-	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
+	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
 	d.bury(ctx, &e, rec, settled{})
 }
 
 // bury stores a dead letter and then ends the message. While the dead letter cannot be stored
 // the message comes back, without its handler, and holds up no others.
-func (d *delivery) bury(ctx context.Context, e *Event, rec *Record, s settled) {
+func (d *delivery) bury(ctx context.Context, e *event.Event, rec *Record, s settled) {
 	if err := d.r.dead.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))

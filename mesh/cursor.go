@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"hash/fnv"
+
+	"jetmesh/internal/engine/check"
 )
 
 // cursorOf is the cursor of a list: its version, the filter it belongs to, and the number below which the next page begins.
@@ -17,9 +19,9 @@ func parseCursor(version string, filter any, cursor string) (below uint64, err e
 	_, scanErr := fmt.Sscanf(string(data), version+".%16x.%d", &hash, &below)
 	switch {
 	case decodeErr != nil || scanErr != nil || below == 0:
-		return 0, fieldErrorf("cursor", "is not a cursor that a list returned")
+		return 0, check.Errorf("cursor", "is not a cursor that a list returned")
 	case cursorOf(version, filter, below) != cursor:
-		return 0, fieldErrorf("cursor", "belongs to a list with another filter")
+		return 0, check.Errorf("cursor", "belongs to a list with another filter")
 	}
 	return below, nil
 }

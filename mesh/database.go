@@ -1,15 +1,18 @@
 package mesh
 
-import "jetmesh/internal/engine/sibling"
+import (
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh/event"
+)
 
 // database is that of the event's handler, or nil if the handler was not made with outbox.Once.
-func (s *plan) database(e *Event) sibling.Database {
+func (s *plan) database(e *event.Event) sibling.Database {
 	if s.databases == nil {
 		return nil
 	}
 	r := route{e.Consumer, e.Type}
 	if _, own := s.routes[r]; !own {
-		r.eventType = AnyType
+		r.eventType = event.AnyType
 	}
 	return s.databases[r]
 }

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/mesh/event"
 )
 
 // A dead letter is the event's message, published to MESH_DEAD with the event's headers and
@@ -32,7 +33,7 @@ const (
 
 // bury publishes the dead letter of an exhausted event. It is idempotent: its message id
 // names event, subscription and generation.
-func (st *Store) bury(ctx context.Context, e *Event, r *Record, streamSeq uint64) error {
+func (st *Store) bury(ctx context.Context, e *event.Event, r *Record, streamSeq uint64) error {
 	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type),
 		fmt.Sprintf("%s#%s#%d", e.ID, r.Subscription, r.Generation))
 	set := func(key, value string) { msg.Header[key] = []string{value} }

@@ -14,13 +14,15 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/event"
 )
 
 // A DeadLetter is an event that its subscription has given up, as MESH_DEAD keeps it.
 type DeadLetter struct {
-	Event                  // without its payload in a list
+	event.Event            // without its payload in a list
 	Seq          uint64    // in the stream of dead letters: its id
 	Subscription string    // that gave it up
 	ErrorCode    string    // why
@@ -50,7 +52,7 @@ type deadSearch struct {
 
 func (st *Store) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, search deadSearch) (page []DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
-		return nil, "", fieldErrorf("limit", "must be 1 to 200, not %d", limit)
+		return nil, "", check.Errorf("limit", "must be 1 to 200, not %d", limit)
 	}
 	filters, err := st.deadFilters(ctx, f)
 	if err != nil {
@@ -140,11 +142,11 @@ func (st *Store) deadFilter(f DeadFilter) (string, error) {
 	var errs []error
 	for _, name := range []string{f.Subscription, f.Consumer} {
 		if name != "" {
-			errs = append(errs, checkConsumer(name))
+			errs = append(errs, check.Consumer(name))
 		}
 	}
 	if f.Type != "" {
-		errs = append(errs, checkType("eventType", f.Type))
+		errs = append(errs, check.Type("eventType", f.Type))
 	}
 	return st.bus.Names.DeadSubject(cmp.Or(f.Subscription, "*"), cmp.Or(f.Consumer, "*"), cmp.Or(f.Type, ">")), errors.Join(errs...)
 }
@@ -232,8 +234,8 @@ func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 // parseDeadLetter reads a message that bury wrote. Missing or unreadable fields stay
 // empty: an operator must see a dead letter however it came about.
 func parseDeadLetter(header nats.Header, data []byte, seq uint64) DeadLetter {
-	event, _ := ParseMessage(header, data) // leaves the mesh-* headers out of Event.Headers
-	d := DeadLetter{Event: event, Seq: seq}
+	e, _ := event.ParseMessage(header, data) // leaves the mesh-* headers out of Event.Headers
+	d := DeadLetter{Event: e, Seq: seq}
 	d.Subscription = header.Get(hdrDeadSubscription)
 	d.ErrorCode = header.Get(hdrDeadCode)
 	d.ErrorMessage = cloudevent.PercentDecode(header.Get(hdrDeadMessage))

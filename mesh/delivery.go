@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/mesh/event"
 )
 
 // A delivery is one message in the hands of a runner, from the moment it was taken until
@@ -17,7 +19,7 @@ type delivery struct {
 	meta      metadata
 	pulled    pulled // msg, of an unordered subscription
 	place     int    // 1 + its index in the runner's active; 0: none
-	event     Event
+	event     event.Event
 	record    *Record // nil while the event never failed here
 	revision  uint64  // of the record
 	attempt   int
@@ -97,7 +99,7 @@ func (d *delivery) abandon(handlers context.Context) {
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
 	go func() {
 		defer d.r.running.Done()
-		d.settle(handlers, Failed(CodeTimeout, "handler did not return within %s and ignores its context", d.r.sub.Timeout))
+		d.settle(handlers, Failed(event.CodeTimeout, "handler did not return within %s and ignores its context", d.r.sub.Timeout))
 	}()
 }
 
@@ -114,7 +116,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		return false
 	}
 	d.r.meters.delivery(d.meta.NumDelivered)
-	if d.event, err = ParseMessage(d.msg.Headers(), d.msg.Data()); err != nil {
+	if d.event, err = event.ParseMessage(d.msg.Headers(), d.msg.Data()); err != nil {
 		d.reject(ctx, err)
 		return false
 	}
@@ -140,7 +142,7 @@ func (d *delivery) call(handlers context.Context) {
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
 	if d.held != nil && !d.r.order.mayCall(d) {
-		d.failure = Failed(CodeError, "not started: another process may be the active one") // cut off, no attempt
+		d.failure = Failed(event.CodeError, "not started: another process may be the active one") // cut off, no attempt
 		return
 	}
 	if d.permit != nil {

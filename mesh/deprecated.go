@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/event"
 )
 
 // EachLast calls fn with the messages that a stream of this mesh holds under the
@@ -69,21 +70,6 @@ func (m storedMsg) TermWithReason(reason string) error { return nil }
 // Deprecated: use [Checkpoint].
 type Floor = Checkpoint
 
-// Sampled reports, at no cost, whether the event was written under a span that is recorded.
-//
-// Deprecated: use IsSampled of [Event.SpanContext].
-func (e *Event) Sampled() bool {
-	const flags = len("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-")
-	if len(e.TraceParent) < flags+2 {
-		return false
-	}
-	switch e.TraceParent[flags+1] { // the lowest bit
-	case '1', '3', '5', '7', '9', 'b', 'd', 'f':
-		return true
-	}
-	return false
-}
-
 // PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
 // the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
 // durable is left unchanged. It needs a connection of the admin role.
@@ -92,7 +78,7 @@ func (e *Event) Sampled() bool {
 func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
 	var subs []Subscription
 	for _, consumer := range consumers {
-		s := Tap(name, OnRaw(consumer, AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))
+		s := Tap(name, OnRaw(consumer, event.AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))
 		s.Start = start
 		subs = append(subs, s)
 	}

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh/event"
 )
 
 // An engine is the layers of a mesh, for relays, command executors, webhooks and the admin API.
@@ -26,7 +27,7 @@ func (m *Mesh) Engine(sibling.Key) engine {
 }
 
 // HandleQueued makes the next attempt at an event of a webhook endpoint's queue, if one is due.
-func (en engine) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, handle Handler, backoff Backoff) (sibling.QueueResult, error) {
+func (en engine) HandleQueued(ctx context.Context, q *sibling.Queued, e event.Event, handle Handler, backoff event.Backoff) (sibling.QueueResult, error) {
 	return en.pool.HandleQueued(ctx, q, e, handle.adapt(Payloads{}), backoff)
 }
 
@@ -57,4 +58,6 @@ func (engine) Handled(v *View, durables []*Durable) map[string]int64 { return v.
 func (engine) RecordFailure(span trace.Span, f *Failure) { RecordFailure(span, f) }
 
 // SetHeaders sets the headers that [Event.Message] would make.
-func (engine) SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) { SetHeaders(b, e, msgID) }
+func (engine) SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {
+	SetHeaders(b, e, msgID)
+}

@@ -1,295 +1,165 @@
 package mesh
 
 import (
-	"encoding/json"
-	"errors"
-	"mime"
-	"strings"
+	"context"
 	"time"
-	"unicode/utf8"
 
-	"github.com/google/uuid"
+	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/mesh/event"
 )
 
-// Bounds of an event: what an index entry and a header line carry without harm.
-const (
-	maxTraceID     = 128
-	maxContentType = 128
-	maxHeaders     = 64
-	maxHeaderKey   = 128
-	maxHeaderBytes = 60 << 10 // of the server's 64 KiB; the rest is for replays and dead letters
+// Backoff is the delay between attempts: exponential with full jitter. Before retry n
+// (from 1) the delay is random between 0 and min(Cap, Base·2ⁿ⁻¹), so that events that
+// failed together do not come back together.
+type Backoff = event.Backoff
 
-	// DefaultMaxPayload is the server's max_payload that is assumed until the relay
-	// has met the server: the default of nats-server, in bytes.
-	DefaultMaxPayload = 1 << 20
-)
+// FieldError says which field of an event or a setting cannot be accepted, and why.
+// Several come joined with [errors.Join]; find one with [errors.As].
+type FieldError = event.FieldError
+
+// the handler returned an error
+const CodeError = event.CodeError
+
+// the handler panicked
+const CodePanic = event.CodePanic
+
+// the handler outlived its timeout
+const CodeTimeout = event.CodeTimeout
+
+// five recorded starts of the handler, after its first run, came to no end
+const CodeCrashLoop = event.CodeCrashLoop
+
+// the consumer is registered, the event type is not
+const CodeNoHandler = event.CodeNoHandler
+
+// the payload does not decode into the handler's type
+const CodeUndecodable = event.CodeUndecodable
+
+// the message is no event of the mesh
+const CodeMalformed = event.CodeMalformed
+
+// the relay can never publish the row
+const CodeUnpublished = event.CodeUnpublished
+
+// PermanentError is the error that [Permanent] returns.
+type PermanentError = event.PermanentError
+
+// Permanent wraps a handler's error that no retry can mend: the event is dead-lettered
+// now. Permanent(nil) is nil.
+func Permanent(err error) error { return event.Permanent(err) }
+
+// RetryAfterError is the error that [RetryAfter] returns.
+type RetryAfterError = event.RetryAfterError
+
+// PostponedError is the error that [Postpone] returns.
+type PostponedError = event.PostponedError
+
+// Postpone is for a handler that cannot try now, whatever the event: a dependency is paused, or known to be down. The event is redelivered
+// after the delay, from 0 to 24 hours; values outside are clamped. No attempt is counted, so it may wait like that for ever, and it waits
+// in its outbox, not in the stream. Meanwhile it is failed, with this error. Postpone(d, nil) is nil.
+func Postpone(d time.Duration, err error) error { return event.Postpone(d, err) }
+
+// RetryAfter wraps a handler's error and names the delay before the next attempt, in
+// place of the backoff; from 0 to 24 hours, values outside are clamped. It counts as
+// a failed attempt like any other error. RetryAfter(d, nil) is nil.
+func RetryAfter(d time.Duration, err error) error { return event.RetryAfter(d, err) }
+
+// has met the server: the default of nats-server, in bytes.
+const DefaultMaxPayload = event.DefaultMaxPayload
 
 // NoRetries as Event.MaxRetries or Subscription.MaxRetries means that the first
 // failure is the last.
-const NoRetries = -1
+const NoRetries = event.NoRetries
 
 // DefaultContentType is the content type of an event that names none.
-const DefaultContentType = "application/json"
+const DefaultContentType = event.DefaultContentType
 
 // ErasedContentType marks an event or a command whose payload and headers were erased. It is not replayed or refilled.
-const ErasedContentType = "application/vnd.jetmesh.erased"
+const ErasedContentType = event.ErasedContentType
 
 // An Event is a fact that a service tells others. The zero value of an optional
 // field means the default that the field names.
-type Event struct {
-	// ID is a UUID in its canonical form; made (version 7) when empty.
-	ID string
-	// Consumer is whom the event is for: 1 to 64 of A-Z a-z 0-9 _ -.
-	Consumer string
-	// Type names what happened: tokens of A-Z a-z 0-9 _ - joined by dots, at most 128 bytes.
-	Type string
-	// AggregateType and AggregateID name the thing it happened to: 1 to 255 bytes of
-	// UTF-8 without control characters.
-	AggregateType, AggregateID string
-	// IdempotencyKey names the business action, see [ValidateKey]. Optional: without
-	// one every Write is an event of its own.
-	IdempotencyKey string
-	// Payload is delivered byte for byte as it was written. For a JSON content type
-	// it must be valid JSON.
-	Payload []byte
-	// ContentType of the payload; default application/json.
-	ContentType string
-	// Headers go along with the message: at most 64, keys of letters, digits, '-', '_'
-	// and '.', values of UTF-8 without control characters or outer spaces. Keys that
-	// begin with ce-, nats- or mesh-, traceparent, tracestate and content-type are
-	// the mesh's own.
-	Headers map[string]string
-	// TraceID ties the event to the request that caused it: 1 to 128 of
-	// A-Z a-z 0-9 . _ @ : / -. When empty, Write takes it from the context, else makes one.
-	TraceID string
-	// TraceParent and TraceState are the W3C trace context of the writer's span;
-	// filled from the context.
-	TraceParent, TraceState string
-	// MaxRetries is how many failures exhaust the event: 3 means three attempts.
-	// 0 means the subscription's setting (default 10), [NoRetries] and 1 mean one attempt.
-	MaxRetries int
-	// Time is when it happened; default: when it was written.
-	Time time.Time
-	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and counts
-	// as written then. Years 1970 to 2199. Handlers do not see it.
-	NotBefore time.Time
+type Event = event.Event
 
-	// Source is the outbox the event came from, Generation how often an operator
-	// replayed, skipped or marked it. Failures is its retryCount and LastAttempt the number of its last
-	// attempt in this generation, as the row had them when it was published. Republished: an earlier
-	// message was lost, or acked without an outcome, so the event may have been handled. They are
-	// set by the mesh, not by a writer.
-	Source      string
-	Generation  int
-	Failures    int
-	LastAttempt int
-	Republished bool
-	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry, replay and
-	// refill. Compare it only between events of one outbox. It follows the order of commits where the writer serialises the
-	// aggregate, as [Subscription.Ordered] requires. The mesh sets it; 0 means unknown, as when an older relay published the event.
-	Sequence int64
+// AnyType, as the event type given to [OnRaw], makes a handler for every type of the
+// consumer that has no handler of its own.
+const AnyType = event.AnyType
+
+// MaxRetries is the number of retries that an Event.MaxRetries means where no subscription
+// sets another default.
+func MaxRetries(n int) int { return event.MaxRetries(n) }
+
+// KeyError tells why a string is no idempotency key.
+type KeyError = event.KeyError
+
+// ValidateKey reports, as a *[KeyError], whether key is not a plain idempotency key:
+// 1 to 128 characters, each an ASCII letter, a digit or one of . _ @ : / -
+// Keys that differ only in case are different keys.
+func ValidateKey(key string) error { return event.ValidateKey(key) }
+
+// NormalizeKey returns s without surrounding white space (as Unicode has it) if that
+// is a valid key, see [ValidateKey].
+func NormalizeKey(s string) (string, error) { return event.NormalizeKey(s) }
+
+// ScopedKey is the idempotency key consumer:resource:action:businessId. [NewScopedKey]
+// and [ParseScopedKey] return only canonical ones; a literal is not checked.
+type ScopedKey = event.ScopedKey
+
+// NewScopedKey builds the key of a business action: the first three parts go through
+// [Kebab], businessID stays as it is. A part that is empty, or holds a character that
+// Kebab would have to drop, is a *[KeyError] naming the part; a key of more than 128
+// characters is one naming "key".
+func NewScopedKey(consumer, resource, action, businessID string) (ScopedKey, error) {
+	return event.NewScopedKey(consumer, resource, action, businessID)
 }
 
-// Validate reports everything that keeps the event from being written, as
-// [FieldError]s and [KeyError]s joined. It does not check the size, see [Event.CheckSize].
-func (e *Event) Validate() error {
-	var errs []error
-	add := func(err error) {
-		if err != nil {
-			errs = append(errs, err)
-		}
-	}
-	if e.ID != "" {
-		if id, err := uuid.Parse(e.ID); err != nil || id.String() != e.ID {
-			add(fieldErrorf("id", "must be a UUID in canonical form, not %.60q", e.ID))
-		}
-	}
-	add(checkConsumer(e.Consumer))
-	add(checkType("eventType", e.Type))
-	add(checkText("aggregateType", e.AggregateType, bounds.MaxAggregate))
-	add(checkText("aggregateId", e.AggregateID, bounds.MaxAggregate))
-	if e.IdempotencyKey != "" {
-		add(ValidateKey(e.IdempotencyKey))
-	}
-	if e.TraceID != "" && !validTraceID(e.TraceID) {
-		add(fieldErrorf("traceId", "must be 1 to %d of A-Z a-z 0-9 . _ @ : / -, not %.60q", maxTraceID, e.TraceID))
-	}
-	if e.MaxRetries < NoRetries || e.MaxRetries > 1000 {
-		add(fieldErrorf("maxRetries", "must be between 0 and 1000 or NoRetries, not %d", e.MaxRetries))
-	}
-	add(e.checkTime())
-	if !e.NotBefore.IsZero() {
-		if year := e.NotBefore.UTC().Year(); year < 1970 || year > 2199 {
-			add(fieldErrorf("notBefore", "is in the year %d, outside 1970 to 2199", year))
-		}
-	}
-	add(e.checkTraceContext())
-	add(checkHeaders(e.Headers))
-	add(e.checkPayload())
-	return errors.Join(errs...)
-}
+// ParseScopedKey is the inverse of [ScopedKey.String]; errors are as of [NewScopedKey].
+// It accepts the canonical form only: converting here would let two spellings of one
+// stored key pass for equal.
+func ParseScopedKey(s string) (ScopedKey, error) { return event.ParseScopedKey(s) }
 
-// checkTime refuses times that RFC 3339 cannot express.
-func (e *Event) checkTime() error {
-	if year := e.Time.UTC().Year(); year < 0 || year > 9999 {
-		return fieldErrorf("time", "is in the year %d, outside 0 to 9999", year)
-	}
-	return nil
-}
+// Keyf builds a plain idempotency key from the facts that make up a business action, with a format as for [fmt.Sprintf]:
+//
+//	mesh.Keyf("order:status:%s:%s:%s:v%d", o.ID, before, o.Status, o.Version)
+//
+// The result is always valid, see [ValidateKey]. If free text or a long id would make the key invalid, Keyf returns its first valid
+// characters and a hash of the whole, so different actions keep different keys. Stored keys hold that hash: another one
+// would write known events again.
+func Keyf(format string, args ...any) string { return event.Keyf(format, args...) }
 
-// checkTraceContext: these two go onto the wire as they are.
-func (e *Event) checkTraceContext() error {
-	var errs []error
-	for _, f := range []struct{ name, value string }{{"traceParent", e.TraceParent}, {"traceState", e.TraceState}} {
-		if !bounds.Only(f.value, func(c byte) bool { return c >= ' ' && c < 0x7f }) || strings.TrimSpace(f.value) != f.value {
-			errs = append(errs, fieldErrorf(f.name, "must be printable ASCII without outer white space, not %.80q", f.value))
-		}
-	}
-	return errors.Join(errs...)
-}
+// Kebab returns s in kebab-case: words in lower case, joined by single '-'.
+// Words end at space, tab and _ - . / (runs count once, at the ends not at all), before
+// an upper-case letter that follows a lower-case one or a digit, and before the last
+// upper-case letter of a run that a lower-case one follows. A digit belongs to the word
+// before it: HTTPServer is http-server, order2Pay is order2-pay, 2FA is 2-fa.
+//
+// Only ASCII is converted. Every other byte is kept, so that no two names become one by
+// loss; [NewScopedKey] refuses such names. Kebab is idempotent.
+func Kebab(s string) string { return event.Kebab(s) }
 
-func (e *Event) checkPayload() error {
-	if e.ContentType == "" {
-		return checkJSON(e.Payload, DefaultContentType)
-	}
-	if err := checkText("contentType", e.ContentType, maxContentType); err != nil {
-		return err
-	}
-	media, _, err := mime.ParseMediaType(e.ContentType)
-	if err != nil || !strings.Contains(media, "/") {
-		return fieldErrorf("contentType", "is no media type: %.60q", e.ContentType)
-	}
-	if isJSON(media) {
-		return checkJSON(e.Payload, media)
-	}
-	return nil
-}
+// KeyToken encodes any string as one token of 1 to 171 characters A-Z a-z 0-9 _ -, good
+// as a KV key or a subject token. Different strings have different tokens (above 128
+// bytes as surely as SHA-256 has no collisions); two may differ by case alone.
+//
+//	1 to 128 bytes   unpadded base64url, whose length is never 1 modulo 4
+//	longer           "h" and the SHA-256 in hex: length 65, which is 1 modulo 4
+//	empty            "_": length 1
+//
+// Tokens are stored in buckets and subjects: another encoding orphans the stored data.
+func KeyToken(key string) string { return event.KeyToken(key) }
 
-func checkJSON(payload []byte, media string) error {
-	switch {
-	case len(payload) == 0:
-		return fieldErrorf("payload", "is missing: content type %s demands JSON, null at least", media)
-	case !json.Valid(payload):
-		return fieldErrorf("payload", "is not valid JSON, which content type %s demands", media)
-	}
-	return nil
-}
+// WithTraceID returns a context that carries a trace id; events written and commands
+// enqueued under it take it over.
+func WithTraceID(ctx context.Context, id string) context.Context { return event.WithTraceID(ctx, id) }
 
-func isJSON(media string) bool {
-	return media == DefaultContentType || strings.HasSuffix(media, "+json")
-}
+// TraceID is the trace id of a context: the one from [WithTraceID], which is also what
+// a handler's context carries, else the one of its OpenTelemetry span, else "".
+func TraceID(ctx context.Context) string { return event.TraceID(ctx) }
 
-// CheckSize reports whether payload and headers together fit a server with the
-// given max_payload in bytes (0 means [DefaultMaxPayload]), with room left for the
-// headers that a replay or a dead letter adds.
-func (e *Event) CheckSize(maxPayload int) error {
-	if maxPayload <= 0 {
-		maxPayload = DefaultMaxPayload
-	}
-	if most := e.sizeAtMost(); most <= min(maxHeaderBytes, maxPayload-bounds.WireReserve) {
-		return nil
-	}
-	headers := e.headerSize()
-	if headers > maxHeaderBytes {
-		return fieldErrorf("headers", "take %d bytes on the wire, more than the limit of %d", headers, maxHeaderBytes)
-	}
-	if size, limit := headers+len(e.Payload), maxPayload-bounds.WireReserve; size > limit {
-		return fieldErrorf("payload", "takes %d bytes with its headers, more than the limit of %d (the server's max_payload %d less %d)",
-			size, limit, maxPayload, bounds.WireReserve)
-	}
-	return nil
-}
-
-// sizeAtMost bounds payload and headers without writing them: a byte of text takes up to three.
-func (e *Event) sizeAtMost() int {
-	const names, numbers = 512, 256 // of the mesh's own headers, and what they hold beside text
-	text := 2*len(e.ID) + len(e.Source) + len(e.Type) + len(e.AggregateID) + len(e.ContentType) + len(e.Consumer) + len(e.AggregateType) +
-		2*len(e.IdempotencyKey) + len(e.TraceID) + len(e.TraceParent) + len(e.TraceState)
-	for key, value := range e.Headers {
-		text += len(key) + len(value) + len(": \r\n")
-	}
-	return names + numbers + 3*text + len(e.Payload)
-}
-
-// fieldError is nil without a reason.
-func fieldError(field, reason string) error {
-	if reason == "" {
-		return nil
-	}
-	return &FieldError{Field: field, Reason: reason}
-}
-
-func checkConsumer(s string) error { return fieldError("consumer", bounds.BadConsumer(s)) }
-
-func checkType(field, s string) error { return fieldError(field, bounds.BadType(s)) }
-
-func checkText(field, s string, limit int) error { return fieldError(field, bounds.BadText(s, limit)) }
-
-func checkHeaders(headers map[string]string) error {
-	if len(headers) == 0 {
-		return nil
-	}
-	if len(headers) > maxHeaders {
-		return fieldErrorf("headers", "have %d entries, more than the limit of %d", len(headers), maxHeaders)
-	}
-	var errs []error
-	seen := make(map[string]bool, len(headers))
-	for key, value := range headers {
-		field := "headers." + key
-		if len(key) > 60 {
-			field = "headers." + strings.ToValidUTF8(key[:60], "") + "…"
-		}
-		lower := strings.ToLower(key)
-		switch {
-		case !validHeaderKey(key):
-			errs = append(errs, fieldErrorf("headers", "have an illegal key %.80q: 1 to %d letters, digits, '-', '_' and '.'", key, maxHeaderKey))
-		case reservedHeader(lower):
-			errs = append(errs, fieldErrorf(field, "is a header of the mesh itself"))
-		case seen[lower]:
-			errs = append(errs, fieldErrorf(field, "stands twice, in different case"))
-		case !utf8.ValidString(value):
-			errs = append(errs, fieldErrorf(field, "is not valid UTF-8"))
-		case bounds.HasControl(value):
-			errs = append(errs, fieldErrorf(field, "holds a control character"))
-		case strings.TrimSpace(value) != value:
-			errs = append(errs, fieldErrorf(field, "begins or ends with white space, which headers do not keep"))
-		}
-		seen[lower] = true
-	}
-	return errors.Join(errs...)
-}
-
-func reservedHeader(lower string) bool {
-	switch lower {
-	case "traceparent", "tracestate", "content-type":
-		return true
-	}
-	return strings.HasPrefix(lower, "ce-") || strings.HasPrefix(lower, "nats-") || strings.HasPrefix(lower, "mesh-")
-}
-
-func validHeaderKey(s string) bool {
-	return len(s) >= 1 && len(s) <= maxHeaderKey &&
-		bounds.Only(s, func(c byte) bool { return bounds.Alphanumeric(c) || c == '_' || c == '-' || c == '.' })
-}
-
-func validTraceID(s string) bool {
-	return len(s) >= 1 && len(s) <= maxTraceID &&
-		bounds.Only(s, func(c byte) bool { return bounds.Alphanumeric(c) || strings.IndexByte("._@:/-", c) >= 0 })
-}
-
-// NeededMaxPayload is the smallest max_payload in bytes of a server that [Event.CheckSize]
-// accepts the event for.
-func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) + bounds.WireReserve }
-
-// CheckWire reports why a server with the given max_payload could never deliver or dead-letter the event. It
-// is for events that were inserted into the outbox without this package's validation.
-func (e *Event) CheckWire(maxPayload int) error {
-	var key error
-	if e.IdempotencyKey != "" {
-		key = ValidateKey(e.IdempotencyKey)
-	}
-	return errors.Join(checkConsumer(e.Consumer), checkType("eventType", e.Type), e.checkTime(), e.checkTraceContext(),
-		checkHeaders(e.Headers), e.CheckSize(maxPayload), key)
+// ParseMessage reads an event from a message's header and data, which it keeps. Header keys
+// are compared without regard to case, as CloudEvents demands. User headers are those that a writer can set, see [Event]; the
+// server's (Nats-*) and all others are left out. Id, source, consumer and type are good for subjects and keys.
+func ParseMessage(header nats.Header, data []byte) (Event, error) {
+	return event.ParseMessage(header, data)
 }

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/obs/spans"
+	"jetmesh/mesh/event"
 )
 
 // A Failure describes a failed attempt.
@@ -33,17 +34,17 @@ func classify(err error) *Failure {
 		return nil
 	}
 	f := &Failure{Code: errorCode(err), Text: err.Error(), Delay: -1}
-	f.goType = spans.ErrorType(err, (*PermanentError)(nil), (*RetryAfterError)(nil), (*undecodableError)(nil))
+	f.goType = spans.ErrorType(err, (*event.PermanentError)(nil), (*event.RetryAfterError)(nil), (*undecodableError)(nil))
 	if errors.As(err, new(*undecodableError)) {
-		f.Code, f.Permanent = CodeUndecodable, true
+		f.Code, f.Permanent = event.CodeUndecodable, true
 	}
-	if errors.As(err, new(*PermanentError)) {
+	if errors.As(err, new(*event.PermanentError)) {
 		f.Permanent = true
 	}
-	if after := (*RetryAfterError)(nil); errors.As(err, &after) {
+	if after := (*event.RetryAfterError)(nil); errors.As(err, &after) {
 		f.Delay = after.Delay
 	}
-	if postponed := (*PostponedError)(nil); errors.As(err, &postponed) {
+	if postponed := (*event.PostponedError)(nil); errors.As(err, &postponed) {
 		f.Delay, f.Postponed, f.Permanent = postponed.Delay, true, false
 	}
 	return f
@@ -60,7 +61,7 @@ func errorCode(err error) string {
 			return code
 		}
 	}
-	return CodeError
+	return event.CodeError
 }
 
 // Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [Permanent] and [RetryAfter] classify
@@ -72,17 +73,17 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	defer func() {
 		if p := recover(); p != nil {
 			stack := string(debug.Stack())
-			f := Failed(CodePanic, "panic: %v\n%s", p, stack)
+			f := Failed(event.CodePanic, "panic: %v\n%s", p, stack)
 			f.goType, f.stack = fmt.Sprintf("%T", p), stack
 			*failed = f
 		} else if !returned {
-			*failed = Failed(CodePanic, "handler ended its goroutine (runtime.Goexit)")
+			*failed = Failed(event.CodePanic, "handler ended its goroutine (runtime.Goexit)")
 		}
 	}()
 	err := handler(limited)
 	f := classify(err) // here, since an error's own methods may panic too
 	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
-		f.Code, f.Text, f.Postponed = CodeTimeout, fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text), false
+		f.Code, f.Text, f.Postponed = event.CodeTimeout, fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text), false
 	}
 	*failed, returned = f, true
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/event"
 )
 
 // A held is one message of an ordered subscription in the hands of its active process, from the
@@ -140,7 +141,7 @@ func (h *held) read(ctx context.Context) (*jetstream.RawStreamMsg, error) {
 	if err != nil {
 		return nil, fmt.Errorf("mesh: fetch message %d: %w", h.seq, err)
 	}
-	if e, err := ParseMessage(msg.Header, msg.Data); h.id != "" && (err != nil || e.ID != h.id) {
+	if e, err := event.ParseMessage(msg.Header, msg.Data); h.id != "" && (err != nil || e.ID != h.id) {
 		return nil, nil // another stream has taken the place of the one it was delivered from
 	}
 	return msg, nil

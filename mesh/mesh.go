@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 )
@@ -74,7 +75,7 @@ type Mesh struct {
 // the connection.
 func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if nc == nil {
-		return nil, fieldErrorf("connection", "is missing: mesh.Connect makes one")
+		return nil, check.Errorf("connection", "is missing: mesh.Connect makes one")
 	}
 	names, err := NewNames(cfg.Prefix)
 	if err != nil {
@@ -84,20 +85,20 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, 30*time.Second)
 	cfg.CheckpointInterval = cmp.Or(cfg.CheckpointInterval, 10*time.Second)
 	if cfg.CheckpointInterval < 0 {
-		return nil, fieldErrorf("checkpointInterval", "must be positive, not %s", cfg.CheckpointInterval)
+		return nil, check.Errorf("checkpointInterval", "must be positive, not %s", cfg.CheckpointInterval)
 	}
 	if cfg.Role != "" && !slices.Contains(Roles(), cfg.Role) {
-		return nil, fieldErrorf("role", "must be one of %v, not %q", Roles(), bounds.Clip(string(cfg.Role), 40))
+		return nil, check.Errorf("role", "must be one of %v, not %q", Roles(), bounds.Clip(string(cfg.Role), 40))
 	}
-	if err := checkText("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
+	if err := check.Text("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
 	}
 	if cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100); cfg.MetricEventTypes < 0 {
-		return nil, fieldErrorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
+		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
 	if cfg.Slog != nil {
 		if !logging.IsZero(cfg.Logger) {
-			return nil, fieldErrorf("slog", "and Logger are both set: set only one")
+			return nil, check.Errorf("slog", "and Logger are both set: set only one")
 		}
 		cfg.Logger = logging.FromSlog(cfg.Slog)
 	}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/mesh/event"
 )
 
 // How an attempt ended, as a label. Dashboards and alerts know these names.
@@ -135,11 +137,11 @@ func (s *subscriptionMeters) delivery(n uint64) {
 }
 
 // route finds an event's meters as [Subscription.handler] finds its handler.
-func (s *subscriptionMeters) route(e *Event) *routeMeters {
+func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
 	if rm, ok := s.routes[route{e.Consumer, e.Type}]; ok {
 		return rm
 	}
-	if rm, ok := s.routes[route{e.Consumer, AnyType}]; ok {
+	if rm, ok := s.routes[route{e.Consumer, event.AnyType}]; ok {
 		return rm
 	}
 	return s.other

@@ -12,9 +12,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/event"
 )
 
 // A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription exists; with some
@@ -70,11 +72,11 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv Move, store MoveStore
 	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
 	switch {
 	case !bounds.ValidName(mv.To, bounds.MaxConsumer):
-		return done, fieldErrorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
+		return done, check.Errorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
 	case mv.From == mv.To:
-		return done, fieldErrorf("to", "must differ from %s: a new name keeps the former service's processes out", mv.From)
+		return done, check.Errorf("to", "must differ from %s: a new name keeps the former service's processes out", mv.From)
 	case mv.Wait < 0:
-		return done, fieldErrorf("wait", "must be positive, not %s", mv.Wait)
+		return done, check.Errorf("wait", "must be positive, not %s", mv.Wait)
 	}
 	err = reg.changing(ctx, moveCommand(mv), func(ctx context.Context, j *journal) error {
 		if j.Plan == nil {
@@ -131,7 +133,7 @@ func (reg *Registry) checkMove(ctx context.Context, mv Move, done *Moved) (from,
 	case from.Durable == nil:
 		err = refuseChange("subscription %s was removed: start one of its processes, then move its consumers", from.Name)
 	case len(foreign) > 0:
-		err = fieldErrorf("consumers", "must be among those of %s (%s), not %.200q", from.Name, strings.Join(from.Consumers, ", "), strings.Join(foreign, ","))
+		err = check.Errorf("consumers", "must be among those of %s (%s), not %.200q", from.Name, strings.Join(from.Consumers, ", "), strings.Join(foreign, ","))
 	case to.Durable == nil && to.Floor != nil:
 		err = refuseChange("a subscription %s was removed and has left its checkpoint: choose another name, or run `jetmesh subs rm %[1]s --forget`", to.Name)
 	case to.Durable != nil && from.Durable.Ordered && !to.Durable.Ordered:
@@ -235,7 +237,7 @@ func (reg *Registry) findUnsettled(ctx context.Context, d Durable, filter string
 	for next := d.AckFloor + 1; ; {
 		var batch []sibling.Delivered
 		err := source.Between(ctx, next, d.Delivered+1, func(msg *streamread.Message) bool {
-			if e, err := ParseMessage(msg.Header, msg.Data); err == nil {
+			if e, err := event.ParseMessage(msg.Header, msg.Data); err == nil {
 				batch = append(batch, sibling.Delivered{Source: e.Source, EventID: e.ID, Generation: e.Generation, StreamSeq: msg.Seq})
 			}
 			next = msg.Seq + 1

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/event"
 )
 
 // relaysNotice is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
@@ -111,7 +112,7 @@ func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer str
 	if len(h.Except) > 0 {
 		next = h.Except[0]
 	}
-	err = eachReplay(ctx, stream, filter, next, math.MaxUint64, func(msg *jetstream.RawStreamMsg, e Event) error {
+	err = eachReplay(ctx, stream, filter, next, math.MaxUint64, func(msg *jetstream.RawStreamMsg, e event.Event) error {
 		if h.has(msg.Sequence, msg.Time) {
 			return nil
 		}

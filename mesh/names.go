@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 )
 
 // Names are the names of a mesh on the wire. Subscriptions, relays and operators of
@@ -18,7 +19,7 @@ const defaultPrefix = "mesh"
 func NewNames(prefix string) (Names, error) {
 	prefix = cmp.Or(prefix, defaultPrefix)
 	if len(prefix) > 32 || !bounds.Only(prefix, func(c byte) bool { return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' }) {
-		return Names{}, fieldErrorf("prefix", "must be 1 to 32 of a-z 0-9, not %.60q", prefix)
+		return Names{}, check.Errorf("prefix", "must be 1 to 32 of a-z 0-9, not %.60q", prefix)
 	}
 	return Names{prefix}, nil
 }
@@ -159,7 +160,7 @@ func parseEventSubject(n Names, subject string) (consumer, eventType string) {
 		}
 	}
 	consumer, eventType, found := strings.Cut(rest, ".")
-	if !ok || !found || checkConsumer(consumer) != nil || checkType("eventType", eventType) != nil {
+	if !ok || !found || check.Consumer(consumer) != nil || check.Type("eventType", eventType) != nil {
 		return "unknown", "unknown"
 	}
 	return consumer, eventType

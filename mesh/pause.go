@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
 )
 
@@ -20,9 +21,9 @@ const MaxPause = 366 * 24 * time.Hour
 func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
 	switch left := until.Sub(reg.bus.Now()); {
 	case left <= 0:
-		return SubscriptionState{}, fieldErrorf("until", "must be in the future, not %s", until.UTC().Format(time.RFC3339))
+		return SubscriptionState{}, check.Errorf("until", "must be in the future, not %s", until.UTC().Format(time.RFC3339))
 	case left > MaxPause:
-		return SubscriptionState{}, fieldErrorf("until", "must be at most %d days away", MaxPause/(24*time.Hour))
+		return SubscriptionState{}, check.Errorf("until", "must be at most %d days away", MaxPause/(24*time.Hour))
 	}
 	if err := reg.refuseChanging(ctx, name); err != nil {
 		return SubscriptionState{}, err

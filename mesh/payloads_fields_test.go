@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"jetmesh/mesh/event"
 )
 
 type (
@@ -26,7 +28,7 @@ func lacks[T any](t *testing.T, payload, field string) {
 	t.Helper()
 	var into T
 	got, want := "", ""
-	if err := (&Payloads{RequireFields: true}).decode(&Event{}, []byte(payload), &into); err != nil {
+	if err := (&Payloads{RequireFields: true}).decode(&event.Event{}, []byte(payload), &into); err != nil {
 		got = err.Error()
 	}
 	if field != "" {
@@ -101,7 +103,7 @@ func TestVersionHeaderIgnoresCase(t *testing.T) {
 	p := Payloads{VersionHeader: "X-Version", Upcast: func(version string, _ []byte) ([]byte, error) { return json.Marshal(version) }}
 	for _, name := range []string{"X-Version", "x-version", "X-VERSION"} {
 		var got string
-		if err := p.decode(&Event{Headers: map[string]string{name: "2", "other": "3"}}, nil, &got); err != nil || got != "2" {
+		if err := p.decode(&event.Event{Headers: map[string]string{name: "2", "other": "3"}}, nil, &got); err != nil || got != "2" {
 			t.Errorf("header %s: version %q, error %v", name, got, err)
 		}
 	}

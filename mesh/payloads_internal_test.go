@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"jetmesh/mesh/event"
 )
 
 type orderLine struct {
@@ -66,13 +68,13 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			e := Event{Consumer: "orders", Type: "order.placed", Headers: map[string]string{"x-version": c.version}, Payload: []byte(c.data)}
+			e := event.Event{Consumer: "orders", Type: "order.placed", Headers: map[string]string{"x-version": c.version}, Payload: []byte(c.data)}
 			handler, _ := subs[0].handler(&e)
 			err = handler(t.Context(), Call{Event: &e})
 			if c.want == "" && (err != nil || got.Total != c.total) {
 				t.Errorf("error %v, total %d", err, got.Total)
 			}
-			if f := classify(err); c.want != "" && (f == nil || f.Code != CodeUndecodable || !f.Permanent || !strings.Contains(f.Text, c.want)) {
+			if f := classify(err); c.want != "" && (f == nil || f.Code != event.CodeUndecodable || !f.Permanent || !strings.Contains(f.Text, c.want)) {
 				t.Errorf("failure %+v, want %s", f, c.want)
 			}
 		})
@@ -81,7 +83,7 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 
 func TestPayloadRulesAreForTypedHandlers(t *testing.T) {
 	t.Parallel()
-	raw := OnRaw("orders", AnyType, func(context.Context, Delivery[[]byte]) error { return nil })
+	raw := OnRaw("orders", event.AnyType, func(context.Context, Delivery[[]byte]) error { return nil })
 	raw.Payloads.RefuseUnknown = true
 	typed := On("bills", "bill.sent", func(context.Context, Delivery[orderPlaced]) error { return nil })
 	typed.Payloads.VersionHeader = "x-version"

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh/event"
 )
 
 // A plan is a mesh.Subscription after those of its name were merged and checked, with the defaults filled in.
@@ -15,7 +16,7 @@ type plan struct {
 	Limit        Limit
 	Timeout      time.Duration
 	AckWait      time.Duration
-	Backoff      Backoff
+	Backoff      event.Backoff
 	Start        Start
 	Ordered      bool
 	AwaitHandler time.Duration
@@ -38,7 +39,7 @@ type callHandler func(context.Context, Call) error
 
 // A Call is one attempt at an event. Package mesh makes the handler's Delivery from it.
 type Call struct {
-	Event        *Event
+	Event        *event.Event
 	Subscription string
 	Attempt      int
 	Redelivered  bool
@@ -48,11 +49,11 @@ type Call struct {
 }
 
 // handler finds the handler of an event, the type's own before the consumer's AnyType.
-func (s *plan) handler(e *Event) (callHandler, bool) {
+func (s *plan) handler(e *event.Event) (callHandler, bool) {
 	if h, ok := s.routes[route{e.Consumer, e.Type}]; ok {
 		return h, true
 	}
-	h, ok := s.routes[route{e.Consumer, AnyType}]
+	h, ok := s.routes[route{e.Consumer, event.AnyType}]
 	return h, ok
 }
 

@@ -8,18 +8,19 @@ import (
 
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/internal/obs/version"
+	"jetmesh/mesh/event"
 )
 
 func (reg *Registry) processes(ctx context.Context) ([]roster.Process, error) {
 	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
 }
 
-func handles(s *roster.Subscribed, e *Event) bool {
+func handles(s *roster.Subscribed, e *event.Event) bool {
 	types := s.Types
 	if s.Routes != nil {
 		types = s.Routes[e.Consumer]
 	}
-	return slices.Contains(types, e.Type) || slices.Contains(types, AnyType)
+	return slices.Contains(types, e.Type) || slices.Contains(types, event.AnyType)
 }
 
 // errNotForProcesses: killed processes may have left many records, which only an admin server removes.
@@ -41,7 +42,7 @@ func (pool *Pool) describe(ctx context.Context, subs []*plan, stopping <-chan st
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
 		})
 	}
-	key := roster.KeyPrefix + KeyToken(pool.bus.Instance)
+	key := roster.KeyPrefix + event.KeyToken(pool.bus.Instance)
 	tick := time.NewTicker(hungLook)
 	defer tick.Stop()
 	deployed := time.NewTimer(roster.Deploying + roster.Every)

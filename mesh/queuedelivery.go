@@ -11,14 +11,15 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/event"
 )
 
 // A queued is an event of a [Queue] with its handler.
 type queued struct {
 	*sibling.Queued
-	event   *Event
+	event   *event.Event
 	handle  callHandler
-	backoff Backoff
+	backoff event.Backoff
 }
 
 const (
@@ -28,11 +29,11 @@ const (
 
 // HandleQueued makes the next attempt at an event, if one is due. The failure record decides, as at any subscription.
 // After an error the event stays in its queue, and the result's Failed and Delay still apply.
-func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e Event, handle callHandler, backoff Backoff) (sibling.QueueResult, error) {
+func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.Event, handle callHandler, backoff event.Backoff) (sibling.QueueResult, error) {
 	d := queued{q, &e, handle, backoff}
 	if d.Malformed != nil {
-		e = Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
-		return pool.buryQueued(ctx, d, &Record{Subscription: d.Queue, ErrorCode: CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
+		e = event.Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
+		return pool.buryQueued(ctx, d, &Record{Subscription: d.Queue, ErrorCode: event.CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
 	}
 	var rec *Record
 	var revision uint64

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/hookstream"
 )
 
@@ -33,7 +34,7 @@ const StreamSkipped = "skipped"
 // as its events have, or changes their sizes and replicas. mesh.Mesh.ApplyWebhookStreams has the full contract.
 func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
 	if sizes.QueueBytes < 0 || sizes.FailureBytes < 0 || sizes.QueueDepth < 0 || sizes.QueueDepth == 1 {
-		return nil, fieldErrorf("sizes", "of the webhook streams must be positive, and the depth of a queue at least 2")
+		return nil, check.Errorf("sizes", "of the webhook streams must be positive, and the depth of a queue at least 2")
 	}
 	err = m.bus.awaitCluster(ctx, func() error {
 		events, err := m.bus.Events(ctx)

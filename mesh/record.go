@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/event"
 )
 
 // States of a [Record].
@@ -59,12 +60,12 @@ type Record struct {
 // Fail counts a failure without a run of the handler, as of an operator, and plans the next
 // attempt by the default backoff while the budget lasts.
 func (r *Record) Fail(code, message string) {
-	r.FailWith(Failed(code, "%s", message), Backoff{})
+	r.FailWith(Failed(code, "%s", message), event.Backoff{})
 }
 
 // FailWith counts a failure at UpdatedAt, and plans the next attempt while the budget lasts. Failures of events and of
 // compensation commands are counted by it alike.
-func (r *Record) FailWith(f *Failure, b Backoff) {
+func (r *Record) FailWith(f *Failure, b event.Backoff) {
 	r.Status, r.Marked = RecordFailed, false
 	r.RetryCount++
 	r.ErrorCode, r.ErrorMessage = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText)
@@ -113,7 +114,7 @@ func overtook(r *Record, attempt int, instance string) bool {
 		slices.ContainsFunc(r.Attempts, func(a Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }
 
-func newRecord(e *Event, subscription string, now time.Time) *Record {
+func newRecord(e *event.Event, subscription string, now time.Time) *Record {
 	return &Record{
 		Status: RecordStarted, EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
 		AggregateType: e.AggregateType, AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, CreatedAt: now,
@@ -121,7 +122,7 @@ func newRecord(e *Event, subscription string, now time.Time) *Record {
 }
 
 // conclude adds an attempt that has ended, at a durable or a queue. f is nil for a success.
-func conclude(r *Record, a Attempt, f *Failure, b Backoff) {
+func conclude(r *Record, a Attempt, f *Failure, b event.Backoff) {
 	r.Status, r.Starts, r.NextRetryAt = RecordDispatched, 0, time.Time{}
 	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false
 	if f != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/event"
 )
 
 // A redelivered event may already have a result in its failure record.
@@ -85,7 +86,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 	for {
 		rec := d.base()
 		if rec.Starts >= crashLoop {
-			f := Failed(CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
+			f := Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
 			d.settle(ctx, f)
 			return false

@@ -3,6 +3,8 @@ package mesh
 import (
 	"context"
 	"testing"
+
+	"jetmesh/mesh/event"
 )
 
 // A delivery that stayed active would keep an ordered subscription from ending its next takeover.
@@ -10,7 +12,7 @@ func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
 	t.Parallel()
 	pool := newPool(t)
 	r := newRunner(pool, &plan{Name: "orders"})
-	d := &delivery{r: r, event: Event{ID: "e1"}}
+	d := &delivery{r: r, event: event.Event{ID: "e1"}}
 	r.watchLocked(d)
 	ended, end := context.WithCancel(t.Context())
 	end()

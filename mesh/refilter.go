@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
 )
 
@@ -23,10 +24,10 @@ type RefilterOptions struct {
 func (reg *Registry) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
 	consumers = union(consumers, nil)
 	if len(consumers) == 0 {
-		return 0, fieldErrorf("consumers", "are empty: to end the subscription, remove it")
+		return 0, check.Errorf("consumers", "are empty: to end the subscription, remove it")
 	}
 	for _, c := range consumers {
-		err = errors.Join(err, checkConsumer(c))
+		err = errors.Join(err, check.Consumer(c))
 	}
 	if err != nil {
 		return 0, err

@@ -13,18 +13,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/event"
 )
 
 // RenameSubscription gives a subscription another name. mesh.Mesh.RenameSubscription has the full contract.
 func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, force bool) error {
 	if !bounds.ValidName(to, bounds.MaxConsumer) {
-		return fieldErrorf("name", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", to)
+		return check.Errorf("name", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", to)
 	}
 	if from == to {
-		return fieldErrorf("name", "is %s already", to)
+		return check.Errorf("name", "is %s already", to)
 	}
 	old, err := reg.Subscription(ctx, from)
 	if err != nil {
@@ -166,7 +168,7 @@ func (reg *Registry) MoveReplays(ctx context.Context, subscription string, from,
 }
 
 func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
-	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e Event) error {
+	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e event.Event) error {
 		id := fmt.Sprintf("%s#%s#%d", e.ID, to, e.Generation)
 		if from == to { // the server may remember the first one's
 			id += fmt.Sprintf("#%d", msg.Sequence)
@@ -176,14 +178,14 @@ func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, n
 }
 
 // eachReplay calls fn with the matching events in a half-open range of sequences.
-func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, next, below uint64, fn func(*jetstream.RawStreamMsg, Event) error) error {
+func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, next, below uint64, fn func(*jetstream.RawStreamMsg, event.Event) error) error {
 	for {
 		msg, err := streamread.First(ctx, stream, filter, next)
 		if msg == nil || msg.Sequence >= below {
 			return err
 		}
 		next = msg.Sequence + 1
-		e, err := ParseMessage(msg.Header, msg.Data)
+		e, err := event.ParseMessage(msg.Header, msg.Data)
 		if err != nil {
 			continue // it was never one of ours
 		}

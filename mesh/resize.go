@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 )
 
@@ -25,10 +26,10 @@ func (m *Manager) ChangeStreams(ctx context.Context, t Topology, sizes map[strin
 	}
 	for name, size := range sizes {
 		if _, ok := wanted[name]; !ok {
-			return nil, fieldErrorf("size", "names no stream of the mesh: %q is not one of %s", bounds.Clip(name, 60), strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
+			return nil, check.Errorf("size", "names no stream of the mesh: %q is not one of %s", bounds.Clip(name, 60), strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
 		}
 		if size <= 0 {
-			return nil, fieldErrorf("size", "of %s must be a positive number of bytes, not %d", name, size)
+			return nil, check.Errorf("size", "of %s must be a positive number of bytes, not %d", name, size)
 		}
 	}
 	states, err := m.applyStreams(ctx, t, RoleAdmin)

@@ -6,11 +6,12 @@ import (
 
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/event"
 )
 
 // noteRetries stores the subscription's retry limit if it has changed.
 func (r *runner) noteRetries(ctx context.Context) {
-	want := r.sub.retries(new(Event))
+	want := r.sub.retries(new(event.Event))
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
 		same := found && *n == want
 		*n = want
@@ -45,5 +46,5 @@ func (v *View) Retries(consumer string, maxRetries int) int {
 	if n, known := v.retries[kv.RetriesKey(v.owners[consumer])]; known && maxRetries == 0 {
 		return n
 	}
-	return MaxRetries(maxRetries)
+	return event.MaxRetries(maxRetries)
 }

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/event"
 )
 
 // errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
@@ -173,7 +174,7 @@ func reportKey(subscription, instance string) string {
 
 func (reg *Registry) report(ctx context.Context, subscription string, r stopReport) error {
 	r.Instance = reg.bus.Instance
-	return reg.Checkpoints.Set(ctx, reportKey(subscription, KeyToken(r.Instance)), r)
+	return reg.Checkpoints.Set(ctx, reportKey(subscription, event.KeyToken(r.Instance)), r)
 }
 
 // pauseFor sleeps. If ctx ends first, it returns the cause.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
 )
@@ -33,11 +34,11 @@ func setCommand(s Settings, subscription string) string {
 func (reg *Registry) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
 	switch {
 	case to == Settings{}:
-		return fieldErrorf("settings", "are empty: set AckWait or Ordered")
+		return check.Errorf("settings", "are empty: set AckWait or Ordered")
 	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > bounds.MaxWait):
-		return fieldErrorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)
+		return check.Errorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)
 	case wait < 0:
-		return fieldErrorf("wait", "must be positive, not %s", wait)
+		return check.Errorf("wait", "must be positive, not %s", wait)
 	}
 	return reg.changing(ctx, setCommand(to, name), func(ctx context.Context, j *journal) error {
 		s, err := reg.Subscription(ctx, name)

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/obs/spans"
+	"jetmesh/mesh/event"
 )
 
 // startSpan begins the span of a handler's run, "process <consumer>": a child of the span that wrote the event,
@@ -24,7 +25,7 @@ func (d *delivery) startSpan(ctx context.Context) context.Context {
 	return ctx
 }
 
-func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
+func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *event.Event, subscription string, attempt int, redelivered bool) (context.Context, trace.Span) {
 	options := []trace.SpanStartOption{
 		trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(e.SpanAttributes()...),
@@ -58,27 +59,10 @@ func RecordFailure(span trace.Span, f *Failure) {
 		return
 	}
 	errorType := f.Code
-	if f.Code == CodeError && f.goType != "" {
+	if f.Code == event.CodeError && f.goType != "" {
 		errorType = f.goType
 	}
 	span.SetAttributes(attribute.String("jetmesh.error_code", f.Code))
 	message := strings.TrimSuffix(f.Text, "\n"+f.stack)
 	spans.Exception{Type: f.goType, Message: bounds.Clip(message, bounds.MaxErrorText), Stack: f.stack}.Record(span, errorType)
-}
-
-// SpanAttributes are the attributes of a span about the event. They include none of its content.
-func (e *Event) SpanAttributes() []attribute.KeyValue {
-	attrs := []attribute.KeyValue{
-		semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(e.Consumer), semconv.MessagingMessageID(e.ID),
-		attribute.String("jetmesh.event_type", e.Type), attribute.String("jetmesh.trace_id", e.TraceID),
-	}
-	if e.Generation > 0 {
-		attrs = append(attrs, attribute.Int("jetmesh.generation", e.Generation))
-	}
-	return attrs
-}
-
-// SpanContext is the W3C trace context that the event carries, of the span that wrote it.
-func (e *Event) SpanContext() (trace.SpanContext, bool) {
-	return parseTraceParent(e.TraceParent, e.TraceState)
 }

@@ -5,15 +5,17 @@ import (
 	"testing"
 
 	"go.opentelemetry.io/otel"
+
+	"jetmesh/mesh/event"
 )
 
 // idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
 func idleDelivery() *delivery {
-	sub := plan{Name: "orders", routes: map[route]callHandler{{"orders", AnyType}: nil}}
+	sub := plan{Name: "orders", routes: map[route]callHandler{{"orders", event.AnyType}: nil}}
 	pool := &Pool{bus: new(Bus), meters: newMeters()}
 	return &delivery{
 		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
-		event: Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
+		event: event.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
 	}
 }
 

@@ -10,16 +10,14 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh/event"
 )
-
-// AnyType, as the event type given to [OnRaw], makes a handler for every type of the
-// consumer that has no handler of its own.
-const AnyType = "*"
 
 // A Delivery is one attempt to handle one event.
 type Delivery[T any] struct {
-	Event
+	event.Event
 	Data         T      // the payload, decoded
 	Subscription string // the subscription it was delivered to
 	Attempt      int    // 1 for the first; runs that were cut off do not count
@@ -89,7 +87,7 @@ type Subscription struct {
 	// exists its setting counts: change it with [Mesh.SetSubscription] or jetmesh subs set.
 	AckWait time.Duration
 	// Backoff between attempts.
-	Backoff Backoff
+	Backoff event.Backoff
 	// Start is where a tap begins; an owner begins with the oldest event.
 	Start Start
 	// Ordered handles the events of each aggregate one at a time, in the order of the stream; an
@@ -116,12 +114,6 @@ type Subscription struct {
 
 }
 
-// MaxRetries is the number of retries that an Event.MaxRetries means where no subscription
-// sets another default.
-func MaxRetries(n int) int {
-	return max(cmp.Or(n, bounds.DefaultMaxRetries), 0)
-}
-
 // On makes a subscription with one handler for one event type of a consumer. The payload
 // is decoded from JSON into T; fields that T does not have are ignored, so that producers
 // may add some. A payload that does not decode is dead-lettered at once.
@@ -144,12 +136,12 @@ func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T])
 // content type. The event type may be [AnyType].
 func OnRaw(consumer, eventType string, fn Handler) Subscription {
 	s := Subscription{Name: consumer, routes: map[route]Handler{{consumer: consumer, eventType: eventType}: fn}}
-	s.errs = append(s.errs, checkConsumer(consumer))
-	if eventType != AnyType {
-		s.errs = append(s.errs, checkType("eventType", eventType))
+	s.errs = append(s.errs, check.Consumer(consumer))
+	if eventType != event.AnyType {
+		s.errs = append(s.errs, check.Type("eventType", eventType))
 	}
 	if fn == nil {
-		s.errs = append(s.errs, fieldErrorf("handler", "for %s %s is nil", consumer, eventType))
+		s.errs = append(s.errs, check.Errorf("handler", "for %s %s is nil", consumer, eventType))
 	}
 	return s
 }
@@ -181,7 +173,7 @@ func merge(subs []Subscription) ([]*plan, error) {
 	for _, s := range subs {
 		errs = append(errs, s.errs...)
 		if len(s.routes) == 0 {
-			errs = append(errs, fieldErrorf("subscription", "%.80q has no handler: make it with On or OnRaw", s.Name))
+			errs = append(errs, check.Errorf("subscription", "%.80q has no handler: make it with On or OnRaw", s.Name))
 		}
 		into := byName[s.Name]
 		if into == nil {
@@ -189,7 +181,7 @@ func merge(subs []Subscription) ([]*plan, error) {
 			byName[s.Name] = into
 		}
 		if into.tap != s.tap {
-			errs = append(errs, fieldErrorf("name", "%s is used for an owner and a tap: give the tap another one", s.Name))
+			errs = append(errs, check.Errorf("name", "%s is used for an owner and a tap: give the tap another one", s.Name))
 		}
 		errs = append(errs, into.take(s))
 	}
@@ -203,7 +195,7 @@ func merge(subs []Subscription) ([]*plan, error) {
 		}
 		for _, c := range s.consumers() {
 			if other, taken := owner[c]; taken {
-				errs = append(errs, fieldErrorf("consumer", "%s is owned by two subscriptions, %s and %s", c, other, name))
+				errs = append(errs, check.Errorf("consumer", "%s is owned by two subscriptions, %s and %s", c, other, name))
 			}
 			owner[c] = name
 		}
@@ -222,7 +214,7 @@ func (s *merged) take(other Subscription) error {
 	var errs []error
 	for r, h := range other.routes {
 		if _, taken := s.routes[r]; taken {
-			errs = append(errs, fieldErrorf("handler", "for %s %s is registered twice", r.consumer, r.eventType))
+			errs = append(errs, check.Errorf("handler", "for %s %s is registered twice", r.consumer, r.eventType))
 		}
 		s.routes[r] = h.adapt(other.Payloads)
 	}
@@ -231,10 +223,10 @@ func (s *merged) take(other Subscription) error {
 	}
 	maps.Copy(s.databases, other.databases)
 	if !other.typed && !other.Payloads.isZero() {
-		errs = append(errs, fieldErrorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
+		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
 	}
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
-		errs = append(errs, fieldErrorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
+		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
 	s.Title, s.until, s.budget = cmp.Or(s.Title, other.Title), cmp.Or(s.until, other.until), cmp.Or(s.budget, other.budget)
 	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
@@ -257,16 +249,16 @@ func agree[T comparable](errs *[]error, name, field string, have *T, want T) {
 	case *have == zero:
 		*have = want
 	default:
-		*errs = append(*errs, fieldErrorf(field, "of subscription %s is set twice, to %v and to %v", name, *have, want))
+		*errs = append(*errs, check.Errorf(field, "of subscription %s is set twice, to %v and to %v", name, *have, want))
 	}
 }
 
 // complete fills in defaults and checks bounds.
 func (s *merged) complete() error {
 	var errs []error
-	check := func(ok bool, field, want string, got any) {
+	require := func(ok bool, field, want string, got any) {
 		if !ok {
-			errs = append(errs, fieldErrorf(field, "of subscription %s must be %s, not %v", s.Name, want, got))
+			errs = append(errs, check.Errorf(field, "of subscription %s must be %s, not %v", s.Name, want, got))
 		}
 	}
 	s.MaxRetries = cmp.Or(s.MaxRetries, bounds.DefaultMaxRetries)
@@ -278,18 +270,18 @@ func (s *merged) complete() error {
 		s.passer = new(passer)
 	}
 	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
-	s.Backoff = Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
-	check(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
-	check(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
-	check(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
-	check(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
-	check(validLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
-	check(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
-	check(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
-	check(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
-	check(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
-	check(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
-	check(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
+	s.Backoff = event.Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
+	require(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
+	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
+	require(s.MaxRetries >= event.NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
+	require(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
+	require(validLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
+	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
+	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
+	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
+	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
+	require(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
+	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
 }
 

@@ -6,6 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh/event"
 )
 
 // Start is where a tap begins when its durable is first made: with everything that the stream
@@ -45,7 +47,7 @@ func durableName(n Names, kind, subscription string) string {
 }
 
 // retries that bind an event at this subscription: at its owner the event's own come first.
-func (s *plan) retries(e *Event) int {
+func (s *plan) retries(e *event.Event) int {
 	n := e.MaxRetries
 	if n == 0 || s.tap {
 		n = s.MaxRetries

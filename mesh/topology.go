@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 )
 
@@ -244,7 +245,7 @@ func (m *Manager) checkTopology(ctx context.Context, t Topology) error {
 		return err
 	}
 	if r := t.Replicas; r != 0 && r != 1 && r != 3 {
-		return fieldErrorf("replicas", "must be 1 or 3, not %d", r)
+		return check.Errorf("replicas", "must be 1 or 3, not %d", r)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/event"
 )
 
 const (
@@ -39,7 +40,7 @@ const unhandledMost = 10_000
 
 // unhandled deals with an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
 // fails when there was none for the subscription's AwaitHandler.
-func (pool *Pool) unhandled(ctx context.Context, s *plan, e *Event) *Failure {
+func (pool *Pool) unhandled(ctx context.Context, s *plan, e *event.Event) *Failure {
 	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -51,11 +52,11 @@ func (pool *Pool) unhandled(ctx context.Context, s *plan, e *Event) *Failure {
 	key := s.Name + " " + e.Type
 	if h.announced(s.Name, e, time.Time{}) {
 		delete(h.alone, key)
-		f := Failed(CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
+		f := Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
 		f.Postponed, f.Delay = true, elsewhere
 		return f
 	}
-	f := Failed(CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
+	f := Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
 	now := time.Now()
 	met := h.alone[key]
 	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {
@@ -87,7 +88,7 @@ func (h *handlers) read(ctx context.Context, pool *Pool) error {
 }
 
 // announced reports whether another process has said, after the given time, that it handles an event.
-func (h *handlers) announced(subscription string, e *Event, after time.Time) bool {
+func (h *handlers) announced(subscription string, e *event.Event, after time.Time) bool {
 	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
 		s := p.Subscription(subscription)
 		return s != nil && handles(s, e) && p.SeenAt.After(after)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
 )
@@ -270,7 +271,7 @@ func (f RecordFilter) matches(r *Record) bool {
 // changes between two pages moves to the front and is not shown again.
 func (v *View) List(f RecordFilter, limit int, cursor string) (page []Record, next string, fresh Freshness, err error) {
 	if limit < 1 || limit > 200 {
-		return nil, "", Freshness{}, fieldErrorf("limit", "must be 1 to 200, not %d", limit)
+		return nil, "", Freshness{}, check.Errorf("limit", "must be 1 to 200, not %d", limit)
 	}
 	below := ^uint64(0)
 	if cursor != "" {

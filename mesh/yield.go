@@ -3,6 +3,8 @@ package mesh
 import (
 	"sync"
 	"time"
+
+	"jetmesh/mesh/event"
 )
 
 // A needed names the handler that the next holder of a lease is to have.
@@ -20,7 +22,7 @@ type succession struct {
 }
 
 // offer ends the runner if another process has announced a handler for the event.
-func (s *succession) offer(e *Event) {
+func (s *succession) offer(e *event.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.r.pool.handlers
@@ -44,7 +46,7 @@ func (s *succession) mayTake(n *needed) bool {
 	if n == nil {
 		return true
 	}
-	_, handles := s.r.sub.handler(&Event{Consumer: n.Consumer, Type: n.Type})
+	_, handles := s.r.sub.handler(&event.Event{Consumer: n.Consumer, Type: n.Type})
 	return handles
 }
 

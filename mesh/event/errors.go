@@ -1,14 +1,9 @@
-package mesh
+package event
 
 import (
 	"fmt"
 	"time"
-
-	"jetmesh/internal/jsx/kv"
 )
-
-// ErrConflict means that a record or document was changed concurrently. Read it again before deciding.
-var ErrConflict = kv.ErrConflict
 
 // FieldError says which field of an event or a setting cannot be accepted, and why.
 // Several come joined with [errors.Join]; find one with [errors.As].

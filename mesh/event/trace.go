@@ -1,4 +1,4 @@
-package mesh
+package event
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"strings"
 
+	"go.opentelemetry.io/otel/attribute"
+	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 )
 
@@ -80,4 +82,21 @@ func parseTraceParent(parent, state string) (trace.SpanContext, bool) {
 		TraceID: traceID, SpanID: spanID, TraceFlags: trace.TraceFlags(flags[0]), TraceState: ts, Remote: true,
 	})
 	return sc, sc.IsValid()
+}
+
+// SpanAttributes are the attributes of a span about the event. They include none of its content.
+func (e *Event) SpanAttributes() []attribute.KeyValue {
+	attrs := []attribute.KeyValue{
+		semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(e.Consumer), semconv.MessagingMessageID(e.ID),
+		attribute.String("jetmesh.event_type", e.Type), attribute.String("jetmesh.trace_id", e.TraceID),
+	}
+	if e.Generation > 0 {
+		attrs = append(attrs, attribute.Int("jetmesh.generation", e.Generation))
+	}
+	return attrs
+}
+
+// SpanContext is the W3C trace context that the event carries, of the span that wrote it.
+func (e *Event) SpanContext() (trace.SpanContext, bool) {
+	return parseTraceParent(e.TraceParent, e.TraceState)
 }

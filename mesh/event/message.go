@@ -1,4 +1,4 @@
-package mesh
+package event
 
 import (
 	"errors"
@@ -12,7 +12,6 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/cloudevent"
-	"jetmesh/internal/engine/sibling"
 )
 
 // Header is e's header on the wire, without the message id.
@@ -25,12 +24,6 @@ func (e *Event) Header() nats.Header {
 		header[key] = values[n : n+1 : n+1]
 	})
 	return header
-}
-
-// SetHeaders sets the headers that [Event.Message] would make.
-func SetHeaders(b *sibling.HeaderBuffer, e *Event, msgID string) {
-	b.Set(nats.MsgIdHdr, msgID)
-	(*cloudevent.Event)(e).Each(b.Set)
 }
 
 // headerSize counts the bytes of e's header on the wire, with the message id, a source

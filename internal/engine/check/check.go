@@ -1,0 +1,29 @@
+package check
+
+import (
+	"fmt"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/mesh/event"
+)
+
+// Errorf returns a [event.FieldError]. Its reason continues a sentence that begins with the field.
+func Errorf(field, format string, args ...any) error {
+	return &event.FieldError{Field: field, Reason: fmt.Sprintf(format, args...)}
+}
+
+// Consumer checks the name of a consumer.
+func Consumer(s string) error { return fieldError("consumer", bounds.BadConsumer(s)) }
+
+// Type checks the name of an event type.
+func Type(field, s string) error { return fieldError(field, bounds.BadType(s)) }
+
+// Text checks one line of 1 to limit bytes of UTF-8.
+func Text(field, s string, limit int) error { return fieldError(field, bounds.BadText(s, limit)) }
+
+func fieldError(field, reason string) error {
+	if reason == "" {
+		return nil
+	}
+	return &event.FieldError{Field: field, Reason: reason}
+}
