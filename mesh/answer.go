@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
 
@@ -59,7 +60,7 @@ func (d *delivery) retry(ctx context.Context) {
 }
 
 // postpone has the event delivered later, without an attempt.
-func (d *delivery) postpone(ctx context.Context, f *Failure, took time.Duration) {
+func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	o := d.outcome()
 	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
 	o.RetryCount, o.RetryIn = d.base().RetryCount, f.Delay

@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
 )
 
 // settle turns the handler's result into record, dead letter, outcome and answer.
-func (d *delivery) settle(handlers context.Context, f *Failure) {
+func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
 	alone := d.signs == d.r.signs()
 	switch {
@@ -130,7 +131,7 @@ func (d *delivery) base() *Record {
 }
 
 // next is the record after this attempt.
-func (d *delivery) next(f *Failure, took time.Duration) *Record {
+func (d *delivery) next(f *invoke.Failure, took time.Duration) *Record {
 	rec := d.base()
 	attempt := Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	if f == nil {

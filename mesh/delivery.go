@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
 
@@ -24,15 +25,15 @@ type delivery struct {
 	revision  uint64  // of the record
 	attempt   int
 	startedAt time.Time
-	signs     uint64       // of the runner, when the message was taken
-	stream    time.Time    // when the stream was created that it came from
-	deadline  atomic.Int64 // nanoseconds after the runner began; then a running handler is given up; 0 while none runs
-	failure   *Failure     // what the handler came to; nil for success
-	held      *held        // msg, of an ordered subscription
-	lane      *lane        // its place there
-	permit    *permit      // of the subscription's Limit, while it holds one
-	note      string       // of the handler, see [Delivery.Note]
-	span      trace.Span   // of the handler's run; nil without tracing
+	signs     uint64          // of the runner, when the message was taken
+	stream    time.Time       // when the stream was created that it came from
+	deadline  atomic.Int64    // nanoseconds after the runner began; then a running handler is given up; 0 while none runs
+	failure   *invoke.Failure // what the handler came to; nil for success
+	held      *held           // msg, of an ordered subscription
+	lane      *lane           // its place there
+	permit    *permit         // of the subscription's Limit, while it holds one
+	note      string          // of the handler, see [Delivery.Note]
+	span      trace.Span      // of the handler's run; nil without tracing
 
 	connection connection // of a Once handler, while it holds one
 	passedOver bool       // by a tap: the next event of its aggregate need not wait for the ack
@@ -99,7 +100,7 @@ func (d *delivery) abandon(handlers context.Context) {
 		Msg("handler ignores its context and was abandoned; its goroutine still runs")
 	go func() {
 		defer d.r.running.Done()
-		d.settle(handlers, Failed(event.CodeTimeout, "handler did not return within %s and ignores its context", d.r.sub.Timeout))
+		d.settle(handlers, invoke.Failed(event.CodeTimeout, "handler did not return within %s and ignores its context", d.r.sub.Timeout))
 	}()
 }
 
@@ -142,7 +143,7 @@ func (d *delivery) call(handlers context.Context) {
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
 	if d.held != nil && !d.r.order.mayCall(d) {
-		d.failure = Failed(event.CodeError, "not started: another process may be the active one") // cut off, no attempt
+		d.failure = invoke.Failed(event.CodeError, "not started: another process may be the active one") // cut off, no attempt
 		return
 	}
 	if d.permit != nil {
@@ -150,7 +151,7 @@ func (d *delivery) call(handlers context.Context) {
 	}
 	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(handlers)))
 	defer d.ran()
-	Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
+	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name,
 			Attempt: d.attempt, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),

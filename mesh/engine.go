@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
 )
@@ -55,7 +56,7 @@ func (engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (
 func (engine) Handled(v *View, durables []*Durable) map[string]int64 { return v.Handled(durables) }
 
 // RecordFailure marks a span as failed.
-func (engine) RecordFailure(span trace.Span, f *Failure) { RecordFailure(span, f) }
+func (engine) RecordFailure(span trace.Span, f *invoke.Failure) { invoke.RecordFailure(span, f) }
 
 // SetHeaders sets the headers that [Event.Message] would make.
 func (engine) SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
 
@@ -157,7 +158,7 @@ func (d *delivery) meterRun() {
 // count notes how an attempt ended.
 func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outcome].Inc() }
 
-func attemptOutcome(f *Failure, r *Record) int {
+func attemptOutcome(f *invoke.Failure, r *Record) int {
 	switch {
 	case f == nil:
 		return attemptSucceeded

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
 
@@ -74,7 +75,9 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 			if c.want == "" && (err != nil || got.Total != c.total) {
 				t.Errorf("error %v, total %d", err, got.Total)
 			}
-			if f := classify(err); c.want != "" && (f == nil || f.Code != event.CodeUndecodable || !f.Permanent || !strings.Contains(f.Text, c.want)) {
+			var f *invoke.Failure
+			invoke.Try(t.Context(), time.Minute, &f, func(context.Context) error { return err })
+			if c.want != "" && (f == nil || f.Code != event.CodeUndecodable || !f.Permanent || !strings.Contains(f.Text, c.want)) {
 				t.Errorf("failure %+v, want %s", f, c.want)
 			}
 		})

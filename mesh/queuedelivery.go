@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
@@ -75,18 +76,18 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 }
 
 // callQueued runs the handler, under a span if the mesh makes any.
-func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *Failure) {
+func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *invoke.Failure) {
 	ctx = d.event.TraceContext(ctx)
 	if tracer := pool.bus.Tracer(); tracer != nil {
 		var span trace.Span
 		ctx, span = pool.openSpan(ctx, tracer, d.event, d.Queue, a.Number, a.Number > 1)
 		defer func() {
-			RecordFailure(span, f)
+			invoke.RecordFailure(span, f)
 			span.End()
 		}()
 	}
 	note := ""
-	Try(ctx, queueTimeout, &f, func(ctx context.Context) error {
+	invoke.Try(ctx, queueTimeout, &f, func(ctx context.Context) error {
 		return d.handle(ctx, Call{
 			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping,
 		})
@@ -96,7 +97,7 @@ func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *Fail
 }
 
 // recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
-func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *Record, revision uint64, a Attempt, f *Failure) (sibling.QueueResult, error) {
+func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *Record, revision uint64, a Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
 	e := d.event
 	room := rec != nil || pool.ledger.takesNew(ctx, pool.bus.Log)
 	if rec == nil {

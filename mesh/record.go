@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/event"
 )
@@ -60,12 +61,12 @@ type Record struct {
 // Fail counts a failure without a run of the handler, as of an operator, and plans the next
 // attempt by the default backoff while the budget lasts.
 func (r *Record) Fail(code, message string) {
-	r.FailWith(Failed(code, "%s", message), event.Backoff{})
+	r.FailWith(invoke.Failed(code, "%s", message), event.Backoff{})
 }
 
 // FailWith counts a failure at UpdatedAt, and plans the next attempt while the budget lasts. Failures of events and of
 // compensation commands are counted by it alike.
-func (r *Record) FailWith(f *Failure, b event.Backoff) {
+func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	r.Status, r.Marked = RecordFailed, false
 	r.RetryCount++
 	r.ErrorCode, r.ErrorMessage = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText)
@@ -122,7 +123,7 @@ func newRecord(e *event.Event, subscription string, now time.Time) *Record {
 }
 
 // conclude adds an attempt that has ended, at a durable or a queue. f is nil for a success.
-func conclude(r *Record, a Attempt, f *Failure, b event.Backoff) {
+func conclude(r *Record, a Attempt, f *invoke.Failure, b event.Backoff) {
 	r.Status, r.Starts, r.NextRetryAt = RecordDispatched, 0, time.Time{}
 	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false
 	if f != nil {

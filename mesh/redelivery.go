@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
 )
@@ -86,7 +87,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 	for {
 		rec := d.base()
 		if rec.Starts >= crashLoop {
-			f := Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
+			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
 			f.Permanent = true
 			d.settle(ctx, f)
 			return false

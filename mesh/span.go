@@ -2,13 +2,12 @@ package mesh
 
 import (
 	"context"
-	"strings"
 
 	"go.opentelemetry.io/otel/attribute"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh/event"
 )
@@ -44,25 +43,7 @@ func (pool *Pool) openSpan(ctx context.Context, tracer trace.Tracer, e *event.Ev
 func (d *delivery) ran() {
 	d.meterRun()
 	if d.span != nil {
-		RecordFailure(d.span, d.failure)
+		invoke.RecordFailure(d.span, d.failure)
 		d.span.End()
 	}
-}
-
-// RecordFailure marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
-func RecordFailure(span trace.Span, f *Failure) {
-	if f == nil {
-		return
-	}
-	if f.Postponed {
-		span.SetAttributes(attribute.Bool("jetmesh.postponed", true))
-		return
-	}
-	errorType := f.Code
-	if f.Code == event.CodeError && f.goType != "" {
-		errorType = f.goType
-	}
-	span.SetAttributes(attribute.String("jetmesh.error_code", f.Code))
-	message := strings.TrimSuffix(f.Text, "\n"+f.stack)
-	spans.Exception{Type: f.goType, Message: bounds.Clip(message, bounds.MaxErrorText), Stack: f.stack}.Record(span, errorType)
 }

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
 )
@@ -124,7 +125,7 @@ func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T])
 	s := OnRaw(consumer, eventType, func(ctx context.Context, raw Delivery[[]byte]) error {
 		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, note: raw.note, stopping: raw.stopping, publishedAt: raw.publishedAt}
 		if err := raw.payloads.decode(&raw.Event, raw.Data, &d.Data); err != nil {
-			return Undecodable(d.Data, err)
+			return invoke.Undecodable(d.Data, err)
 		}
 		return fn(ctx, d)
 	})
@@ -159,10 +160,6 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 	s.atEnd = append(slices.Clip(s.atEnd), fn)
 	return s
 }
-
-type undecodableError struct{ error }
-
-func (e *undecodableError) Unwrap() error { return e.error }
 
 // merge joins the subscriptions by name and fills in defaults; it reports everything
 // that is wrong at once.

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"jetmesh/internal/engine/invoke"
 )
 
 func TestDeadlineIsAContextWithATimeout(t *testing.T) {
@@ -24,7 +26,7 @@ func TestDeadlineIsAContextWithATimeout(t *testing.T) {
 				parent, cutOff := context.WithCancelCause(context.WithValue(t.Context(), key{}, "value"))
 				defer cutOff(nil)
 				var handlers context.Context
-				Try(parent, time.Minute, new(*Failure), func(ctx context.Context) error {
+				invoke.Try(parent, time.Minute, new(*invoke.Failure), func(ctx context.Context) error {
 					handlers = ctx
 					if at, _ := ctx.Deadline(); time.Until(at) != time.Minute || ctx.Value(key{}) != "value" || ctx.Err() != nil {
 						t.Errorf("deadline in %s, value %v, error %v; want 1m, the parent's value, no error", time.Until(at), ctx.Value(key{}), ctx.Err())
@@ -44,7 +46,7 @@ func TestDeadlineIsAContextWithATimeout(t *testing.T) {
 	sooner, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	want, _ := sooner.Deadline()
-	Try(sooner, 2*time.Hour, new(*Failure), func(ctx context.Context) error {
+	invoke.Try(sooner, 2*time.Hour, new(*invoke.Failure), func(ctx context.Context) error {
 		if got, _ := ctx.Deadline(); !got.Equal(want) {
 			t.Errorf("deadline %s, want the parent's %s", got, want)
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh/event"
 )
@@ -40,7 +41,7 @@ const unhandledMost = 10_000
 
 // unhandled deals with an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
 // fails when there was none for the subscription's AwaitHandler.
-func (pool *Pool) unhandled(ctx context.Context, s *plan, e *event.Event) *Failure {
+func (pool *Pool) unhandled(ctx context.Context, s *plan, e *event.Event) *invoke.Failure {
 	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -52,11 +53,11 @@ func (pool *Pool) unhandled(ctx context.Context, s *plan, e *event.Event) *Failu
 	key := s.Name + " " + e.Type
 	if h.announced(s.Name, e, time.Time{}) {
 		delete(h.alone, key)
-		f := Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
+		f := invoke.Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
 		f.Postponed, f.Delay = true, elsewhere
 		return f
 	}
-	f := Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
+	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
 	now := time.Now()
 	met := h.alone[key]
 	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {

@@ -1,11 +1,15 @@
-package mesh
+package invoke
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strings"
 	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/obs/spans"
@@ -91,4 +95,26 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 // Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
 func Undecodable(into any, err error) error {
 	return &undecodableError{fmt.Errorf("payload does not decode into %T: %w", into, err)}
+}
+
+type undecodableError struct{ error }
+
+func (e *undecodableError) Unwrap() error { return e.error }
+
+// RecordFailure marks a span as failed, by OpenTelemetry's conventions. A nil failure and a postponement are no errors.
+func RecordFailure(span trace.Span, f *Failure) {
+	if f == nil {
+		return
+	}
+	if f.Postponed {
+		span.SetAttributes(attribute.Bool("jetmesh.postponed", true))
+		return
+	}
+	errorType := f.Code
+	if f.Code == event.CodeError && f.goType != "" {
+		errorType = f.goType
+	}
+	span.SetAttributes(attribute.String("jetmesh.error_code", f.Code))
+	message := strings.TrimSuffix(f.Text, "\n"+f.stack)
+	spans.Exception{Type: f.goType, Message: bounds.Clip(message, bounds.MaxErrorText), Stack: f.stack}.Record(span, errorType)
 }

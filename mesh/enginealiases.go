@@ -1,0 +1,23 @@
+package mesh
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/engine/invoke"
+)
+
+// A Failure describes a failed attempt.
+type Failure = invoke.Failure
+
+// Failed makes a failure that did not come from a handler's error.
+func Failed(code, format string, args ...any) *Failure { return invoke.Failed(code, format, args...) }
+
+// Try runs a handler under a timeout and stores the result in failed, nil for success: its error, as [Permanent] and [RetryAfter] classify
+// it, its panic, or its timeout. A handler that ends its goroutine does not return from here, and has failed too.
+func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler func(context.Context) error) {
+	invoke.Try(ctx, timeout, failed, handler)
+}
+
+// Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
+func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }
