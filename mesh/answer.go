@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // finish hands the delivery to the outcome writer, which answers the message after the
@@ -92,13 +93,13 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
 	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
 	e.Consumer, e.Type = parseEventSubject(d.r.bus.Names, d.msg.Subject())
-	rec := &Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
+	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
 	d.bury(ctx, &e, rec, settled{})
 }
 
 // bury stores a dead letter and then ends the message. While the dead letter cannot be stored
 // the message comes back, without its handler, and holds up no others.
-func (d *delivery) bury(ctx context.Context, e *event.Event, rec *Record, s settled) {
+func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settled) {
 	if err := d.r.dead.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))

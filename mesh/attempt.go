@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/mesh/meshtype"
 )
 
 // settle turns the handler's result into record, dead letter, outcome and answer.
@@ -68,7 +69,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
 			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
-		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == RecordFailed {
+		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
 			d.attempt = lastAttempt(d.record) + 1 // it failed there, but it succeeded here
 			continue
 		}
@@ -110,19 +111,19 @@ func (d *delivery) takeBack(handlers context.Context) {
 }
 
 // base is a copy of the record, or a new one.
-func (d *delivery) base() *Record {
+func (d *delivery) base() *meshtype.Record {
 	now := d.r.bus.Now()
 	rec := newRecord(&d.event, d.r.sub.Name, now)
 	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
 		rec.MaxRetries = d.r.sub.retries(&d.event) // an operator may not have known it
-		rec.Attempts = append([]Attempt(nil), d.record.Attempts...)
+		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
 		if rec.Generation == d.event.Generation {
 			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record made anew after a loss knows fewer
 		}
 		if rec.Generation < d.event.Generation && rec.Closed() {
-			rec.Status = RecordStarted // the earlier result must not answer for this generation
+			rec.Status = meshtype.RecordStarted // the earlier result must not answer for this generation
 		}
 	}
 	rec.Generation = d.event.Generation
@@ -131,9 +132,9 @@ func (d *delivery) base() *Record {
 }
 
 // next is the record after this attempt.
-func (d *delivery) next(f *invoke.Failure, took time.Duration) *Record {
+func (d *delivery) next(f *invoke.Failure, took time.Duration) *meshtype.Record {
 	rec := d.base()
-	attempt := Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
+	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
 	if f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
 	}
@@ -149,7 +150,7 @@ func (d *delivery) outcome() Outcome {
 }
 
 // outcomeOf is the outcome of the record's last attempt.
-func (d *delivery) outcomeOf(rec *Record) Outcome {
+func (d *delivery) outcomeOf(rec *meshtype.Record) Outcome {
 	o := d.outcome()
 	o.RetryCount = rec.RetryCount
 	o.Code, o.Message, o.Exhausted = rec.ErrorCode, rec.ErrorMessage, rec.Exhausted

@@ -6,31 +6,21 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"time"
 
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
 )
-
-// A BlockedKey is an aggregate whose events wait, at an ordered subscription, until one of them
-// succeeds, is exhausted, or is skipped by an operator.
-type BlockedKey struct {
-	AggregateType, AggregateID string
-	Head                       Record    // of the event that blocks the others
-	Since                      time.Time // when the head failed first
-	NextRetryAt                time.Time // of the head
-	Followers                  int       // that wait behind it; -1: not known
-}
 
 // Blocked lists the blocked aggregates of an ordered subscription, those that are blocked the longest first, from the
 // failure records; any process may ask. mesh.Mesh.Blocked has the full contract.
-func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]BlockedKey, error) {
+func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]meshtype.BlockedKey, error) {
 	lease, _, err := l.readLease(ctx, subscription)
 	if err != nil {
 		return nil, err
 	}
 	heads := blockedHeads{}
 	err = l.each(ctx, l.RecordSubject(subscription, "*"), func(msg *streamread.Message) {
-		var rec Record
+		var rec meshtype.Record
 		if json.Unmarshal(msg.Data, &rec) == nil && blocks(&rec) {
 			heads.add(&rec)
 		}
@@ -46,7 +36,7 @@ const maxLeaseReads = 100
 
 // Blocked is [Mesh.Blocked] for many ordered subscriptions, from the records of a view. The numbers of followers are known for the
 // first 100 subscriptions that have a blocked aggregate.
-func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string][]BlockedKey, error) {
+func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string][]meshtype.BlockedKey, error) {
 	if len(ordered) == 0 {
 		return nil, nil
 	}
@@ -61,7 +51,7 @@ func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string
 		}
 	}
 	v.mu.Unlock()
-	blocked := map[string][]BlockedKey{}
+	blocked := map[string][]meshtype.BlockedKey{}
 	for i, name := range slices.Sorted(maps.Keys(heads)) {
 		var lease *leaseDocument
 		if i < maxLeaseReads {
@@ -76,16 +66,16 @@ func (v *View) Blocked(ctx context.Context, ordered map[string]bool) (map[string
 }
 
 // blocks reports whether later events of the aggregate wait for this one, if the subscription is ordered.
-func blocks(r *Record) bool {
-	return r.Status == RecordFailed && !r.Exhausted && !r.NextRetryAt.IsZero()
+func blocks(r *meshtype.Record) bool {
+	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.NextRetryAt.IsZero()
 }
 
 // blockedHeads has the oldest retrying record of each aggregate.
-type blockedHeads map[aggregate]*Record
+type blockedHeads map[aggregate]*meshtype.Record
 
 type aggregate struct{ aggregateType, id string }
 
-func (h blockedHeads) add(rec *Record) {
+func (h blockedHeads) add(rec *meshtype.Record) {
 	key := aggregate{rec.AggregateType, rec.AggregateID}
 	if other := h[key]; other == nil || rec.CreatedAt.Before(other.CreatedAt) {
 		h[key] = rec
@@ -93,10 +83,10 @@ func (h blockedHeads) add(rec *Record) {
 }
 
 // list takes the numbers of followers from the lease, which may be nil.
-func (h blockedHeads) list(lease *leaseDocument) []BlockedKey {
-	list := make([]BlockedKey, 0, len(h))
+func (h blockedHeads) list(lease *leaseDocument) []meshtype.BlockedKey {
+	list := make([]meshtype.BlockedKey, 0, len(h))
 	for _, rec := range h {
-		b := BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: *rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt, Followers: -1}
+		b := meshtype.BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: *rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt, Followers: -1}
 		if lease != nil && !lease.Released {
 			if n, known := lease.Waiting[rec.EventID]; known {
 				b.Followers = n
@@ -104,7 +94,7 @@ func (h blockedHeads) list(lease *leaseDocument) []BlockedKey {
 		}
 		list = append(list, b)
 	}
-	slices.SortFunc(list, func(a, b BlockedKey) int {
+	slices.SortFunc(list, func(a, b meshtype.BlockedKey) int {
 		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.AggregateType, b.AggregateType), cmp.Compare(a.AggregateID, b.AggregateID))
 	})
 	return list

@@ -8,6 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
 
 // A Bus is a mesh's connection to NATS, with the names, log, clock and tracer that every layer above it uses.
@@ -15,10 +16,10 @@ import (
 type Bus struct {
 	Conn     *nats.Conn
 	JS       *natsconn.JS
-	Names    Names
+	Names    meshtype.Names
 	Log      zerolog.Logger
-	Instance string // names this process in the delivery log
-	Role     Role   // "" if the settings leave it open
+	Instance string        // names this process in the delivery log
+	Role     meshtype.Role // "" if the settings leave it open
 
 	clock   clock
 	tracing tracing
@@ -27,14 +28,14 @@ type Bus struct {
 // busConfig is the part of mesh.Config that a [Bus] needs, with the defaults filled in.
 type busConfig struct {
 	Instance       string
-	Role           Role
+	Role           meshtype.Role
 	Logger         zerolog.Logger
 	TracerProvider trace.TracerProvider
 }
 
 // NewBus makes a bus on a connection, which it never closes.
-func NewBus(nc *nats.Conn, names Names, cfg busConfig) (*Bus, error) {
-	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*PermissionError)(d) })
+func NewBus(nc *nats.Conn, names meshtype.Names, cfg busConfig) (*Bus, error) {
+	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*meshtype.PermissionError)(d) })
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
 	}

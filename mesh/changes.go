@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
 
 // A change of running subscriptions has three stages. Its journal says which one is next, so the same command goes on after a failure.
@@ -41,13 +42,8 @@ const (
 	defaultStopWait = 2 * time.Minute
 )
 
-// A ChangeError refuses a change of subscriptions because of their present state.
-type ChangeError struct{ Reason string }
-
-func (e *ChangeError) Error() string { return "mesh: " + e.Reason }
-
 func refuseChange(format string, args ...any) error {
-	return &ChangeError{fmt.Sprintf(format, args...)}
+	return &meshtype.ChangeError{Reason: fmt.Sprintf(format, args...)}
 }
 
 func unfinished(command string) error {
@@ -121,7 +117,7 @@ func (reg *Registry) changing(ctx context.Context, command string, do func(conte
 func (reg *Registry) checkAdmin(ctx context.Context) error {
 	for _, stream := range []string{reg.bus.Names.EventsStream(), reg.ledger.Stream, reg.Checkpoints.Stream} {
 		if err := kv.Purge(ctx, reg.bus.JS, stream, kv.Version{Subject: "nothing", Revision: 1}); err != nil {
-			if denied := (*PermissionError)(nil); errors.As(err, &denied) {
+			if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) {
 				return denied
 			}
 			return err
@@ -146,7 +142,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 				break
 			}
 		}
-		if errors.Is(err, ErrConflict) || first != 0 && revision != first {
+		if errors.Is(err, meshtype.ErrConflict) || first != 0 && revision != first {
 			return nil, nil, refuseChange("another command is changing subscriptions: wait until it has ended")
 		}
 		if err = errors.Join(err, pauseFor(ctx, stopLook)); err != nil {
@@ -176,7 +172,7 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 }
 
 // halt pauses a subscription's durable, if it has one, and tells its processes to stop.
-func (reg *Registry) halt(ctx context.Context, j *journal, s SubscriptionState) error {
+func (reg *Registry) halt(ctx context.Context, j *journal, s meshtype.SubscriptionState) error {
 	if _, noted := j.Pauses[s.Name]; !noted {
 		j.Pauses[s.Name] = time.Time{}
 		if s.Durable != nil {
@@ -187,7 +183,7 @@ func (reg *Registry) halt(ctx context.Context, j *journal, s SubscriptionState) 
 		return err
 	}
 	if s.Durable != nil {
-		if _, err := reg.setPause(ctx, s.Name, reg.bus.Now().Add(MaxPause).UTC()); err != nil {
+		if _, err := reg.setPause(ctx, s.Name, reg.bus.Now().Add(meshtype.MaxPause).UTC()); err != nil {
 			return err
 		}
 	}
@@ -200,7 +196,7 @@ func (reg *Registry) resume(ctx context.Context, j *journal) error {
 		if _, err := reg.assign(ctx, name, func(a *assignment) { a.Command = "" }); err != nil {
 			return err
 		}
-		if _, err := reg.setPause(ctx, name, until); err != nil && !errors.Is(err, ErrNoSubscription) {
+		if _, err := reg.setPause(ctx, name, until); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
 			return err
 		}
 		if _, err := reg.bus.JS.PurgeSubject(ctx, reg.Checkpoints.Stream, reg.Checkpoints.Subject(reportKey(name, "*"))); err != nil {
@@ -212,7 +208,7 @@ func (reg *Registry) resume(ctx context.Context, j *journal) error {
 
 // awaitStopped waits until no process works on a halted subscription, and returns the state of its durable. With idleSuffices,
 // processes that hold no message may go on pulling, as those of an older release do.
-func (reg *Registry) awaitStopped(ctx context.Context, d *Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
+func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait time.Duration, idleSuffices bool) (*jetstream.ConsumerInfo, error) {
 	const calmLooks = 5 // between two pulls nobody seems to wait
 	calm, unacked := 0, 0
 	for began := time.Now(); ; {

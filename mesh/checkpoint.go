@@ -9,39 +9,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
-
-// A Checkpoint is the stored position of a durable, in the KV bucket mesh-floors under the durable's name. A
-// durable that was deleted, or that its server set back, goes on behind it instead of running
-// everything again, as long as the stream is the same one. Events handled since the checkpoint run again.
-type Checkpoint struct {
-	Subscription  string    `json:"subscription"`
-	Kind          string    `json:"kind"`
-	Consumers     []string  `json:"consumers"`
-	Ordered       bool      `json:"ordered,omitempty"`    // the subscription's setting
-	StreamCreated time.Time `json:"streamCreated"`        // tells a stream from one that took its place
-	Seq           uint64    `json:"seq"`                  // of the stream; up to here everything is answered for good
-	At            time.Time `json:"at"`                   // by the server's clock
-	PausedUntil   time.Time `json:"pausedUntil,omitzero"` // by an operator, see [Mesh.PauseSubscription]
-	Ahead         *Ahead    `json:"ahead,omitempty"`      // of a tap that lags
-	Gaps          []Gap     `json:"gaps,omitempty"`       // of a tap, the latest 100
-	// Counted is the sequence up to which gaps count the events that a tap missed when the stream was trimmed, by consumer.
-	Counted   map[string]uint64 `json:"counted,omitempty"`
-	Renames   []Rename          `json:"renames,omitempty"`   // of the subscription, the oldest first
-	RenamedTo string            `json:"renamedTo,omitempty"` // the subscription that took this one's place
-}
-
-// A Rename is an entry in a checkpoint's ledger: the name that the subscription had before.
-type Rename struct {
-	From string    `json:"from"`
-	At   time.Time `json:"at"`
-}
 
 // clockSkew is the allowed clock difference between the servers of a cluster.
 const clockSkew = 5 * time.Second
 
 // setPosition copies a durable's position; messages that it counts as acked stay acked.
-func setPosition(f *Checkpoint, d Durable, stream *jetstream.StreamInfo) {
+func setPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
 	if !sameStream(f, stream) {
 		f.Counted = nil
@@ -50,18 +25,18 @@ func setPosition(f *Checkpoint, d Durable, stream *jetstream.StreamInfo) {
 }
 
 // sameStream reports whether the checkpoint speaks of this stream, or of the one that it was copied from.
-func sameStream(f *Checkpoint, stream *jetstream.StreamInfo) bool {
+func sameStream(f *meshtype.Checkpoint, stream *jetstream.StreamInfo) bool {
 	return !f.StreamCreated.IsZero() && natsconn.Continues(stream, f.StreamCreated)
 }
 
 // covers reports whether everything of these consumers was answered up to the checkpoint.
-func covers(f *Checkpoint, consumers []string) bool {
+func covers(f *meshtype.Checkpoint, consumers []string) bool {
 	return len(except(consumers, f.Consumers)) == 0
 }
 
 // streamLostEnd reports whether the stream has lost its end since the checkpoint, as in a power cut: then the
 // numbers up to the checkpoint belong, or will belong, to messages that nobody has seen.
-func streamLostEnd(ctx context.Context, f *Checkpoint, stream jetstream.Stream) (bool, error) {
+func streamLostEnd(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream) (bool, error) {
 	switch last := stream.CachedInfo().State.LastSeq; {
 	case f.Seq == 0:
 		return false, nil
@@ -79,7 +54,7 @@ func streamLostEnd(ctx context.Context, f *Checkpoint, stream jetstream.Stream) 
 }
 
 // startAtCheckpoint sets a durable that is to be made behind the checkpoint.
-func startAtCheckpoint(ctx context.Context, f *Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
+func startAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
 	cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverAllPolicy, 0, nil
 	if !sameStream(f, stream.CachedInfo()) {
 		return nil
@@ -101,7 +76,7 @@ func startAtCheckpoint(ctx context.Context, f *Checkpoint, stream jetstream.Stre
 // misplaced says what is wrong with the place of a durable, "" if nothing is, and whether the
 // checkpoint is still true. The checkpoint must have been read before the durable's state, and that
 // before the stream's.
-func misplaced(ctx context.Context, stream jetstream.Stream, d Durable, checkpoint *Checkpoint) (why string, holds bool, err error) {
+func misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, checkpoint *meshtype.Checkpoint) (why string, holds bool, err error) {
 	info := stream.CachedInfo()
 	holds = checkpoint != nil && sameStream(checkpoint, info) && covers(checkpoint, d.Consumers)
 	if holds {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/meshtype"
 )
 
 // A claim says whose a name or a consumer is, in the KV bucket mesh-floors. It is made by
@@ -44,7 +45,7 @@ func (f Checkpoints) release(ctx context.Context, key, subscription string) erro
 func (f Checkpoints) claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
 	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
 	keys := []string{nameKey(subscription)}
-	if kind == KindOwner {
+	if kind == meshtype.KindOwner {
 		for _, c := range consumers {
 			keys = append(keys, ownerKey(c))
 		}
@@ -140,9 +141,9 @@ func (reg *Registry) ClaimedBy(ctx context.Context, consumer string) (string, er
 }
 
 // checkConsumersFree refuses consumers that another owner's durable has.
-func checkConsumersFree(subscription string, consumers []string, list []Durable) error {
+func checkConsumersFree(subscription string, consumers []string, list []meshtype.Durable) error {
 	for _, d := range list {
-		if d.Kind != KindOwner || d.Subscription == subscription {
+		if d.Kind != meshtype.KindOwner || d.Subscription == subscription {
 			continue
 		}
 		for _, c := range d.Consumers {

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 // In a cluster every stream, every durable and JetStream itself has a leader. When its server is
@@ -50,7 +51,7 @@ func Unreachable(err error) bool {
 		return !noRoom(api) && slices.Contains([]jetstream.ErrorCode{codeIncomplete, codeNoPeers, codeNotActive, codeNotAssigned, codeNotAvailable, codeNotLeader, codeNoResources,
 			codeStreamOffline, codeConsumerOffline, codeNotReady}, api.ErrorCode)
 	}
-	if errors.As(err, new(*UnansweredError)) {
+	if errors.As(err, new(*meshtype.UnansweredError)) {
 		return true
 	}
 	away := []error{streamread.ErrIncomplete, nats.ErrDisconnected, nats.ErrReconnectBufExceeded, nats.ErrTimeout, jetstream.ErrNoStreamResponse, context.DeadlineExceeded}

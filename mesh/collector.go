@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/version"
+	"jetmesh/mesh/meshtype"
 )
 
 // A scrape queries the server on demand, with this minimum interval and this timeout. A scrape that meets
@@ -60,7 +61,7 @@ type collector struct {
 // A sample is the server's report on the durables; it is valid if err is nil.
 type sample struct {
 	at       time.Time
-	durables []Durable
+	durables []meshtype.Durable
 	err      error
 }
 
@@ -262,12 +263,12 @@ func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by m
 	return nil
 }
 
-func (pool *Pool) sampleDurables(ctx context.Context) ([]Durable, error) {
+func (pool *Pool) sampleDurables(ctx context.Context) ([]meshtype.Durable, error) {
 	if !pool.bus.Conn.IsConnected() {
 		return nil, errors.New("mesh: not connected")
 	}
 	list, err := pool.registry.Durables(ctx)
-	if errors.As(err, new(*UnansweredError)) {
+	if errors.As(err, new(*meshtype.UnansweredError)) {
 		err = nil // those are missing until they have a leader
 	}
 	return list, err

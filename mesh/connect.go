@@ -13,7 +13,9 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 // Connect opens a connection as a mesh needs it and applies opts after its own: it reconnects for ever, waits for a server
@@ -31,13 +33,13 @@ import (
 // [nats.ReconnectErrHandler] in opts replaces it.
 func Connect(urls string, opts ...nats.Option) (*nats.Conn, error) {
 	if user := natsconn.UserOf(urls); isRoleUser(user) {
-		opts = append([]nats.Option{nats.CustomInboxPrefix(inboxOf(user))}, opts...)
+		opts = append([]nats.Option{nats.CustomInboxPrefix(natsrights.InboxOf(user))}, opts...)
 	}
 	return natsconn.Connect(urls, opts...)
 }
 
 func isRoleUser(user string) bool {
-	return bounds.Only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(Roles(), RoleReceiver), func(r Role) bool {
+	return bounds.Only(user, func(c byte) bool { return c != '.' && c != '*' && c != '>' && c > ' ' }) && slices.ContainsFunc(append(meshtype.Roles(), meshtype.RoleReceiver), func(r meshtype.Role) bool {
 		return user == string(r) || strings.HasSuffix(user, "-"+string(r))
 	})
 }
@@ -60,7 +62,7 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 			closed := nc.IsClosed() || errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, jetstream.ErrConnectionClosed)
 			nc.Close()
 			if !closed && ctx.Err() == nil {
-				if topology, ok := errors.AsType[*TopologyError](err); first || !(ok && topology.Missing || Unreachable(err)) {
+				if topology, ok := errors.AsType[*meshtype.TopologyError](err); first || !(ok && topology.Missing || Unreachable(err)) {
 					return err
 				}
 				natsconn.Logger(nc).Warn().Err(err).Msg("cannot resume on a new NATS connection, retrying")

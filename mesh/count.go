@@ -11,10 +11,6 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// trimCounter is the name of the consumer that counts for a trim: a relay may make that one in the
-// events stream, and no other. Relays of several outboxes take turns.
-const trimCounter = "trim_counter"
-
 // countBetween counts the stored messages of some subjects from one sequence to another, both
 // included, by a consumer of the given name, or of a random one. Messages published meanwhile may inflate the count by their number.
 func countBetween(ctx context.Context, stream jetstream.Stream, name string, filters []string, from, to uint64) (uint64, error) {

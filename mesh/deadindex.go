@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
 )
 
 // followDead indexes dead letters by event id, which their subjects lack, until ctx ends. A lookup drops deleted letters from the index.
@@ -32,15 +33,15 @@ func (v *View) followDead(ctx context.Context) {
 
 // DeadLettersOf reads the dead letters of an event, the oldest first, the latest 20 of them. It knows those that were
 // stored until some moments ago.
-func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter, error) {
+func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]meshtype.DeadLetter, error) {
 	v.mu.Lock()
 	seqs := slices.Clone(v.dead[eventID])
 	v.mu.Unlock()
-	var list []DeadLetter
+	var list []meshtype.DeadLetter
 	for _, seq := range seqs[max(0, len(seqs)-20):] {
 		d, err := v.letters.DeadLetter(ctx, seq)
 		switch {
-		case errors.Is(err, ErrNoDeadLetter) || err == nil && d.ID != eventID:
+		case errors.Is(err, meshtype.ErrNoDeadLetter) || err == nil && d.ID != eventID:
 			v.forgetDead(eventID, seq)
 		case err != nil:
 			return list, err
@@ -61,7 +62,7 @@ func (v *View) forgetDead(eventID string, seq uint64) {
 }
 
 // Settled reports whether a dead letter's event was dispatched or skipped since. Such a letter stays until the next sweep.
-func (v *View) Settled(d *DeadLetter) bool {
+func (v *View) Settled(d *meshtype.DeadLetter) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	r, ok := v.records[d.Subscription+"."+d.ID]

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // A dead letter is the event's message, published to MESH_DEAD with the event's headers and
@@ -33,7 +34,7 @@ const (
 
 // bury publishes the dead letter of an exhausted event. It is idempotent: its message id
 // names event, subscription and generation.
-func (st *Store) bury(ctx context.Context, e *event.Event, r *Record, streamSeq uint64) error {
+func (st *Store) bury(ctx context.Context, e *event.Event, r *meshtype.Record, streamSeq uint64) error {
 	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type),
 		fmt.Sprintf("%s#%s#%d", e.ID, r.Subscription, r.Generation))
 	set := func(key, value string) { msg.Header[key] = []string{value} }
@@ -43,7 +44,7 @@ func (st *Store) bury(ctx context.Context, e *event.Event, r *Record, streamSeq 
 	set(cloudevent.HdrRetryCount, strconv.Itoa(r.RetryCount))
 	set(hdrDeadAt, r.UpdatedAt.UTC().Format(time.RFC3339Nano))
 	set(hdrDeadSeq, strconv.FormatUint(streamSeq, 10))
-	short := []Attempt{}
+	short := []meshtype.Attempt{}
 	for _, a := range r.Attempts[max(0, len(r.Attempts)-deadAttempts):] {
 		a.ErrorMessage = bounds.Clip(a.ErrorMessage, deadText/2)
 		short = append(short, a)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -18,39 +17,21 @@ import (
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
-// A DeadLetter is an event that its subscription has given up, as MESH_DEAD keeps it.
-type DeadLetter struct {
-	event.Event            // without its payload in a list
-	Seq          uint64    // in the stream of dead letters: its id
-	Subscription string    // that gave it up
-	ErrorCode    string    // why
-	ErrorMessage string    // at most 256 bytes; the record has it all
-	RetryCount   int       // of the event when it died
-	Attempts     []Attempt // the latest five
-	DiedAt       time.Time
-	StreamSeq    uint64 // of its message in the events stream
-}
-
-// A DeadFilter selects dead letters; fields that are set must all match.
-type DeadFilter struct{ Subscription, Consumer, Type string }
-
-// ErrNoDeadLetter: there is no dead letter of that number.
-var ErrNoDeadLetter = errors.New("mesh: no such dead letter")
-
 // DeadLetters lists dead letters, newest first, without their payloads. mesh.Mesh.DeadLetters has the full contract.
-func (st *Store) DeadLetters(ctx context.Context, f DeadFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
-	return st.deadLetters(ctx, f, limit, cursor, deadSearch{func(*DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
+func (st *Store) DeadLetters(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
+	return st.deadLetters(ctx, f, limit, cursor, deadSearch{func(*meshtype.DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
 }
 
 // A deadSearch narrows a list of dead letters.
 type deadSearch struct {
-	keep func(*DeadLetter) bool
+	keep func(*meshtype.DeadLetter) bool
 	skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
 }
 
-func (st *Store) deadLetters(ctx context.Context, f DeadFilter, limit int, cursor string, search deadSearch) (page []DeadLetter, next string, err error) {
+func (st *Store) deadLetters(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string, search deadSearch) (page []meshtype.DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", check.Errorf("limit", "must be 1 to 200, not %d", limit)
 	}
@@ -84,7 +65,7 @@ func (st *Store) deadLetters(ctx context.Context, f DeadFilter, limit int, curso
 		if err != nil {
 			return nil, "", err
 		}
-		found = slices.DeleteFunc(found, func(d DeadLetter) bool { return !search.keep(&d) })
+		found = slices.DeleteFunc(found, func(d meshtype.DeadLetter) bool { return !search.keep(&d) })
 		slices.Reverse(found)
 		page = append(page, found...)
 		below = from
@@ -97,7 +78,7 @@ func (st *Store) deadLetters(ctx context.Context, f DeadFilter, limit int, curso
 }
 
 // EachDeadLetter calls fn with every dead letter that matches, the oldest first, without payloads. An error of fn ends it.
-func (st *Store) EachDeadLetter(ctx context.Context, f DeadFilter, fn func(DeadLetter) error) error {
+func (st *Store) EachDeadLetter(ctx context.Context, f meshtype.DeadFilter, fn func(meshtype.DeadLetter) error) error {
 	filters, err := st.deadFilters(ctx, f)
 	if err != nil {
 		return err
@@ -123,7 +104,7 @@ func (st *Store) EachDeadLetter(ctx context.Context, f DeadFilter, fn func(DeadL
 }
 
 // deadFilters are the subjects of the dead letters that match, also of those under former names of a subscription.
-func (st *Store) deadFilters(ctx context.Context, f DeadFilter) ([]string, error) {
+func (st *Store) deadFilters(ctx context.Context, f meshtype.DeadFilter) ([]string, error) {
 	filter, err := st.deadFilter(f)
 	if err != nil || f.Subscription == "" {
 		return []string{filter}, err
@@ -138,7 +119,7 @@ func (st *Store) deadFilters(ctx context.Context, f DeadFilter) ([]string, error
 	return filters, err
 }
 
-func (st *Store) deadFilter(f DeadFilter) (string, error) {
+func (st *Store) deadFilter(f meshtype.DeadFilter) (string, error) {
 	var errs []error
 	for _, name := range []string{f.Subscription, f.Consumer} {
 		if name != "" {
@@ -152,8 +133,8 @@ func (st *Store) deadFilter(f DeadFilter) (string, error) {
 }
 
 // deadBetween reads the headers of the dead letters from one number up to, and without, another.
-func (st *Store) deadBetween(ctx context.Context, filters []string, from, to uint64) ([]DeadLetter, error) {
-	var found []DeadLetter
+func (st *Store) deadBetween(ctx context.Context, filters []string, from, to uint64) ([]meshtype.DeadLetter, error) {
+	var found []meshtype.DeadLetter
 	for _, filter := range filters {
 		letters := streamread.Source{JS: st.bus.JS, Stream: st.bus.Names.DeadStream(), Subject: filter, HeadersOnly: true}
 		err := letters.Between(ctx, from, to, func(msg *streamread.Message) bool {
@@ -164,22 +145,22 @@ func (st *Store) deadBetween(ctx context.Context, filters []string, from, to uin
 			return nil, fmt.Errorf("mesh: list dead letters: %w", err)
 		}
 	}
-	slices.SortFunc(found, func(a, b DeadLetter) int { return cmp.Compare(a.Seq, b.Seq) })
+	slices.SortFunc(found, func(a, b meshtype.DeadLetter) int { return cmp.Compare(a.Seq, b.Seq) })
 	return found, nil
 }
 
 // DeadLetter reads one dead letter with its payload, or [ErrNoDeadLetter].
-func (st *Store) DeadLetter(ctx context.Context, seq uint64) (DeadLetter, error) {
+func (st *Store) DeadLetter(ctx context.Context, seq uint64) (meshtype.DeadLetter, error) {
 	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
-		return DeadLetter{}, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
+		return meshtype.DeadLetter{}, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
 	msg, err := stream.GetMsg(ctx, seq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		return DeadLetter{}, fmt.Errorf("%w: %d", ErrNoDeadLetter, seq)
+		return meshtype.DeadLetter{}, fmt.Errorf("%w: %d", meshtype.ErrNoDeadLetter, seq)
 	}
 	if err != nil {
-		return DeadLetter{}, fmt.Errorf("mesh: read dead letter %d: %w", seq, err)
+		return meshtype.DeadLetter{}, fmt.Errorf("mesh: read dead letter %d: %w", seq, err)
 	}
 	return parseDeadLetter(msg.Header, msg.Data, seq), nil
 }
@@ -209,12 +190,6 @@ func (st *Store) deadDepths(ctx context.Context, stream jetstream.Stream) (map[s
 	return depths, nil
 }
 
-// subscriptionOf is the subscription whose dead letter has a subject.
-func subscriptionOf(n Names, subject string) string {
-	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
-	return subscription
-}
-
 // DiscardDeadLetter deletes a dead letter permanently. The event's row and record stay.
 func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
@@ -223,7 +198,7 @@ func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 	}
 	if err := stream.DeleteMsg(ctx, seq); err != nil {
 		// The server's error does not tell a missing message from a fault.
-		if _, missing := st.DeadLetter(ctx, seq); errors.Is(missing, ErrNoDeadLetter) {
+		if _, missing := st.DeadLetter(ctx, seq); errors.Is(missing, meshtype.ErrNoDeadLetter) {
 			return missing
 		}
 		return fmt.Errorf("mesh: discard dead letter %d: %w", seq, err)
@@ -233,9 +208,9 @@ func (st *Store) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 
 // parseDeadLetter reads a message that bury wrote. Missing or unreadable fields stay
 // empty: an operator must see a dead letter however it came about.
-func parseDeadLetter(header nats.Header, data []byte, seq uint64) DeadLetter {
+func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadLetter {
 	e, _ := event.ParseMessage(header, data) // leaves the mesh-* headers out of Event.Headers
-	d := DeadLetter{Event: e, Seq: seq}
+	d := meshtype.DeadLetter{Event: e, Seq: seq}
 	d.Subscription = header.Get(hdrDeadSubscription)
 	d.ErrorCode = header.Get(hdrDeadCode)
 	d.ErrorMessage = cloudevent.PercentDecode(header.Get(hdrDeadMessage))

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
 )
 
 // A Decision is an operator's word about one event at one subscription: it raised the record's
@@ -31,7 +32,7 @@ type Decision struct {
 // Decide opens a decision and stores the record that states it, if its revision is still the
 // given one, else [ErrConflict]. The decision is opened first: after a crash between the two it
 // speaks of a generation that no record has, and is closed without effect.
-func (l *Ledger) Decide(ctx context.Context, rec *Record, revision uint64) error {
+func (l *Ledger) Decide(ctx context.Context, rec *meshtype.Record, revision uint64) error {
 	_, errs := l.decide(ctx, decisionOf(rec), Recorded{Record: rec, Revision: revision})
 	return errs[0]
 }

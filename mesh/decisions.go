@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // decisionsMost bounds the decisions of one message, which then stays below the least max_payload.
@@ -24,7 +26,7 @@ const decideTimeout = 30 * time.Second
 
 // A Recorded is a failure record and the revision at which it was read; nil and 0 where there is none.
 type Recorded struct {
-	*Record
+	*meshtype.Record
 	Revision uint64
 	Err      error // [ErrUnreadable], of this one alone
 }
@@ -58,7 +60,7 @@ func (l *Ledger) DecideMany(ctx context.Context, list []Recorded, passing bool) 
 	return opened, errs
 }
 
-func decisionOf(r *Record) Decision {
+func decisionOf(r *meshtype.Record) Decision {
 	return Decision{Subscription: r.Subscription, EventID: r.EventID, Generation: r.Generation, At: r.UpdatedAt}
 }
 

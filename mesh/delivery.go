@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // A delivery is one message in the hands of a runner, from the moment it was taken until
@@ -21,8 +22,8 @@ type delivery struct {
 	pulled    pulled // msg, of an unordered subscription
 	place     int    // 1 + its index in the runner's active; 0: none
 	event     event.Event
-	record    *Record // nil while the event never failed here
-	revision  uint64  // of the record
+	record    *meshtype.Record // nil while the event never failed here
+	revision  uint64           // of the record
 	attempt   int
 	startedAt time.Time
 	signs     uint64          // of the runner, when the message was taken

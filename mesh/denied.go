@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -11,38 +10,14 @@ import (
 
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh/meshtype"
 )
-
-// PermissionError says that the server does not let this connection's user use a subject. It wraps
-// [nats.ErrPermissionViolation].
-type PermissionError struct {
-	Subject   string
-	Subscribe bool   // it may not receive from the subject; false: not publish to it
-	User      string // as the URL names it; "" where none does
-	Inbox     bool   // it may not receive answers, so that every request is in vain
-}
-
-func (e *PermissionError) Error() string {
-	user := "this NATS user"
-	if e.User != "" {
-		user = "NATS user " + e.User
-	}
-	switch {
-	case e.Inbox:
-		return fmt.Sprintf("mesh: %s may not receive replies on %s: set the inbox prefix that its permissions name", user, e.Subject)
-	case e.Subscribe:
-		return fmt.Sprintf("mesh: %s may not subscribe to %s: its permissions on the server do not allow it", user, e.Subject)
-	}
-	return fmt.Sprintf("mesh: %s may not publish to %s: its permissions on the server do not allow it", user, e.Subject)
-}
-
-func (e *PermissionError) Unwrap() error { return nats.ErrPermissionViolation }
 
 // OnDenied calls fn, until stop is called, with every permission error on the mesh's
 // connection. fn reports whether it handles the error, and must return soon.
 // The errors may come from other users of the same connection.
-func (b *Bus) OnDenied(fn func(*PermissionError) bool) (stop func()) {
-	return b.JS.OnDenied(func(d *natsconn.Denial) bool { return fn((*PermissionError)(d)) })
+func (b *Bus) OnDenied(fn func(*meshtype.PermissionError) bool) (stop func()) {
+	return b.JS.OnDenied(func(d *natsconn.Denial) bool { return fn((*meshtype.PermissionError)(d)) })
 }
 
 // deniedEvery is the least time between two log entries about denials that no caller waits for.
@@ -53,7 +28,7 @@ func (b *Bus) logDenials() (stop func()) {
 	var mu sync.Mutex
 	var last time.Time
 	return b.JS.OnUnhandled(func(d *natsconn.Denial) bool {
-		e := (*PermissionError)(d)
+		e := (*meshtype.PermissionError)(d)
 		if !mentionsMesh(b.Names, e.Subject) && !e.Inbox {
 			return false
 		}
@@ -70,7 +45,7 @@ func (b *Bus) logDenials() (stop func()) {
 // logFault is an entry about a fault that is tried again: an error, with its subject, where it takes a person to mend
 // the permissions, else a warning.
 func logFault(log zerolog.Logger, err error) *zerolog.Event {
-	if denied := (*PermissionError)(nil); errors.As(err, &denied) {
+	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
 	}
 	return logging.Retry(log, err)

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // EachLast calls fn with the messages that a stream of this mesh holds under the
@@ -68,14 +69,14 @@ func (m storedMsg) TermWithReason(reason string) error { return nil }
 // Floor is the stored position of a durable.
 //
 // Deprecated: use [Checkpoint].
-type Floor = Checkpoint
+type Floor = meshtype.Checkpoint
 
 // PlaceTap makes the durable of a tap that no process has run yet, with the default AckWait: it keeps
 // the tap's position, and events trimmed before the tap runs are recorded as its [Gap]. An existing
 // durable is left unchanged. It needs a connection of the admin role.
 //
 // Deprecated: use [Mesh.Place] with a [Tap].
-func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start Start) error {
+func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, start meshtype.Start) error {
 	var subs []Subscription
 	for _, consumer := range consumers {
 		s := Tap(name, OnRaw(consumer, event.AnyType, func(context.Context, Delivery[[]byte]) error { return nil }))

@@ -3,6 +3,8 @@ package mesh
 import (
 	"context"
 	"time"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // ClaimedBy names the subscription that owns a consumer.
@@ -29,14 +31,14 @@ func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []stri
 // EachRecord calls fn with every failure record.
 //
 // Deprecated: use a [View].
-func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
+func (m *Mesh) EachRecord(ctx context.Context, fn func(rec *meshtype.Record, revision uint64)) error {
 	return m.ledger.EachRecord(ctx, fn)
 }
 
 // Decide stores an operator's decision by compare-and-set.
 //
 // Deprecated: use outbox.Operator.
-func (m *Mesh) Decide(ctx context.Context, rec *Record, revision uint64) error {
+func (m *Mesh) Decide(ctx context.Context, rec *meshtype.Record, revision uint64) error {
 	return m.ledger.Decide(ctx, rec, revision)
 }
 
@@ -78,7 +80,7 @@ func (m *Mesh) Outstanding(ctx context.Context, subscription, consumer, eventTyp
 // DeadLettersFrom reads dead letters from a number on.
 //
 // Deprecated: use [Mesh.EachDeadLetter].
-func (m *Mesh) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
+func (m *Mesh) DeadLettersFrom(ctx context.Context, seq uint64) (letters []meshtype.DeadLetter, next uint64, err error) {
 	return m.dead.DeadLettersFrom(ctx, seq)
 }
 
@@ -113,7 +115,7 @@ func (m *Mesh) ReconcilePauses(ctx context.Context) error {
 // OnDenied calls fn with the connection's permission errors.
 //
 // Deprecated: use the connection's error handler.
-func (m *Mesh) OnDenied(fn func(*PermissionError) bool) (stop func()) {
+func (m *Mesh) OnDenied(fn func(*meshtype.PermissionError) bool) (stop func()) {
 	return m.bus.OnDenied(fn)
 }
 

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
 
 // A process that starts binds bindMost subscriptions at once. Later it binds only rebindMost: each takes a dozen requests, and
@@ -76,7 +77,7 @@ func (r *runner) bind(ctx context.Context) error {
 // settle claims name and consumers and returns the durable. It refuses a durable that was made for something else.
 func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
 	want := r.durable()
-	checkpoint := new(Checkpoint)
+	checkpoint := new(meshtype.Checkpoint)
 	switch _, found, err := r.registry.Checkpoints.Load(ctx, want.Durable, checkpoint); {
 	case err != nil:
 		return nil, err
@@ -96,7 +97,7 @@ func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream
 }
 
 // place returns the durable, made or put right where that is needed.
-func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *Checkpoint) (jetstream.Consumer, error) {
+func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *meshtype.Checkpoint) (jetstream.Consumer, error) {
 	c, err := stream.Consumer(ctx, want.Durable)
 	if err == nil {
 		if err := r.compare(want, c.CachedInfo().Config); err != nil {
@@ -141,7 +142,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		return nil, err
 	}
 	d, _ := durableOf(c.CachedInfo())
-	_, err = kv.Change(ctx, r.registry.Checkpoints.Bucket, want.Durable, func(f *Checkpoint, _ bool) bool {
+	_, err = kv.Change(ctx, r.registry.Checkpoints.Bucket, want.Durable, func(f *meshtype.Checkpoint, _ bool) bool {
 		setPosition(f, d, stream.CachedInfo())
 		return true
 	})
@@ -153,7 +154,7 @@ func (r *runner) durable() jetstream.ConsumerConfig {
 }
 
 // durableConfig is the configuration of a subscription's durable; where it begins is not set.
-func durableConfig(n Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
+func durableConfig(n meshtype.Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
 		filters = append(filters, n.ConsumerFilter(c))
@@ -196,7 +197,7 @@ func compareDurable(want, got jetstream.ConsumerConfig) error {
 	if consumers := want.Metadata[metaConsumers]; consumers != got.Metadata[metaConsumers] {
 		_, name, _ := strings.Cut(want.Durable, "_")
 		err = fmt.Errorf("%w; to change its consumers run `jetmesh subs filter %s --consumers %s`", err, name, consumers)
-		if want.Metadata[metaKind] == KindOwner {
+		if want.Metadata[metaKind] == meshtype.KindOwner {
 			err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --consumers CONSUMER`", err, name)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // Metadata of a subscription's durable, by which relays know which consumers have a route. They are
@@ -18,74 +20,37 @@ const (
 	metaConsumers = "mesh.consumers"
 )
 
-// Kinds of a [Durable]. They are stored in its metadata.
-const (
-	KindOwner = "owner" // its outcome is the event's status
-	KindTap   = "tap"   // listens beside the owner
-)
-
-// A Durable is the server's state of one subscription: its position in the events stream.
-type Durable struct {
-	Name         string    `json:"name"`
-	Subscription string    `json:"subscription"`
-	Kind         string    `json:"kind"` // KindOwner or KindTap
-	Consumers    []string  `json:"consumers"`
-	Ordered      bool      `json:"ordered"` // it keeps the order of each aggregate
-	Filters      []string  `json:"filters"`
-	Pending      uint64    `json:"pending"`    // messages not yet delivered
-	AckPending   int       `json:"ackPending"` // delivered and not answered for good: running, or waiting for a retry
-	Waiting      int       `json:"waiting"`    // pulls that wait for messages; above 0 while somebody consumes
-	Delivered    uint64    `json:"delivered"`  // stream sequence of the last message delivered
-	AckFloor     uint64    `json:"ackFloor"`   // stream sequence up to which everything is answered for good
-	Answered     uint64    `json:"answered"`   // deliveries up to AckFloor
-	Deliveries   uint64    `json:"deliveries"` // since it was made, redeliveries included
-	Created      time.Time `json:"created"`
-	Paused       bool      `json:"paused"` // by an operator, who said until when
-	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
-}
-
-// Lag is the number of the subscription's pending and unacked messages.
-func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
-
-// An UnansweredError names durables that exist but whose settings cannot be read at the moment: their leader was lost and the
-// next one is not elected yet, which takes some seconds. It is never a reason to take them for deleted.
-type UnansweredError struct{ Durables []string }
-
-func (e *UnansweredError) Error() string {
-	return fmt.Sprintf("mesh: durables %s have no leader at the moment, try again in a few seconds", strings.Join(e.Durables, ", "))
-}
-
 // Durables lists the durables of all subscriptions, by name. mesh.Mesh.Durables has the full contract.
-func (reg *Registry) Durables(ctx context.Context) ([]Durable, error) {
+func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 	infos, unanswered, err := reg.bus.JS.Durables(ctx, reg.bus.Names.EventsStream())
 	if err != nil {
 		return nil, err
 	}
-	var list []Durable
+	var list []meshtype.Durable
 	for _, info := range infos {
 		if d, ok := durableOf(info); ok {
 			list = append(list, d)
 		}
 	}
-	slices.SortFunc(list, func(a, b Durable) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b meshtype.Durable) int { return strings.Compare(a.Name, b.Name) })
 	unanswered = slices.DeleteFunc(unanswered, func(name string) bool {
 		return !strings.HasPrefix(name, reg.bus.Names.OwnerDurable("")) && !strings.HasPrefix(name, reg.bus.Names.TapDurable(""))
 	})
 	if len(unanswered) > 0 {
-		return list, &UnansweredError{Durables: unanswered}
+		return list, &meshtype.UnansweredError{Durables: unanswered}
 	}
 	return list, nil
 }
 
 // durableOf reports false for a consumer that is no subscription's.
-func durableOf(info *jetstream.ConsumerInfo) (Durable, bool) {
+func durableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	cfg := info.Config
-	prefix, ok := map[string]string{KindOwner: Names{}.OwnerDurable(""), KindTap: Names{}.TapDurable("")}[cfg.Metadata[metaKind]]
+	prefix, ok := map[string]string{meshtype.KindOwner: meshtype.Names{}.OwnerDurable(""), meshtype.KindTap: meshtype.Names{}.TapDurable("")}[cfg.Metadata[metaKind]]
 	subscription, named := strings.CutPrefix(cfg.Durable, prefix)
 	if !ok || !named {
-		return Durable{}, false
+		return meshtype.Durable{}, false
 	}
-	d := Durable{
+	d := meshtype.Durable{
 		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[metaOrdered] == "true", Filters: filtersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
@@ -110,12 +75,12 @@ func filtersOf(cfg jetstream.ConsumerConfig) []string {
 // Owners lists the consumers that have an owner, and the owner's durable. mesh.Mesh.Owners has the full contract.
 func (reg *Registry) Owners(ctx context.Context) (map[string]string, error) {
 	list, err := reg.Durables(ctx)
-	if err != nil && !errors.As(err, new(*UnansweredError)) {
+	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
 		return nil, err
 	}
 	owners := map[string]string{}
 	for _, d := range list {
-		if d.Kind != KindOwner {
+		if d.Kind != meshtype.KindOwner {
 			continue
 		}
 		for _, consumer := range d.Consumers {
@@ -148,13 +113,13 @@ func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error
 		}
 	}
 	if len(unanswered) > 0 {
-		err = &UnansweredError{Durables: unanswered}
+		err = &meshtype.UnansweredError{Durables: unanswered}
 	}
 	return list, err
 }
 
 // Durable looks up the durable of a name. mesh.Mesh.Durable has the full contract.
-func (reg *Registry) Durable(ctx context.Context, name string) (d Durable, found bool, err error) {
+func (reg *Registry) Durable(ctx context.Context, name string) (d meshtype.Durable, found bool, err error) {
 	info, err := reg.durableInfo(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return d, false, nil

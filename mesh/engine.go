@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // An engine is the layers of a mesh, for relays, command executors, webhooks and the admin API.
@@ -48,12 +49,14 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
 
 // BlockedIn is the view's Blocked.
-func (engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]BlockedKey, error) {
+func (engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]meshtype.BlockedKey, error) {
 	return v.Blocked(ctx, ordered)
 }
 
 // Handled is the view's Handled.
-func (engine) Handled(v *View, durables []*Durable) map[string]int64 { return v.Handled(durables) }
+func (engine) Handled(v *View, durables []*meshtype.Durable) map[string]int64 {
+	return v.Handled(durables)
+}
 
 // RecordFailure marks a span as failed.
 func (engine) RecordFailure(span trace.Span, f *invoke.Failure) { invoke.RecordFailure(span, f) }

@@ -1,6 +1,10 @@
 package mesh
 
-import "maps"
+import (
+	"maps"
+
+	"jetmesh/mesh/meshtype"
+)
 
 // failureCount counts a subscription's failed attempts since a [View] was first current.
 type failureCount struct {
@@ -29,7 +33,7 @@ func (v *View) countFailure(old, rec *viewed) {
 
 // Handled returns a counter for each durable, by subscription, that rises when an event is handled. Only the difference between two
 // calls with one view is meaningful. The counter can dip while a retry is due but not delivered.
-func (v *View) Handled(durables []*Durable) map[string]int64 {
+func (v *View) Handled(durables []*meshtype.Durable) map[string]int64 {
 	parked := v.Parked()
 	v.mu.Lock()
 	failures := maps.Clone(v.failures)

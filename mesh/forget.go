@@ -5,16 +5,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"jetmesh/mesh/meshtype"
 )
 
-// Ended says what [Mesh.EndSubscription] has deleted.
-type Ended struct {
-	Records     int // of failures
-	DeadLetters int
-}
-
 // forgetFailures deletes a subscription's data in streams: records, decisions, its lease and dead letters.
-func (reg *Registry) forgetFailures(ctx context.Context, subscription string) (done Ended, err error) {
+func (reg *Registry) forgetFailures(ctx context.Context, subscription string) (done meshtype.Ended, err error) {
 	if done.Records, err = reg.bus.JS.PurgeSubject(ctx, reg.ledger.Stream, reg.ledger.RecordSubject(subscription, "*")); err != nil {
 		return done, err
 	}

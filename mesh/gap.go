@@ -11,44 +11,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
 )
-
-// A Gap is a part of the events stream that was trimmed, or purged by hand, before a tap had
-// handled it: nothing is held back for taps. It stays in the tap's checkpoint until it was refilled from the outbox.
-//
-// The relay announces each trim, whether the tap runs or not; the count is then an upper bound,
-// since the tap may still get some of the messages. A lagging tap detects other purges when it runs and when it
-// starts: of the messages that it last knew of, those neither delivered nor stored any more are lost. There a message
-// that was delivered twice, or was just being delivered when the tap last looked, hides a lost one, and a message that
-// was both published and purged while the tap did not run is not seen.
-type Gap struct {
-	Consumers  []string  `json:"consumers"` // those of the tap that lost messages, as far as is known
-	From       uint64    `json:"from"`      // in the stream; the lost messages lie between, both included
-	To         uint64    `json:"to"`
-	Count      uint64    `json:"count"` // of lost messages
-	Since      time.Time `json:"since"` // none of them was published before
-	Until      time.Time `json:"until"` // nor after
-	Open       []string  `json:"open"`  // of the consumers, those that were not refilled
-	RefilledAt time.Time `json:"refilledAt,omitzero"`
-}
-
-// Ahead is a tap's last known state of its pending messages.
-type Ahead struct {
-	Durable    time.Time `json:"durable"`    // when it was made
-	Deliveries uint64    `json:"deliveries"` // of the durable until then
-	Delivered  uint64    `json:"delivered"`  // the last message delivered
-	Pending    uint64    `json:"pending"`    // not delivered, up to Last
-	Last       uint64    `json:"last"`       // the stream's last message then
-	Removed    uint64    `json:"removed"`    // messages that the stream had lost by then
-	Since      time.Time `json:"since"`      // none of the pending was published before
-}
 
 // keptGaps bounds the gaps of a checkpoint; beyond it the oldest two become one.
 const keptGaps = 100
 
 // addGap merges a gap with an adjacent gap that is not refilled.
-func addGap(f *Checkpoint, g Gap) {
+func addGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 	f.Gaps = slices.Clone(f.Gaps)
 	for i := range f.Gaps {
 		if old := &f.Gaps[i]; old.RefilledAt.IsZero() && g.From <= old.To+1 && old.From <= g.To+1 && slices.Equal(old.Consumers, g.Consumers) {
@@ -63,7 +35,7 @@ func addGap(f *Checkpoint, g Gap) {
 	}
 }
 
-func joinGap(g *Gap, o Gap) {
+func joinGap(g *meshtype.Gap, o meshtype.Gap) {
 	g.Consumers, g.Open = union(g.Consumers, o.Consumers), union(g.Open, o.Open)
 	g.From, g.To, g.Count = min(g.From, o.From), max(g.To, o.To), g.Count+o.Count
 	if o.Since.Before(g.Since) {
@@ -78,8 +50,8 @@ func joinGap(g *Gap, o Gap) {
 }
 
 // Gaps lists the ranges of events that a tap has missed, the oldest first; see [Gap].
-func (reg *Registry) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
-	var f Checkpoint
+func (reg *Registry) Gaps(ctx context.Context, subscription string) ([]meshtype.Gap, error) {
+	var f meshtype.Checkpoint
 	_, _, err := reg.Checkpoints.Load(ctx, reg.bus.Names.TapDurable(subscription), &f)
 	return f.Gaps, err
 }
@@ -100,7 +72,7 @@ func (reg *Registry) NoteTrim(ctx context.Context, before uint64, consumers ...s
 		return err
 	}
 	for _, d := range list {
-		if d.Kind != KindTap || d.AckFloor+1 >= before {
+		if d.Kind != meshtype.KindTap || d.AckFloor+1 >= before {
 			continue
 		}
 		for _, consumer := range consumers {
@@ -115,10 +87,10 @@ func (reg *Registry) NoteTrim(ctx context.Context, before uint64, consumers ...s
 	return nil
 }
 
-func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, before uint64) error {
-	var g Gap
+func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, consumer string, before uint64) error {
+	var g meshtype.Gap
 	var fault error
-	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, d.Name, func(f *Checkpoint, _ bool) bool {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, d.Name, func(f *meshtype.Checkpoint, _ bool) bool {
 		if !sameStream(f, stream.CachedInfo()) {
 			setPosition(f, d, stream.CachedInfo())
 		}
@@ -141,33 +113,33 @@ func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d 
 
 // willMiss counts the tap's undelivered and unacked messages in the range to be trimmed. Messages up to the sequence
 // counted were counted earlier. The number of unacked messages is an upper bound.
-func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d Durable, consumer string, counted, before uint64) (Gap, error) {
+func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, consumer string, counted, before uint64) (meshtype.Gap, error) {
 	filter := reg.bus.Names.ConsumerFilter(consumer)
-	ahead, err := countBetween(ctx, stream, trimCounter, []string{filter}, max(d.Delivered, counted)+1, before-1)
+	ahead, err := countBetween(ctx, stream, natsrights.TrimCounter, []string{filter}, max(d.Delivered, counted)+1, before-1)
 	if err != nil {
-		return Gap{}, err
+		return meshtype.Gap{}, err
 	}
 	if d.AckPending > 0 {
-		behind, err := countBetween(ctx, stream, trimCounter, []string{filter}, max(d.AckFloor, counted)+1, min(d.Delivered, before-1))
+		behind, err := countBetween(ctx, stream, natsrights.TrimCounter, []string{filter}, max(d.AckFloor, counted)+1, min(d.Delivered, before-1))
 		if err != nil {
-			return Gap{}, err
+			return meshtype.Gap{}, err
 		}
 		ahead += min(behind, uint64(d.AckPending))
 	}
 	if ahead == 0 {
-		return Gap{}, nil
+		return meshtype.Gap{}, nil
 	}
 	first, err := streamread.First(ctx, stream, filter, max(d.AckFloor, counted)+1)
 	if first == nil || first.Sequence >= before {
-		return Gap{}, err // without an error, whoever has purged them just now has counted them
+		return meshtype.Gap{}, err // without an error, whoever has purged them just now has counted them
 	}
-	return Gap{
+	return meshtype.Gap{
 		Consumers: []string{consumer}, Open: []string{consumer}, From: first.Sequence, To: before - 1, Count: ahead,
 		Since: first.Time, Until: stream.CachedInfo().TimeStamp,
 	}, nil
 }
 
-func logGap(b *Bus, subscription string, g Gap) {
+func logGap(b *Bus, subscription string, g meshtype.Gap) {
 	b.Log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
 		Msg("events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`")
 }
@@ -180,19 +152,19 @@ func removed(stream jetstream.Stream) uint64 {
 
 // lookAhead compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
 // before is the stream's count of removed messages when the durable was looked up: the next call checks for later purges.
-func lookAhead(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *Checkpoint, holds bool) (*Gap, error) {
-	now := Ahead{
+func lookAhead(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *meshtype.Checkpoint, holds bool) (*meshtype.Gap, error) {
+	now := meshtype.Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
 		Last: stream.CachedInfo().State.LastSeq, Removed: before,
 	}
-	var found *Gap
+	var found *meshtype.Gap
 	if old := f.Ahead; holds && old != nil && old.Pending > 0 && old.Durable.Equal(now.Durable) && removed(stream) > old.Removed {
 		lost, err := lostOf(ctx, stream, filtersOf(info.Config), *old, now)
 		if err != nil {
 			return nil, err
 		}
 		if lost > 0 {
-			found = &Gap{
+			found = &meshtype.Gap{
 				Consumers: f.Consumers, Open: f.Consumers, From: old.Delivered + 1, To: old.Last, Count: lost,
 				Since: old.Since, Until: stream.CachedInfo().TimeStamp,
 			}
@@ -217,7 +189,7 @@ func lookAhead(ctx context.Context, stream jetstream.Stream, tap string, before 
 }
 
 // lostOf counts the messages that were known and are neither delivered nor stored any more.
-func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old, now Ahead) (uint64, error) {
+func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old, now meshtype.Ahead) (uint64, error) {
 	stored, err := countBetween(ctx, stream, "", filters, now.Delivered+1, old.Last)
 	if err != nil {
 		return 0, err
@@ -234,7 +206,7 @@ func lostOf(ctx context.Context, stream jetstream.Stream, filters []string, old,
 // MarkRefilled notes that a consumer's events of a span of time were published to a tap again: gaps
 // that lie within it are closed for that consumer.
 func (reg *Registry) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
-	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.TapDurable(subscription), func(f *Checkpoint, _ bool) (changed bool) {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.TapDurable(subscription), func(f *meshtype.Checkpoint, _ bool) (changed bool) {
 		for i := range f.Gaps {
 			g := &f.Gaps[i]
 			at := slices.Index(g.Open, consumer)

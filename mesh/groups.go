@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/mesh/meshtype"
 )
 
 // A FailureGroup is how many records a subscription has that failed for the same reason, or were skipped after it.
@@ -31,12 +32,12 @@ func (g *FailureGroup) Variants() []FailureVariant {
 
 // GroupsBeside groups the failed and skipped records that match and that no row of an outbox tells of: those of taps, and of events of other
 // outboxes. own are the present and the former source ids of that outbox.
-func (v *View) GroupsBeside(f RecordFilter, own []string) ([]*FailureGroup, Freshness) {
+func (v *View) GroupsBeside(f meshtype.RecordFilter, own []string) ([]*FailureGroup, meshtype.Freshness) {
 	return v.SearchGroupsBeside(f, ErrorFilter{}, own)
 }
 
 // SearchGroupsBeside is [View.GroupsBeside] for the records whose errors match.
-func (v *View) SearchGroupsBeside(f RecordFilter, by ErrorFilter, own []string) ([]*FailureGroup, Freshness) {
+func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own []string) ([]*FailureGroup, meshtype.Freshness) {
 	type key struct{ subscription, source, fingerprint, status string }
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -54,7 +55,7 @@ func (v *View) SearchGroupsBeside(f RecordFilter, by ErrorFilter, own []string) 
 	variants := map[*FailureGroup]variantTally{}
 	causes, matches := map[string]cause{}, by.matcher()
 	for _, r := range v.records {
-		if r.Status != RecordFailed && r.Status != RecordSkipped || !tells[origin{r.Subscription, r.Source}] || !f.matches(&r.Record) {
+		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !tells[origin{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
 			continue
 		}
 		if r.group(causes); !matches(r) {
@@ -96,29 +97,29 @@ func (r *viewed) group(causes map[string]cause) {
 
 // Fingerprint names the failure group that a dead letter's event is in at its subscription. Without a record the letter itself tells, of whose
 // error 256 bytes are kept.
-func (v *View) Fingerprint(d *DeadLetter) string {
+func (v *View) Fingerprint(d *meshtype.DeadLetter) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.failureOf(d).fingerprint
 }
 
 // failureOf returns a dead letter's record, or a stand-in made from the letter.
-func (v *View) failureOf(d *DeadLetter) *viewed {
+func (v *View) failureOf(d *meshtype.DeadLetter) *viewed {
 	r := v.records[d.Subscription+"."+d.ID]
-	if r != nil && (r.Status == RecordFailed || r.Status == RecordSkipped) {
+	if r != nil && (r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped) {
 		r.group(map[string]cause{})
 		return r
 	}
-	r = &viewed{Record: Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
+	r = &viewed{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
 	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadText {
 		r.variant = "" // a code may have been cut off, so the letter belongs to no variant
 	}
 	return r
 }
 
-func (g *FailureGroup) add(r *Record) {
+func (g *FailureGroup) add(r *meshtype.Record) {
 	g.Total++
-	if r.Status == RecordFailed && !r.Exhausted {
+	if r.Status == meshtype.RecordFailed && !r.Exhausted {
 		g.Retryable++
 		if g.NextRetryAt.IsZero() || r.NextRetryAt.Before(g.NextRetryAt) {
 			g.NextRetryAt = r.NextRetryAt

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 func TestVersionsAreComparedAsNumbers(t *testing.T) {
@@ -66,11 +67,11 @@ func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 			Message: bounds.Clip(strings.Repeat(text, bounds.MaxErrorText), bounds.MaxErrorText), RetryCount: math.MaxInt, Exhausted: true, RetryIn: math.MaxInt64,
 			StartedAt: year9999, Duration: math.MaxInt64, StreamSeq: math.MaxUint64, PublishedAt: year9999,
 		}
-		failed := Attempt{
+		failed := meshtype.Attempt{
 			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", bounds.MaxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
 			ErrorCode: strings.Repeat("c", bounds.MaxConsumer), ErrorMessage: o.Message,
 		}
-		if o.Earlier = earlier(slices.Repeat([]Attempt{failed}, keptAttempts)); len(o.Earlier) == 0 {
+		if o.Earlier = earlier(slices.Repeat([]meshtype.Attempt{failed}, keptAttempts)); len(o.Earlier) == 0 {
 			t.Errorf("no room for an earlier attempt with a text of %.5q", text)
 		}
 		data, err := OutcomeBatch{Instance: strings.Repeat("<", bounds.MaxAggregate), Outcomes: []Outcome{o}}.Encode()
@@ -89,7 +90,7 @@ func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 	retried.EventID, retried.RetryCount = "c", 4
 	failed := Outcome{EventID: "d", Attempt: 1, Code: "error", Message: "no", RetryCount: 1, RetryIn: time.Second, StartedAt: at, PublishedAt: at}
 	retold := retried
-	retold.EventID, retold.Earlier = "e", []Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
+	retold.EventID, retold.Earlier = "e", []meshtype.Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
 	again := failed
 	again.EventID, again.Earlier = "f", retold.Earlier
 	noted, postponed := later, failed
@@ -118,9 +119,9 @@ func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 
 func TestUnreachableServerIsToldFromOneThatRefuses(t *testing.T) {
 	for err, want := range map[error]bool{
-		&jetstream.APIError{ErrorCode: codeNotAvailable}: true, &jetstream.APIError{ErrorCode: codeNotClustered}: false, &UnansweredError{}: true,
+		&jetstream.APIError{ErrorCode: codeNotAvailable}: true, &jetstream.APIError{ErrorCode: codeNotClustered}: false, &meshtype.UnansweredError{}: true,
 		jetstream.ErrNoStreamResponse: true,
-		context.DeadlineExceeded:      true, context.Canceled: false, errors.New("x"): false, &TopologyError{}: false, &event.FieldError{}: false,
+		context.DeadlineExceeded:      true, context.Canceled: false, errors.New("x"): false, &meshtype.TopologyError{}: false, &event.FieldError{}: false,
 	} {
 		if got := Unreachable(fmt.Errorf("wrapped: %w", err)); got != want {
 			t.Errorf("%v: %v", err, got)

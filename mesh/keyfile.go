@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/jsx/natsrights"
 )
 
 // KeyFrom is an option of [Connect] that proves who a user is by the key that lies in a folder of `jetmesh topology server`: for a
@@ -21,6 +23,6 @@ func KeyFrom(dir, user string) (nats.Option, error) {
 		return nil, fmt.Errorf("mesh: the key of user %s: %w", user, err)
 	}
 	return func(o *nats.Options) error {
-		return errors.Join(nats.RootCAs(ca)(o), key(o), nats.CustomInboxPrefix(inboxOf(user))(o))
+		return errors.Join(nats.RootCAs(ca)(o), key(o), nats.CustomInboxPrefix(natsrights.InboxOf(user))(o))
 	}, nil
 }

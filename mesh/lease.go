@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 // A lease makes one process the active one of an ordered subscription. It is a document beside
@@ -75,13 +76,13 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 		return fmt.Errorf("mesh: encode the lease of subscription %s: %w", l.subscription, err)
 	}
 	revision, err = l.ledger.Put(ctx, leaseKey(l.subscription), data, revision)
-	if errors.Is(err, ErrConflict) {
+	if errors.Is(err, meshtype.ErrConflict) {
 		doc, stored, err := l.ledger.readLease(ctx, l.subscription)
 		if err != nil {
 			return err
 		}
 		if doc == nil || doc.Holder != l.doc.Holder || doc.Epoch != l.doc.Epoch {
-			return ErrConflict
+			return meshtype.ErrConflict
 		}
 		l.revision = stored
 		return errLeaseOlder

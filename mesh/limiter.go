@@ -12,26 +12,15 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
 
-// A Limit bounds the handlers of a subscription in all its processes together. Zero means no bound. An event that waits for the
-// limit spends no attempt and none of its Timeout. While a process cannot reach NATS, it starts no handler.
-type Limit struct {
-	// Concurrency is how many handlers run at once. It is exact while every process reaches NATS. The slots of a process that
-	// has been silent for AckWait go to the others, as its events do. A handler that ignores its Timeout keeps its slot.
-	Concurrency int
-	// Rate is how many handlers start in the time Per (default 1 s), retries included; skipped events do not count. Starts are evenly
-	// spaced, and idle time earns no burst. A process that stalls may catch up on 100 ms worth of starts at once.
-	Rate int
-	Per  time.Duration
-}
-
-func validLimit(l Limit) bool {
+func validLimit(l meshtype.Limit) bool {
 	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
 }
 
 // startInterval is the time between two starts, 0 without a rate.
-func startInterval(l Limit) time.Duration {
+func startInterval(l meshtype.Limit) time.Duration {
 	if l.Rate == 0 {
 		return 0
 	}
@@ -68,7 +57,7 @@ type limitUser struct {
 func (u limitUser) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewal }
 
 // refund takes back a start that no handler used, unless a later one is reserved.
-func (s *limitState) refund(l Limit, start time.Time) bool {
+func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
 		return false
 	}
@@ -77,7 +66,7 @@ func (s *limitState) refund(l Limit, start time.Time) bool {
 }
 
 // uncontested reports whether a process may go on using its slots: no other waits, and the limit is kept.
-func (s *limitState) uncontested(l Limit, me limitUser) bool {
+func (s *limitState) uncontested(l meshtype.Limit, me limitUser) bool {
 	running := 0
 	for _, u := range s.Queue {
 		if running += u.Running; u.ID != me.ID && u.Waiting > 0 && u.present(me.Seen) {
@@ -88,7 +77,7 @@ func (s *limitState) uncontested(l Limit, me limitUser) bool {
 }
 
 // reserve enters a process and gives it n starts, the first at the time returned. changed says whether the state must be stored.
-func (s *limitState) reserve(l Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
+func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
 	now, interval := me.Seen, startInterval(l)
 	before, place := limitUser{Seen: now}, slices.IndexFunc(s.Queue, func(u limitUser) bool { return u.ID == me.ID })
 	if place >= 0 {
@@ -179,7 +168,7 @@ func (l *limiter) run(ctx context.Context) {
 			l.start(got)
 		}
 		switch {
-		case err != nil && !errors.Is(err, ErrConflict) && ctx.Err() == nil:
+		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:
 			logFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
 			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
 		case err == nil && got.n > 0:
@@ -209,7 +198,7 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 		got.uncontested = s.uncontested(limit, me)
 		return changed || refunded
 	})
-	l.failed = err != nil && !errors.Is(err, ErrConflict)
+	l.failed = err != nil && !errors.Is(err, meshtype.ErrConflict)
 	return got, err
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // One process asks ten times as often as the others.
@@ -18,7 +20,7 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 			if p > 0 && ms%10 != p {
 				continue
 			}
-			n, first, _ := state.reserve(Limit{Rate: 100}, limitUser{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
+			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, limitUser{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
 			if n == 0 {
 				continue
 			}
@@ -37,7 +39,7 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 	t.Parallel()
 	var state limitState
-	limit, now := Limit{Rate: 1, Per: time.Hour}, time.Now()
+	limit, now := meshtype.Limit{Rate: 1, Per: time.Hour}, time.Now()
 	reserve := func(at time.Time) (int, time.Time) {
 		n, first, _ := state.reserve(limit, limitUser{ID: "a", Waiting: 1, Seen: at}, time.Minute)
 		return n, first
@@ -65,7 +67,7 @@ func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
 		{Waiting: 1, Seen: now.Add(-time.Minute)}: true,
 	} {
 		state := limitState{Queue: []limitUser{me, other}}
-		if got := state.uncontested(Limit{Concurrency: 3}, me); got != want {
+		if got := state.uncontested(meshtype.Limit{Concurrency: 3}, me); got != want {
 			t.Errorf("beside %+v: %t", other, got)
 		}
 	}

@@ -1,13 +1,15 @@
 package mesh
 
+import "jetmesh/mesh/meshtype"
+
 // A Manager creates, compares and changes the streams of one mesh.
 type Manager struct {
 	bus           *Bus
-	configured    Topology // a zero size is not compared with the stream
-	createStreams bool     // missing streams are created at a start
+	configured    meshtype.Topology // a zero size is not compared with the stream
+	createStreams bool              // missing streams are created at a start
 }
 
 // NewManager takes Topology and CreateStreams of mesh.Config.
-func NewManager(b *Bus, configured Topology, createStreams bool) *Manager {
+func NewManager(b *Bus, configured meshtype.Topology, createStreams bool) *Manager {
 	return &Manager{bus: b, configured: configured, createStreams: createStreams}
 }

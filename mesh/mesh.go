@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh/meshtype"
 )
 
 // Config of a [Mesh]. The zero value means the documented defaults.
@@ -32,10 +33,10 @@ type Config struct {
 	// CheckpointInterval is the time between checkpoints of a durable, see [Checkpoint], and between
 	// looks at whether it still delivers; default 10s. An idle durable is checked only every sixth interval.
 	CheckpointInterval time.Duration
-	Topology           Topology // sizes; a zero size is not compared with what exists
+	Topology           meshtype.Topology // sizes; a zero size is not compared with what exists
 	// Role is the kind of NATS user that the connection has. [Mesh.CheckRights] checks its permissions, and only the admin
 	// changes streams. Default: for Run the handler, for a relay on this mesh the relay, for all else the admin.
-	Role Role
+	Role meshtype.Role
 	// CreateStreams lets Run, and a relay on this mesh, create streams and buckets that do not exist, at their start and
 	// when they are lost with a server's disk. Otherwise a user with that permission must create them ([Mesh.ApplyTopology]).
 	CreateStreams bool
@@ -55,7 +56,7 @@ type Config struct {
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
 // use.
 type Mesh struct {
-	Names Names
+	Names meshtype.Names
 
 	bus      *Bus
 	topology *Manager
@@ -77,7 +78,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if nc == nil {
 		return nil, check.Errorf("connection", "is missing: mesh.Connect makes one")
 	}
-	names, err := NewNames(cfg.Prefix)
+	names, err := meshtype.NewNames(cfg.Prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +88,8 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.CheckpointInterval < 0 {
 		return nil, check.Errorf("checkpointInterval", "must be positive, not %s", cfg.CheckpointInterval)
 	}
-	if cfg.Role != "" && !slices.Contains(Roles(), cfg.Role) {
-		return nil, check.Errorf("role", "must be one of %v, not %q", Roles(), bounds.Clip(string(cfg.Role), 40))
+	if cfg.Role != "" && !slices.Contains(meshtype.Roles(), cfg.Role) {
+		return nil, check.Errorf("role", "must be one of %v, not %q", meshtype.Roles(), bounds.Clip(string(cfg.Role), 40))
 	}
 	if err := check.Text("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
@@ -138,7 +139,7 @@ func (m *Mesh) Logger() *zerolog.Logger { return &m.bus.Log }
 func (m *Mesh) Instance() string { return m.bus.Instance }
 
 // RoleOr is that of the settings, or another where they leave it open.
-func (b *Bus) RoleOr(otherwise Role) Role { return cmp.Or(b.Role, otherwise) }
+func (b *Bus) RoleOr(otherwise meshtype.Role) meshtype.Role { return cmp.Or(b.Role, otherwise) }
 
 // Handle adds subscriptions. [Mesh.Run] reports all their invalid settings at once. It panics when Run was already called.
 func (m *Mesh) Handle(subs ...Subscription) {

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // How an attempt ended, as a label. Dashboards and alerts know these names.
@@ -158,7 +159,7 @@ func (d *delivery) meterRun() {
 // count notes how an attempt ended.
 func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outcome].Inc() }
 
-func attemptOutcome(f *invoke.Failure, r *Record) int {
+func attemptOutcome(f *invoke.Failure, r *meshtype.Record) int {
 	switch {
 	case f == nil:
 		return attemptSucceeded

@@ -17,17 +17,10 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
-// A Move gives consumers to another owner. With all consumers it is a rename, or a merge if the other subscription exists; with some
-// of them it is a split.
-type Move struct {
-	From, To  string        // subscriptions
-	Consumers []string      // default: all that From has
-	Wait      time.Duration // for running handlers; default 2 min
-}
-
-func moveCommand(mv Move) string {
+func moveCommand(mv meshtype.Move) string {
 	command := "jetmesh subs move " + mv.From + " " + mv.To
 	if len(mv.Consumers) > 0 {
 		command += " --consumers " + strings.Join(mv.Consumers, ",")
@@ -35,19 +28,12 @@ func moveCommand(mv Move) string {
 	return command
 }
 
-// Moved is the result of a [Move].
-type Moved struct {
-	Consumers []string
-	Unsettled int  // events that were delivered to the former owner and not settled; the new one gets them
-	Already   bool // an earlier call had done it
-}
-
 // MoveStore is the part of a [Move] that lies in databases. Package outbox has it: use its Operator.Move.
 type MoveStore interface {
 	// Target names the inbox that gets the notes. A repeated move must have the same one.
 	Target() string
 	// Prepare is called while the subscriptions still run. An error refuses the move.
-	Prepare(ctx context.Context, from Durable, consumers []string) error
+	Prepare(ctx context.Context, from meshtype.Durable, consumers []string) error
 	// Stopped is called when they have stopped.
 	Stopped(ctx context.Context, consumers []string) error
 	// Unsettled returns the stream sequences of the messages that are still to be handled.
@@ -63,12 +49,12 @@ type movePlan struct {
 }
 
 type plannedOwner struct {
-	Checkpoint Checkpoint    `json:"floor"` // without consumers the subscription ends
-	AckWait    time.Duration `json:"ackWait"`
+	Checkpoint meshtype.Checkpoint `json:"floor"` // without consumers the subscription ends
+	AckWait    time.Duration       `json:"ackWait"`
 }
 
 // MoveConsumers is the part of outbox's Operator.Move that lies in NATS.
-func (reg *Registry) MoveConsumers(ctx context.Context, mv Move, store MoveStore) (done Moved, err error) {
+func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store MoveStore) (done meshtype.Moved, err error) {
 	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
 	switch {
 	case !bounds.ValidName(mv.To, bounds.MaxConsumer):
@@ -112,19 +98,19 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv Move, store MoveStore
 }
 
 // checkMove looks up both subscriptions, and notes which consumers move, or that they have moved.
-func (reg *Registry) checkMove(ctx context.Context, mv Move, done *Moved) (from, to SubscriptionState, err error) {
+func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *meshtype.Moved) (from, to meshtype.SubscriptionState, err error) {
 	if from, err = reg.Subscription(ctx, mv.From); err != nil {
 		return from, to, err
 	}
-	if to, err = reg.Subscription(ctx, mv.To); errors.Is(err, ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
-		to, err = SubscriptionState{Name: mv.To, Kind: KindOwner}, nil
+	if to, err = reg.Subscription(ctx, mv.To); errors.Is(err, meshtype.ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
+		to, err = meshtype.SubscriptionState{Name: mv.To, Kind: meshtype.KindOwner}, nil
 	}
 	if done.Consumers = mv.Consumers; len(mv.Consumers) == 0 {
 		done.Consumers = from.Consumers
 	}
 	switch foreign := except(done.Consumers, from.Consumers); {
 	case err != nil:
-	case from.Kind == KindTap || to.Kind == KindTap:
+	case from.Kind == meshtype.KindTap || to.Kind == meshtype.KindTap:
 		err = refuseChange("only owners have consumers to move: change a tap with `jetmesh subs rename` or `jetmesh subs filter`")
 	case to.Durable != nil && len(except(done.Consumers, to.Consumers)) == 0:
 		done.Already = true
@@ -143,7 +129,7 @@ func (reg *Registry) checkMove(ctx context.Context, mv Move, done *Moved) (from,
 }
 
 // planMove stops both subscriptions and finds out where they are to go on.
-func (reg *Registry) planMove(ctx context.Context, j *journal, mv Move, from, to SubscriptionState, store MoveStore) (*movePlan, error) {
+func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move, from, to meshtype.SubscriptionState, store MoveStore) (*movePlan, error) {
 	if err := store.Prepare(ctx, *from.Durable, mv.Consumers); err != nil {
 		return nil, err
 	}
@@ -157,7 +143,7 @@ func (reg *Registry) planMove(ctx context.Context, j *journal, mv Move, from, to
 		return nil, err
 	}
 	var stopped []*jetstream.ConsumerInfo
-	for _, d := range []*Durable{from.Durable, to.Durable} {
+	for _, d := range []*meshtype.Durable{from.Durable, to.Durable} {
 		if d == nil {
 			continue
 		}
@@ -185,8 +171,8 @@ func (reg *Registry) planMove(ctx context.Context, j *journal, mv Move, from, to
 		return nil, err
 	}
 	if len(p.From.Checkpoint.Consumers) == 0 {
-		for _, r := range append(p.From.Checkpoint.Renames, Rename{From: from.Name, At: reg.bus.Now()}) {
-			if r.From != to.Name && !slices.ContainsFunc(p.To.Checkpoint.Renames, func(known Rename) bool { return known.From == r.From }) {
+		for _, r := range append(p.From.Checkpoint.Renames, meshtype.Rename{From: from.Name, At: reg.bus.Now()}) {
+			if r.From != to.Name && !slices.ContainsFunc(p.To.Checkpoint.Renames, func(known meshtype.Rename) bool { return known.From == r.From }) {
 				p.To.Checkpoint.Renames = append(p.To.Checkpoint.Renames, r)
 			}
 		}
@@ -231,7 +217,7 @@ func (reg *Registry) filtersFor(subscription, consumer string) []string {
 	return []string{reg.bus.Names.ConsumerFilter(consumer), reg.bus.Names.ReplaySubject(subscription, consumer, ">")}
 }
 
-func (reg *Registry) findUnsettled(ctx context.Context, d Durable, filter string, store MoveStore) (open []uint64, err error) {
+func (reg *Registry) findUnsettled(ctx context.Context, d meshtype.Durable, filter string, store MoveStore) (open []uint64, err error) {
 	const most = 5000 // messages in memory
 	source := streamread.Source{JS: reg.bus.JS, Stream: reg.bus.Names.EventsStream(), Subject: filter, HeadersOnly: true}
 	for next := d.AckFloor + 1; ; {
@@ -258,15 +244,15 @@ func (reg *Registry) findUnsettled(ctx context.Context, d Durable, filter string
 }
 
 // planOwner places a subscription before the first message that one of its consumers needs.
-func (reg *Registry) planOwner(ctx context.Context, s SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]handled) (plannedOwner, error) {
+func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState, consumers []string, like jetstream.ConsumerConfig, done map[string]handled) (plannedOwner, error) {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return plannedOwner{}, err
 	}
 	info := stream.CachedInfo()
-	f := Checkpoint{
-		Subscription: s.Name, Kind: KindOwner, Consumers: consumers, Ordered: like.Metadata[metaOrdered] == "true",
-		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(MaxPause).UTC(),
+	f := meshtype.Checkpoint{
+		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[metaOrdered] == "true",
+		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(meshtype.MaxPause).UTC(),
 	}
 	if s.Floor != nil {
 		f.Renames = s.Floor.Renames

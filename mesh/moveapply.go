@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // relaysNotice is how long the durables of a move stay deleted. Relays of every release count the stream's consumers each second, and
@@ -29,12 +30,12 @@ func (reg *Registry) checkPlanSize(p *movePlan, from string) error {
 // applyMove replaces the durables by paused ones. Every step may be repeated.
 func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	from, to := p.From.Checkpoint.Subscription, p.To.Checkpoint.Subscription
-	if err := reg.Checkpoints.claim(ctx, KindOwner, to, nil); err != nil {
+	if err := reg.Checkpoints.claim(ctx, meshtype.KindOwner, to, nil); err != nil {
 		return err
 	}
 	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
 	// handle the whole stream again.
-	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *meshtype.Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 // metaOrdered marks the durable of an ordered subscription.
@@ -150,7 +151,7 @@ func (o *order) renew(ctx context.Context) {
 			return
 		}
 		ends, err := o.lease.renew(ctx, ends, waiting)
-		if errors.Is(err, ErrConflict) {
+		if errors.Is(err, meshtype.ErrConflict) {
 			return
 		}
 		pause = leaseRenew

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsonx/jsonscan"
+	"jetmesh/mesh/meshtype"
 )
 
 // An Outcome is what one attempt came to. It travels from the handler's process to the
@@ -42,7 +43,7 @@ type Outcome struct {
 
 	// Earlier are the failed attempts before this one, as far as the record has them and there is room. Their own
 	// outcomes may come later than this one, or be lost on the way.
-	Earlier []Attempt `json:"earlier,omitempty"`
+	Earlier []meshtype.Attempt `json:"earlier,omitempty"`
 }
 
 // Succeeded reports whether the handler returned without error.
@@ -61,8 +62,8 @@ func (o *Outcome) maxSize() int {
 const earlierMost = 16 << 10
 
 // earlier are the failures among attempts, the latest of them that fit into an outcome.
-func earlier(attempts []Attempt) []Attempt {
-	var failed []Attempt
+func earlier(attempts []meshtype.Attempt) []meshtype.Attempt {
+	var failed []meshtype.Attempt
 	size := len(`,"earlier":[]`)
 	for _, a := range slices.Backward(attempts) {
 		if a.ErrorCode == "" {
@@ -103,8 +104,8 @@ type successes struct {
 	StreamSeq   []uint64 `json:"seq"`
 	PublishedAt []int64  `json:"pub"`
 
-	Message []string    `json:"msg,omitempty"`     // absent: none
-	Earlier [][]Attempt `json:"earlier,omitempty"` // absent: none
+	Message []string             `json:"msg,omitempty"`     // absent: none
+	Earlier [][]meshtype.Attempt `json:"earlier,omitempty"` // absent: none
 }
 
 // Encode is the batch as [ParseOutcomes] reads it.
@@ -134,7 +135,7 @@ func (b OutcomeBatch) Encode() ([]byte, error) {
 			s.Message = append(s.Message, o.Message)
 		}
 		if len(o.Earlier) > 0 && s.Earlier == nil {
-			s.Earlier = make([][]Attempt, len(s.EventID)-1, n)
+			s.Earlier = make([][]meshtype.Attempt, len(s.EventID)-1, n)
 		}
 		if s.Earlier != nil {
 			s.Earlier = append(s.Earlier, o.Earlier)

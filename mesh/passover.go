@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/meshtype"
 )
 
 // A passer decides which events a tap passes over: those of types that none of its processes has ever handled.
@@ -26,7 +27,7 @@ const typesEvery = time.Second
 // or that an operator replays, keeps to its failure record.
 func (d *delivery) passOver(ctx context.Context) bool {
 	p := d.r.sub.passer
-	if p == nil || d.record != nil && d.record.Status != RecordStarted {
+	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
 		return false
 	}
 	if _, handled := d.r.sub.handler(&d.event); handled {

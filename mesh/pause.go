@@ -10,49 +10,47 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/meshtype"
 )
-
-// MaxPause bounds a pause, so that a forgotten pause ends by itself.
-const MaxPause = 366 * 24 * time.Hour
 
 // PauseSubscription stops a subscription's deliveries until a time in the future, for all its processes and across
 // their restarts; messages wait in the stream, and an owner's rows in the outbox once it lags by more than the relay's
 // bound. mesh.Mesh.PauseSubscription has the full contract.
-func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
 	switch left := until.Sub(reg.bus.Now()); {
 	case left <= 0:
-		return SubscriptionState{}, check.Errorf("until", "must be in the future, not %s", until.UTC().Format(time.RFC3339))
-	case left > MaxPause:
-		return SubscriptionState{}, check.Errorf("until", "must be at most %d days away", MaxPause/(24*time.Hour))
+		return meshtype.SubscriptionState{}, check.Errorf("until", "must be in the future, not %s", until.UTC().Format(time.RFC3339))
+	case left > meshtype.MaxPause:
+		return meshtype.SubscriptionState{}, check.Errorf("until", "must be at most %d days away", meshtype.MaxPause/(24*time.Hour))
 	}
 	if err := reg.refuseChanging(ctx, name); err != nil {
-		return SubscriptionState{}, err
+		return meshtype.SubscriptionState{}, err
 	}
 	return reg.setPause(ctx, name, until.UTC())
 }
 
 // ResumeSubscription ends a pause; without one it changes nothing.
-func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (SubscriptionState, error) {
+func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if err := reg.refuseChanging(ctx, name); err != nil {
-		return SubscriptionState{}, err
+		return meshtype.SubscriptionState{}, err
 	}
 	return reg.setPause(ctx, name, time.Time{})
 }
 
-func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
 	s, err := reg.Subscription(ctx, name)
 	if err != nil {
 		return s, err
 	}
 	if s.Durable == nil {
-		return s, fmt.Errorf("%w with a durable: %.80q", ErrNoSubscription, name)
+		return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, name)
 	}
 	durable := s.Durable.Name
 	if _, err := reg.checkpointNow(ctx, durable); err != nil {
 		return s, err
 	}
 	// The checkpoint first: a durable that is made again between the two is paused by it.
-	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, found bool) bool {
 		changed := found && !f.PausedUntil.Equal(until)
 		f.PausedUntil = until
 		return changed
@@ -69,7 +67,7 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 // applyPause lets a durable follow its checkpoint, even if the checkpoint changes concurrently.
 func (reg *Registry) applyPause(ctx context.Context, durable string) error {
 	for range 10 {
-		var f, now Checkpoint
+		var f, now meshtype.Checkpoint
 		if _, found, err := reg.Checkpoints.Load(ctx, durable, &f); err != nil || !found {
 			return err
 		}
@@ -80,7 +78,7 @@ func (reg *Registry) applyPause(ctx context.Context, durable string) error {
 			_, err = reg.bus.JS.ResumeConsumer(ctx, reg.bus.Names.EventsStream(), durable)
 		}
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return fmt.Errorf("%w with a durable: %.80q", ErrNoSubscription, durable)
+			return fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, durable)
 		}
 		if err != nil {
 			return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, err)
@@ -89,7 +87,7 @@ func (reg *Registry) applyPause(ctx context.Context, durable string) error {
 			return err
 		}
 	}
-	return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, ErrConflict)
+	return fmt.Errorf("mesh: pause or resume durable %s: %w", durable, meshtype.ErrConflict)
 }
 
 // ReconcilePauses lets every durable follow its checkpoint, which decides: a process may have ended between the two, and of two
@@ -111,7 +109,7 @@ func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 			continue
 		}
 		reg.bus.Log.Info().Str("subscription", s.Name).Time("until", wanted).Msg("applying the pause state from the subscription's checkpoint")
-		if err := reg.applyPause(ctx, s.Durable.Name); err != nil && !errors.Is(err, ErrNoSubscription) {
+		if err := reg.applyPause(ctx, s.Durable.Name); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
 			return err
 		}
 	}
@@ -119,7 +117,7 @@ func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 }
 
 // copyPause sets a durable that is to be made as the checkpoint says.
-func copyPause(f *Checkpoint, cfg *jetstream.ConsumerConfig, now time.Time) {
+func copyPause(f *meshtype.Checkpoint, cfg *jetstream.ConsumerConfig, now time.Time) {
 	if f != nil && f.PausedUntil.After(now) {
 		until := f.PausedUntil.UTC()
 		cfg.PauseUntil = &until

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 const (
@@ -144,7 +145,7 @@ func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
 	info, err := r.registry.durableInfo(ctx, durable)
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):
-		var checkpoint Checkpoint
+		var checkpoint meshtype.Checkpoint
 		if _, _, err = r.registry.Checkpoints.Load(ctx, durable, &checkpoint); checkpoint.PausedUntil.After(r.bus.Now()) {
 			until = checkpoint.PausedUntil
 		}

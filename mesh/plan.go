@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // A plan is a mesh.Subscription after those of its name were merged and checked, with the defaults filled in.
@@ -13,11 +14,11 @@ type plan struct {
 	Name, Title  string
 	MaxRetries   int
 	Concurrency  int
-	Limit        Limit
+	Limit        meshtype.Limit
 	Timeout      time.Duration
 	AckWait      time.Duration
 	Backoff      event.Backoff
-	Start        Start
+	Start        meshtype.Start
 	Ordered      bool
 	AwaitHandler time.Duration
 

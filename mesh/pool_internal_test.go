@@ -6,19 +6,20 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/testkit/natstest"
+	"jetmesh/mesh/meshtype"
 )
 
 // newPool returns a pool on a server of its own, with the mesh's streams.
 func newPool(t *testing.T) *Pool {
 	t.Helper()
 	_, nc := natstest.Start(t)
-	names, _ := NewNames("")
+	names, _ := meshtype.NewNames("")
 	b, err := NewBus(nc, names, busConfig{Instance: "test", Logger: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	streams, l := NewManager(b, Topology{}, false), NewLedger(b)
-	if err := streams.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	streams, l := NewManager(b, meshtype.Topology{}, false), NewLedger(b)
+	if err := streams.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	reg := NewRegistry(b, l)

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 const (
@@ -59,7 +60,7 @@ func (r *runner) pull(ctx, handlers, term context.Context) error {
 	if term != nil {
 		defer context.AfterFunc(term, func() { stop(nil) })()
 	}
-	defer r.bus.OnDenied(func(e *PermissionError) bool {
+	defer r.bus.OnDenied(func(e *meshtype.PermissionError) bool {
 		if !(*natsconn.Denial)(e).About(p.subject) {
 			return false
 		}

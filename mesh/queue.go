@@ -10,27 +10,18 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/meshtype"
 )
 
-// A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream MESH_HOOKS, on a subject of
-// its own: a copy that exists is still to be delivered. Failure records and dead letters are those of any tap. Package internal/engine/hookqueue
-// stores and schedules the copies.
-//
-// This document is stored under queue.<name> in the bucket mesh-floors.
-type Queue struct {
-	Consumers   []string  `json:"consumers"`
-	PausedUntil time.Time `json:"pausedUntil,omitzero"`
-}
-
 // Destination is [Mesh.Subscription] that also finds queues.
-func (reg *Registry) Destination(ctx context.Context, name string) (SubscriptionState, error) {
+func (reg *Registry) Destination(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if q, found, err := reg.queueNamed(ctx, name); err != nil || found {
-		return SubscriptionState{Name: name, Kind: KindTap, Consumers: q.Consumers, Queue: &q}, err
+		return meshtype.SubscriptionState{Name: name, Kind: meshtype.KindTap, Consumers: q.Consumers, Queue: &q}, err
 	}
 	return reg.Subscription(ctx, name)
 }
 
-func (reg *Registry) queueNamed(ctx context.Context, name string) (q Queue, found bool, err error) {
+func (reg *Registry) queueNamed(ctx context.Context, name string) (q meshtype.Queue, found bool, err error) {
 	if strings.HasPrefix(name, hookstream.QueuePrefix) && bounds.ValidName(name, bounds.MaxConsumer) {
 		_, found, err = reg.Checkpoints.Load(ctx, kv.QueueKey(name), &q)
 	}
@@ -45,16 +36,13 @@ func (reg *Registry) noSubscription(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case found:
-		return fmt.Errorf("%w: %q %w", ErrNoSubscription, name, errIsQueue)
+		return fmt.Errorf("%w: %q %w", meshtype.ErrNoSubscription, name, errIsQueue)
 	}
-	return fmt.Errorf("%w: %.80q", ErrNoSubscription, name)
+	return fmt.Errorf("%w: %.80q", meshtype.ErrNoSubscription, name)
 }
 
-// Exists reports whether the server keeps events for the subscription.
-func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
-
 // DecideAt is [engine.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
-func (l *Ledger) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record, revision uint64) error {
+func (l *Ledger) DecideAt(ctx context.Context, s *meshtype.SubscriptionState, rec *meshtype.Record, revision uint64) error {
 	if s.Queue == nil {
 		return l.Decide(ctx, rec, revision)
 	}
@@ -63,9 +51,9 @@ func (l *Ledger) DecideAt(ctx context.Context, s *SubscriptionState, rec *Record
 }
 
 // setPause pauses a subscription of either form. While a tap moves to a queue it has both.
-func (reg *Registry) setPause(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
+func (reg *Registry) setPause(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
 	s, err := reg.pauseDurable(ctx, name, until)
-	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, ErrNoSubscription) {
+	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
 		return s, err
 	}
 	queue, queueErr := reg.Destination(ctx, name)
@@ -75,7 +63,7 @@ func (reg *Registry) setPause(ctx context.Context, name string, until time.Time)
 	if queue.Queue == nil {
 		return s, err
 	}
-	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, kv.QueueKey(name), func(q *Queue, found bool) bool {
+	*queue.Queue, err = kv.Change(ctx, reg.Checkpoints.Bucket, kv.QueueKey(name), func(q *meshtype.Queue, found bool) bool {
 		q.PausedUntil = until
 		return found
 	})

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // A queued is an event of a [Queue] with its handler.
@@ -34,9 +35,9 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 	d := queued{q, &e, handle, backoff}
 	if d.Malformed != nil {
 		e = event.Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
-		return pool.buryQueued(ctx, d, &Record{Subscription: d.Queue, ErrorCode: event.CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
+		return pool.buryQueued(ctx, d, &meshtype.Record{Subscription: d.Queue, ErrorCode: event.CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
 	}
-	var rec *Record
+	var rec *meshtype.Record
 	var revision uint64
 	if !d.Unrecorded {
 		var err error
@@ -57,7 +58,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 		return sibling.QueueResult{}, nil
 	}
 
-	a := Attempt{Number: 1, Generation: d.event.Generation, Instance: pool.bus.Instance, StartedAt: time.Now()}
+	a := meshtype.Attempt{Number: 1, Generation: d.event.Generation, Instance: pool.bus.Instance, StartedAt: time.Now()}
 	if rec != nil {
 		a.Number = lastAttempt(rec) + 1
 	}
@@ -76,7 +77,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 }
 
 // callQueued runs the handler, under a span if the mesh makes any.
-func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *invoke.Failure) {
+func (pool *Pool) callQueued(ctx context.Context, d queued, a *meshtype.Attempt) (f *invoke.Failure) {
 	ctx = d.event.TraceContext(ctx)
 	if tracer := pool.bus.Tracer(); tracer != nil {
 		var span trace.Span
@@ -97,7 +98,7 @@ func (pool *Pool) callQueued(ctx context.Context, d queued, a *Attempt) (f *invo
 }
 
 // recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
-func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *Record, revision uint64, a Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
+func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Record, revision uint64, a meshtype.Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
 	e := d.event
 	room := rec != nil || pool.ledger.takesNew(ctx, pool.bus.Log)
 	if rec == nil {
@@ -112,7 +113,7 @@ func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *Record, revis
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
 			return err
 		}
-		if changed, room = errors.Is(err, ErrConflict), !natsconn.StreamFull(err); changed || !room {
+		if changed, room = errors.Is(err, meshtype.ErrConflict), !natsconn.StreamFull(err); changed || !room {
 			return nil
 		}
 		return err
@@ -134,7 +135,7 @@ func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *Record, revis
 	return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
 }
 
-func (pool *Pool) buryQueued(ctx context.Context, d queued, rec *Record) (sibling.QueueResult, error) {
+func (pool *Pool) buryQueued(ctx context.Context, d queued, rec *meshtype.Record) (sibling.QueueResult, error) {
 	if err := pool.dead.bury(ctx, d.event, rec, 0); err != nil {
 		return sibling.QueueResult{}, err
 	}

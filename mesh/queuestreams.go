@@ -13,26 +13,14 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/mesh/meshtype"
 )
-
-// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a stream has already.
-type WebhookStreams struct {
-	QueueBytes   int64 // of all waiting events; default 512 MiB
-	QueueDepth   int64 // waiting events of one endpoint; default 10,000, at least 2
-	FailureBytes int64 // of the log of failed requests; default 128 MiB
-
-	// NoNewQueues leaves MESH_HOOKS out unless it exists, so that endpoints keep their durables.
-	NoNewQueues bool
-}
 
 const queueDepth = 10_000
 
-// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
-const StreamSkipped = "skipped"
-
 // ApplyWebhookStreams creates the streams by which a mesh serves more than 200 webhook endpoints, with as many replicas
 // as its events have, or changes their sizes and replicas. mesh.Mesh.ApplyWebhookStreams has the full contract.
-func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams) (states []StreamState, err error) {
+func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.WebhookStreams) (states []meshtype.StreamState, err error) {
 	if sizes.QueueBytes < 0 || sizes.FailureBytes < 0 || sizes.QueueDepth < 0 || sizes.QueueDepth == 1 {
 		return nil, check.Errorf("sizes", "of the webhook streams must be positive, and the depth of a queue at least 2")
 	}
@@ -68,8 +56,8 @@ func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes WebhookStreams)
 // Refusals of a stream for lack of storage, and by the account's limit of streams.
 var noRoomForStream = []jetstream.ErrorCode{10047, 10027}
 
-func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) StreamState {
-	st, replicas := StreamState{Stream: cfg.Name, State: StreamExists}, cfg.Replicas
+func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jetstream.StreamConfig) meshtype.StreamState {
+	st, replicas := meshtype.StreamState{Stream: cfg.Name, State: meshtype.StreamExists}, cfg.Replicas
 	s, err := m.bus.JS.StreamIfAllowed(ctx, cfg.Name)
 	if err == nil {
 		cfg = s.CachedInfo().Config
@@ -79,23 +67,23 @@ func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jet
 	want.MaxBytes, want.MaxMsgsPerSubject = cmp.Or(bytes, cfg.MaxBytes), cmp.Or(depth, cfg.MaxMsgsPerSubject)
 	switch {
 	case errors.Is(err, nats.ErrPermissionViolation):
-		st.State, st.Note = StreamSkipped, "add the rights of `jetmesh topology permissions` to use it"
+		st.State, st.Note = meshtype.StreamSkipped, "add the rights of `jetmesh topology permissions` to use it"
 		return st
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		st.State = StreamCreated
-		_, err = m.createStream(ctx, Topology{Replicas: replicas}, jetstream.StreamConfig{MaxBytes: bytes}, want)
+		st.State = meshtype.StreamCreated
+		_, err = m.createStream(ctx, meshtype.Topology{Replicas: replicas}, jetstream.StreamConfig{MaxBytes: bytes}, want)
 		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && slices.Contains(noRoomForStream, api.ErrorCode) && bytes == 0 {
-			st.State, st.Note, err = StreamSkipped, api.Description, nil
+			st.State, st.Note, err = meshtype.StreamSkipped, api.Description, nil
 		}
 	case err != nil, want.MaxBytes == cfg.MaxBytes && want.MaxMsgsPerSubject == cfg.MaxMsgsPerSubject && replicas == cfg.Replicas:
 	case cfg.Discard == jetstream.DiscardNew && s.CachedInfo().State.Msgs > 0 && (want.MaxBytes < cfg.MaxBytes || want.MaxMsgsPerSubject < cfg.MaxMsgsPerSubject):
 		err = errors.New("a smaller size would drop waiting events: try again when it is empty")
 	default:
-		st.State = StreamChanged
+		st.State = meshtype.StreamChanged
 		_, err = m.bus.JS.UpdateStream(ctx, want)
 	}
 	if err != nil {
-		st.State, st.Err = StreamFailed, fmt.Errorf("mesh: apply stream %s: %w", cfg.Name, err)
+		st.State, st.Err = meshtype.StreamFailed, fmt.Errorf("mesh: apply stream %s: %w", cfg.Name, err)
 	}
 	return st
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // readTimeout bounds the wait for the answers to requests for many records.
@@ -20,7 +22,7 @@ const readTimeout = 10 * time.Second
 func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []string, list []Recorded) (err error) {
 	// The first read goes through the client, which reports a missing permission at once.
 	list[0].Record, list[0].Revision, err = l.Record(ctx, subscription, eventIDs[0])
-	if errors.Is(err, ErrUnreadable) {
+	if errors.Is(err, meshtype.ErrUnreadable) {
 		list[0].Err, err = err, nil
 	}
 	if err != nil || len(list) == 1 {
@@ -98,7 +100,7 @@ func storedRecord(msg *nats.Msg) (r Recorded, err error) {
 		}
 	}
 	if err := json.Unmarshal(answer.Message.Data, &r.Record); err != nil {
-		r.Record, r.Err = nil, fmt.Errorf("mesh: failure record: %w: %w", ErrUnreadable, err)
+		r.Record, r.Err = nil, fmt.Errorf("mesh: failure record: %w: %w", meshtype.ErrUnreadable, err)
 	}
 	return r, nil
 }

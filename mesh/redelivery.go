@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // A redelivered event may already have a result in its failure record.
@@ -42,7 +43,7 @@ func (d *delivery) decided(ctx context.Context) bool {
 		d.finish(ctx, settled{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
 		return false
-	case rec.Status == RecordDispatched:
+	case rec.Status == meshtype.RecordDispatched:
 		d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
 		d.dead(ctx)
@@ -63,7 +64,7 @@ const retrySlack = 100 * time.Millisecond
 // have been killed before it could, and the attempt would be missing in the delivery log.
 func (d *delivery) retell(ctx context.Context) {
 	rec := d.record
-	if rec.Status != RecordFailed || len(rec.Attempts) == 0 {
+	if rec.Status != meshtype.RecordFailed || len(rec.Attempts) == 0 {
 		return
 	}
 	last := rec.Attempts[len(rec.Attempts)-1]
@@ -133,7 +134,7 @@ const (
 )
 
 // put stores the record, waiting out faults that end by themselves.
-func (d *delivery) put(ctx context.Context, rec *Record) (result putResult) {
+func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putResult) {
 	l := d.r.ledger
 	if d.record == nil && !l.takesNew(ctx, d.r.bus.Log) {
 		return putNoRoom
@@ -143,7 +144,7 @@ func (d *delivery) put(ctx context.Context, rec *Record) (result putResult) {
 		switch {
 		case err == nil:
 			result, d.record, d.revision = putStored, rec, revision
-		case errors.Is(err, ErrConflict):
+		case errors.Is(err, meshtype.ErrConflict):
 			result = putChanged
 		case natsconn.StreamFull(err) && len(rec.Attempts) > 1:
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full stream takes what is no larger than what it replaces

@@ -10,18 +10,12 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/meshtype"
 )
-
-// RefilterOptions of [Mesh.RefilterSubscription].
-type RefilterOptions struct {
-	Force bool // also while it is consumed
-	// KeepPlace starts added consumers at the subscription's current position: their earlier events are skipped, and no event runs again.
-	KeepPlace bool
-}
 
 // RefilterSubscription changes the consumers of a subscription, before processes start whose code has the new ones.
 // mesh.Mesh.RefilterSubscription has the full contract.
-func (reg *Registry) RefilterSubscription(ctx context.Context, name string, consumers []string, o RefilterOptions) (again uint64, err error) {
+func (reg *Registry) RefilterSubscription(ctx context.Context, name string, consumers []string, o meshtype.RefilterOptions) (again uint64, err error) {
 	consumers = union(consumers, nil)
 	if len(consumers) == 0 {
 		return 0, check.Errorf("consumers", "are empty: to end the subscription, remove it")
@@ -46,7 +40,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	if err != nil {
 		return 0, err
 	}
-	if s.Kind == KindOwner {
+	if s.Kind == meshtype.KindOwner {
 		list, err := reg.Durables(ctx)
 		if err == nil {
 			err = checkConsumersFree(name, consumers, list)
@@ -60,7 +54,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	}
 
 	durable := durableName(reg.bus.Names, s.Kind, name)
-	checkpoint := Checkpoint{}
+	checkpoint := meshtype.Checkpoint{}
 	if s.Floor != nil {
 		checkpoint = *s.Floor
 	}
@@ -77,7 +71,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	if err != nil {
 		return 0, err
 	}
-	checkpoint, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
+	checkpoint, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, _ bool) bool {
 		f.Subscription, f.Kind, f.Consumers = name, s.Kind, consumers
 		f.StreamCreated, f.Seq, f.At = stream.CachedInfo().Created, place, stream.CachedInfo().TimeStamp
 		return true
@@ -96,7 +90,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 			return 0, err
 		}
 	}
-	if s.Kind == KindOwner {
+	if s.Kind == meshtype.KindOwner {
 		return again, reg.releaseClaims(ctx, name, consumers)
 	}
 	return again, nil
@@ -104,7 +98,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 
 // placeFor is the sequence behind which a durable must begin that gets other consumers, and the number
 // of messages of those it keeps that it had answered from there on.
-func (reg *Registry) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
+func (reg *Registry) placeFor(ctx context.Context, stream jetstream.Stream, checkpoint meshtype.Checkpoint, consumers []string, keep bool) (place, again uint64, err error) {
 	if sameStream(&checkpoint, stream.CachedInfo()) {
 		place = checkpoint.Seq
 	}

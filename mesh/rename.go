@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // RenameSubscription gives a subscription another name. mesh.Mesh.RenameSubscription has the full contract.
@@ -36,10 +37,10 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		return fmt.Errorf("mesh: subscription %s was renamed to %s before", from, f.RenamedTo)
 	}
 	switch other, err := reg.Subscription(ctx, to); {
-	case errors.Is(err, ErrNoSubscription):
+	case errors.Is(err, meshtype.ErrNoSubscription):
 	case err != nil:
 		return err
-	case other.Floor == nil || !slices.ContainsFunc(other.Floor.Renames, func(r Rename) bool { return r.From == from }):
+	case other.Floor == nil || !slices.ContainsFunc(other.Floor.Renames, func(r meshtype.Rename) bool { return r.From == from }):
 		return fmt.Errorf("mesh: there is a subscription %s already", to)
 	}
 	if err := reg.checkIdle(ctx, old, force); err != nil {
@@ -62,7 +63,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 			return err
 		}
 	}
-	checkpoint, err := kv.Change(ctx, reg.Checkpoints.Bucket, oldDurable, func(f *Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
+	checkpoint, err := kv.Change(ctx, reg.Checkpoints.Bucket, oldDurable, func(f *meshtype.Checkpoint, _ bool) bool { f.RenamedTo = to; return true })
 	if err != nil {
 		return err
 	}
@@ -88,15 +89,15 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	}
 
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
-	checkpoint.Renames = append(checkpoint.Renames, Rename{From: from, At: time.Now()})
-	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durableName(reg.bus.Names, old.Kind, to), func(f *Checkpoint, found bool) bool {
+	checkpoint.Renames = append(checkpoint.Renames, meshtype.Rename{From: from, At: time.Now()})
+	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durableName(reg.bus.Names, old.Kind, to), func(f *meshtype.Checkpoint, found bool) bool {
 		*f = checkpoint
 		return !found
 	})
 	if err != nil {
 		return err
 	}
-	if old.Kind == KindOwner {
+	if old.Kind == meshtype.KindOwner {
 		if err := reg.Checkpoints.transfer(ctx, checkpoint.Consumers, to); err != nil {
 			return err
 		}
@@ -128,7 +129,7 @@ func (l *Ledger) moveRecords(ctx context.Context, from, to string, keeps []strin
 		return nil, err
 	}
 	for _, msg := range records {
-		var r Record
+		var r meshtype.Record
 		readable := !msg.Deleted() && json.Unmarshal(msg.Data, &r) == nil
 		if slices.Contains(keeps, r.Consumer) {
 			continue
@@ -137,7 +138,7 @@ func (l *Ledger) moveRecords(ctx context.Context, from, to string, keeps []strin
 			continue
 		}
 		r.Subscription = to
-		if _, err := l.Store(ctx, &r, 0); err != nil && !errors.Is(err, ErrConflict) {
+		if _, err := l.Store(ctx, &r, 0); err != nil && !errors.Is(err, meshtype.ErrConflict) {
 			return nil, err
 		}
 	}
@@ -198,8 +199,8 @@ func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, nex
 // formerNames are the names that a subscription had before.
 func (reg *Registry) formerNames(ctx context.Context, subscription string) ([]string, error) {
 	var names []string
-	for _, kind := range []string{KindOwner, KindTap} {
-		var f Checkpoint
+	for _, kind := range []string{meshtype.KindOwner, meshtype.KindTap} {
+		var f meshtype.Checkpoint
 		if _, _, err := reg.Checkpoints.Load(ctx, durableName(reg.bus.Names, kind, subscription), &f); err != nil {
 			return nil, err
 		}
@@ -211,7 +212,7 @@ func (reg *Registry) formerNames(ctx context.Context, subscription string) ([]st
 }
 
 // moveReplays republishes the old name's possibly unacked replays to the new name.
-func (reg *Registry) moveReplays(ctx context.Context, checkpoint Checkpoint, from, to string) error {
+func (reg *Registry) moveReplays(ctx context.Context, checkpoint meshtype.Checkpoint, from, to string) error {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err
@@ -226,7 +227,7 @@ func (reg *Registry) moveReplays(ctx context.Context, checkpoint Checkpoint, fro
 // transfer gives the claims on consumers to an owner, whoever holds them.
 func (f Checkpoints) transfer(ctx context.Context, consumers []string, to string) error {
 	for _, consumer := range consumers {
-		if err := f.Set(ctx, ownerKey(consumer), claim{Subscription: to, Kind: KindOwner, At: time.Now()}); err != nil {
+		if err := f.Set(ctx, ownerKey(consumer), claim{Subscription: to, Kind: meshtype.KindOwner, At: time.Now()}); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/testkit/natstest"
+	"jetmesh/mesh/meshtype"
 )
 
 // A process that still runs under the old name may write a record between its copy and the purge.
@@ -18,13 +19,13 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.topology.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	if err := m.topology.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	ctx := t.Context()
 	revisions := map[string]uint64{}
 	for _, id := range []string{"a", "b"} {
-		if revisions[id], err = m.ledger.Store(ctx, &Record{EventID: id, Subscription: "old", Status: RecordFailed}, 0); err != nil {
+		if revisions[id], err = m.ledger.Store(ctx, &meshtype.Record{EventID: id, Subscription: "old", Status: meshtype.RecordFailed}, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -32,7 +33,7 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 	if err != nil || len(copied) != 2 {
 		t.Fatal(copied, err)
 	}
-	if _, err := m.ledger.Store(ctx, &Record{EventID: "b", Subscription: "old", Status: RecordFailed, RetryCount: 1}, revisions["b"]); err != nil {
+	if _, err := m.ledger.Store(ctx, &meshtype.Record{EventID: "b", Subscription: "old", Status: meshtype.RecordFailed, RetryCount: 1}, revisions["b"]); err != nil {
 		t.Fatal(err)
 	}
 	if err := kv.Purge(ctx, m.bus.JS, "KV_"+m.Names.FailuresBucket(), copied...); err != nil {
@@ -55,7 +56,7 @@ func TestCheckpointOfAnUnreadableDurableIsAnError(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.topology.ApplyTopology(t.Context(), Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
+	if err := m.topology.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.bus.JS.DeleteStream(t.Context(), m.Names.EventsStream()); err != nil {

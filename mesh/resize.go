@@ -14,11 +14,12 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
 
 // ChangeStreams is [Mesh.ApplyStreams] that also gives existing streams the replicas and sizes that t sets.
 // mesh.Mesh.ChangeStreams has the full contract.
-func (m *Manager) ChangeStreams(ctx context.Context, t Topology, sizes map[string]int64) ([]StreamState, error) {
+func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes map[string]int64) ([]meshtype.StreamState, error) {
 	wanted := map[string]jetstream.StreamConfig{}
 	for _, cfg := range firstStreams(t, m.bus.Names) {
 		cfg.MaxBytes = cmp.Or(sizes[cfg.Name], cfg.MaxBytes)
@@ -32,28 +33,28 @@ func (m *Manager) ChangeStreams(ctx context.Context, t Topology, sizes map[strin
 			return nil, check.Errorf("size", "of %s must be a positive number of bytes, not %d", name, size)
 		}
 	}
-	states, err := m.applyStreams(ctx, t, RoleAdmin)
+	states, err := m.applyStreams(ctx, t, meshtype.RoleAdmin)
 	if len(states) == 0 {
 		return nil, err
 	}
 	var errs []error
 	for i := range states {
 		st := &states[i]
-		if st.State != StreamFailed {
+		if st.State != meshtype.StreamFailed {
 			var changes []string
 			st.Err = m.bus.awaitCluster(ctx, func() (err error) {
 				changes, err = m.changeStream(ctx, wanted[st.Stream])
 				return err
 			})
 			switch {
-			case errors.As(st.Err, new(*TopologyError)):
-				st.State = StreamDiffers
+			case errors.As(st.Err, new(*meshtype.TopologyError)):
+				st.State = meshtype.StreamDiffers
 			case st.Err != nil:
-				st.State = StreamFailed
+				st.State = meshtype.StreamFailed
 			case len(changes) > 0:
-				st.State, st.Note = StreamChanged, strings.Join(changes, "; ")
-			case st.State == StreamDiffers: // from t alone, not from sizes
-				st.State = StreamExists
+				st.State, st.Note = meshtype.StreamChanged, strings.Join(changes, "; ")
+			case st.State == meshtype.StreamDiffers: // from t alone, not from sizes
+				st.State = meshtype.StreamExists
 			}
 		}
 		errs = append(errs, st.Err)
@@ -95,7 +96,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 		return changes, nil
 	}
 	err = m.bus.JS.SetStreamFields(ctx, want.Name, map[string]int64{"num_replicas": int64(replicas), "max_bytes": size})
-	if denied, ok := errors.AsType[*PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
+	if denied, ok := errors.AsType[*meshtype.PermissionError](err); ok && want.Name == m.bus.Names.AuditStream() {
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}
 	if err != nil {

@@ -11,19 +11,17 @@ import (
 
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
 )
-
-// Closed reports whether no attempt is planned or wanted any more.
-func (r *Record) Closed() bool { return r.Status == RecordDispatched || r.Status == RecordSkipped }
 
 // EachRecord reads every failure record, in no order that counts, and calls fn with it and the revision
 // that [engine.ForgetRecord] wants. fn must return soon.
-func (l *Ledger) EachRecord(ctx context.Context, fn func(rec *Record, revision uint64)) error {
+func (l *Ledger) EachRecord(ctx context.Context, fn func(rec *meshtype.Record, revision uint64)) error {
 	return l.each(ctx, l.RecordSubject("*", "*"), func(msg *streamread.Message) {
 		if msg.Deleted() {
 			return
 		}
-		rec := &Record{}
+		rec := &meshtype.Record{}
 		if json.Unmarshal(msg.Data, rec) == nil && rec.EventID != "" {
 			fn(rec, msg.Seq)
 		}
@@ -76,7 +74,7 @@ const deadWindow = 1000
 
 // DeadLettersFrom reads dead letters without their payloads, oldest first, from a number in their stream on: some
 // at once, and the number to go on from, which is 0 at the end.
-func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []DeadLetter, next uint64, err error) {
+func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []meshtype.DeadLetter, next uint64, err error) {
 	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
 	if err != nil {
 		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)

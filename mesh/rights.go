@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/mesh/meshtype"
 )
 
 // CheckRights returns a [*PermissionError] if the connection's user cannot do the main work of [Config].Role.
@@ -19,11 +20,11 @@ func (m *Manager) CheckRights(ctx context.Context) error {
 	n := m.bus.Names
 	var needed []string
 	switch m.bus.Role {
-	case RoleRelay:
+	case meshtype.RoleRelay:
 		needed = append([]string{n.Prefix() + ".events.>"}, consuming(n.OutcomesStream(), "*")...)
-	case RoleHandler, RoleWebhook:
+	case meshtype.RoleHandler, meshtype.RoleWebhook:
 		needed = append(consuming(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
-	case RoleAdmin:
+	case meshtype.RoleAdmin:
 		needed = []string{n.AuditSubject("*", "*"), "$KV." + n.AdminBucket() + ".>"}
 	default:
 		return nil
@@ -35,10 +36,10 @@ func (m *Manager) CheckRights(ctx context.Context) error {
 // are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
 func (pool *Pool) checkSettling(ctx context.Context, subs []*plan) error {
 	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
-	storing := pool.topology.need(rights, RoleHandler, pool.bus.Names.OutcomeSubject("*"))
+	storing := pool.topology.need(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
 	var missing error
 	for _, s := range subs {
-		acking := pool.topology.need(rights, RoleHandler, consuming(pool.bus.Names.EventsStream(), durableName(pool.bus.Names, s.kind(), s.Name))...)
+		acking := pool.topology.need(rights, meshtype.RoleHandler, consuming(pool.bus.Names.EventsStream(), durableName(pool.bus.Names, s.kind(), s.Name))...)
 		switch {
 		case s.tap:
 			missing = cmp.Or(missing, acking)
@@ -59,10 +60,10 @@ func consuming(stream, durable string) []string {
 	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
-func (m *Manager) need(rights natsrights.Rights, role Role, subjects ...string) error {
+func (m *Manager) need(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
-			denied := &PermissionError{Subject: subject, User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
+			denied := &meshtype.PermissionError{Subject: subject, User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.bus.Names.User(role))
 		}
 	}

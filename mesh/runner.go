@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 // abandonAfter is the time that a handler gets, once its context ended at the timeout, to return by itself.
@@ -79,7 +80,7 @@ func newRunner(pool *Pool, sub *plan) *runner {
 	r.meters, r.hung = pool.meters.of(sub), map[*delivery]struct{}{}
 	r.gate = newPauseGate(r)
 	r.warnOfSharedConnection()
-	if sub.Limit != (Limit{}) {
+	if sub.Limit != (meshtype.Limit{}) {
 		r.limiter = newLimiter(r)
 	}
 	if sub.Ordered {

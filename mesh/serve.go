@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
@@ -123,7 +124,7 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *plan) *plan {
 			}
 			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
-					Str("command", setCommand(Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
+					Str("command", setCommand(meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
 			}
 			return sub

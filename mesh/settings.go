@@ -10,15 +10,10 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/meshtype"
 )
 
-// Settings are those of a [Subscription] that its durable keeps. A zero field leaves the setting as it is.
-type Settings struct {
-	AckWait time.Duration
-	Ordered *bool
-}
-
-func setCommand(s Settings, subscription string) string {
+func setCommand(s meshtype.Settings, subscription string) string {
 	command := "jetmesh subs set " + subscription
 	if s.AckWait != 0 {
 		command += " --ack-wait " + s.AckWait.String()
@@ -31,9 +26,9 @@ func setCommand(s Settings, subscription string) string {
 
 // SetSubscription changes the settings of a subscription while it runs. mesh.Mesh.SetSubscription has the full
 // contract.
-func (reg *Registry) SetSubscription(ctx context.Context, name string, to Settings, wait time.Duration) error {
+func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshtype.Settings, wait time.Duration) error {
 	switch {
-	case to == Settings{}:
+	case to == meshtype.Settings{}:
 		return check.Errorf("settings", "are empty: set AckWait or Ordered")
 	case to.AckWait != 0 && (to.AckWait < time.Second || to.AckWait > bounds.MaxWait):
 		return check.Errorf("ackWait", "must be between 1s and 1000h, not %s", to.AckWait)
@@ -68,7 +63,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to Settin
 		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
 		}
-		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *Checkpoint, found bool) bool { f.Ordered = ordered; return found })
+		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *meshtype.Checkpoint, found bool) bool { f.Ordered = ordered; return found })
 		return err
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
 
 // manyConsumers is the consumer limit of the mesh's streams. A server allows 1,000 on a stream
@@ -29,7 +30,7 @@ func tooManyConsumers(err error) bool {
 const requiredSize = 128 << 20
 
 // createStream makes a stream, and lowers defaults that exceed a limit. The values that t sets, given in asked, are not lowered.
-func (m *Manager) createStream(ctx context.Context, t Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
+func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, cfg jetstream.StreamConfig) (_ jetstream.Stream, err error) {
 	if t.Replicas == 0 {
 		if cfg.Replicas, err = m.existingReplicas(ctx); err != nil {
 			return nil, err
@@ -65,7 +66,7 @@ func (m *Manager) createStream(ctx context.Context, t Topology, asked, cfg jetst
 
 // existingReplicas is the number of replicas of the mesh's first stream that exists, or 1.
 func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
-	for _, cfg := range firstStreams(Topology{}, m.bus.Names) {
+	for _, cfg := range firstStreams(meshtype.Topology{}, m.bus.Names) {
 		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		if err == nil {
 			return s.CachedInfo().Config.Replicas, nil

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // A hint is a command's id and a trace; there are more commands than hints when nobody executes them.
@@ -29,7 +31,7 @@ const maxAttempts, maxAttemptsOfOne = 128 << 20, 1000
 
 // firstStreams are those of the first release. Its programs look up all of them at their start and refuse one that differs: none may
 // be added, left out or changed, except in its size. A new stream must be optional, like those of [Mesh.ApplyWebhookStreams].
-func firstStreams(t Topology, n Names) []jetstream.StreamConfig {
+func firstStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {
 	base := func(name string, subjects ...string) jetstream.StreamConfig {
 		return jetstream.StreamConfig{
 			Name: name, Subjects: subjects, Replicas: t.Replicas,
@@ -129,7 +131,7 @@ func firstStreams(t Topology, n Names) []jetstream.StreamConfig {
 func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) {
 	var list []*jetstream.StreamInfo
 	var errs []error
-	for _, cfg := range firstStreams(Topology{}, m.bus.Names) {
+	for _, cfg := range firstStreams(meshtype.Topology{}, m.bus.Names) {
 		s, err := m.bus.JS.Stream(ctx, cfg.Name)
 		switch {
 		case err == nil:
@@ -138,7 +140,7 @@ func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) 
 			errs = append(errs, fmt.Errorf("mesh: look up stream %s: %w", cfg.Name, err))
 		}
 	}
-	if m.bus.RoleOr(RoleAdmin) == RoleAdmin {
+	if m.bus.RoleOr(meshtype.RoleAdmin) == meshtype.RoleAdmin {
 		optional, err := m.optionalStreams(ctx)
 		list, errs = append(list, optional...), append(errs, err)
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // Programs of the first release look up these streams at their start, and refuse one that is missing or differs. A later release
@@ -26,7 +28,8 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		}
 		want = append(want, cfg)
 	}
-	got := firstStreams(Topology{}, Names{prefix: defaultPrefix})
+	names, _ := meshtype.NewNames("")
+	got := firstStreams(meshtype.Topology{}, names)
 	for i := range got {
 		got[i].Description = "" // for people
 	}

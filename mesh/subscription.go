@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
 // A Delivery is one attempt to handle one event.
@@ -80,7 +81,7 @@ type Subscription struct {
 	// again are fetched ahead and kept alive, and more while the handlers are fast.
 	Concurrency int
 	// Limit bounds the handlers of all processes together; default none.
-	Limit Limit
+	Limit meshtype.Limit
 	// Timeout of one handler run; default 10 min, at most 1000 h.
 	Timeout time.Duration
 	// AckWait is how long the server waits for a sign of life before it delivers again;
@@ -90,7 +91,7 @@ type Subscription struct {
 	// Backoff between attempts.
 	Backoff event.Backoff
 	// Start is where a tap begins; an owner begins with the oldest event.
-	Start Start
+	Start meshtype.Start
 	// Ordered handles the events of each aggregate one at a time, in the order of the stream; an
 	// event that failed blocks those behind it, see the package's comment. Default false. Every
 	// process of an ordered durable keeps the order. With Ordered an unordered durable is refused:
@@ -277,7 +278,7 @@ func (s *merged) complete() error {
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
 	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
-	require(s.tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
+	require(s.tap || s.Start == meshtype.Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
 }

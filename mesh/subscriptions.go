@@ -15,28 +15,11 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/meshtype"
 )
 
-// A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
-type SubscriptionState struct {
-	Name      string      `json:"name"`
-	Kind      string      `json:"kind"` // KindOwner or KindTap
-	Consumers []string    `json:"consumers"`
-	Durable   *Durable    `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
-	Floor     *Checkpoint `json:"floor"`           // nil when nothing was checkpointed yet
-	Queue     *Queue      `json:"queue,omitempty"` // in place of a durable
-}
-
-// Lag is the number of messages that wait for the subscription, 0 without a durable.
-func (s *SubscriptionState) Lag() uint64 {
-	if s.Durable == nil {
-		return 0
-	}
-	return s.Durable.Lag()
-}
-
 // goneRank orders states of one name: there, removed, renamed.
-func goneRank(s *SubscriptionState) int {
+func goneRank(s *meshtype.SubscriptionState) int {
 	switch {
 	case s.Durable != nil:
 		return 0
@@ -46,21 +29,15 @@ func goneRank(s *SubscriptionState) int {
 	return 2
 }
 
-// ErrNoSubscription: the server knows none of that name.
-var ErrNoSubscription = errors.New("mesh: no such subscription")
-
-// ErrInUse: a process consumes the subscription.
-var ErrInUse = errors.New("mesh: the subscription is being consumed: stop its processes, or force it")
-
 // Subscriptions lists the subscriptions that have a durable or a checkpoint, by name.
-func (reg *Registry) Subscriptions(ctx context.Context) ([]SubscriptionState, error) {
-	checkpoints, err := kv.Under[Checkpoint](ctx, reg.Checkpoints.Bucket, "")
+func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.SubscriptionState, error) {
+	checkpoints, err := kv.Under[meshtype.Checkpoint](ctx, reg.Checkpoints.Bucket, "")
 	if err != nil {
 		return nil, err
 	}
-	byDurable := map[string]*SubscriptionState{}
+	byDurable := map[string]*meshtype.SubscriptionState{}
 	for key, f := range checkpoints {
-		byDurable[key] = &SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
+		byDurable[key] = &meshtype.SubscriptionState{Name: f.Subscription, Kind: f.Kind, Consumers: f.Consumers, Floor: &f}
 	}
 	durables, err := reg.Durables(ctx)
 	if err != nil {
@@ -69,36 +46,36 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]SubscriptionState, er
 	for _, d := range durables {
 		s := byDurable[d.Name]
 		if s == nil {
-			s = new(SubscriptionState)
+			s = new(meshtype.SubscriptionState)
 			byDurable[d.Name] = s
 		}
 		s.Name, s.Kind, s.Consumers, s.Durable = d.Subscription, d.Kind, d.Consumers, &d
 	}
-	list := make([]SubscriptionState, 0, len(byDurable))
+	list := make([]meshtype.SubscriptionState, 0, len(byDurable))
 	for _, key := range slices.Sorted(maps.Keys(byDurable)) {
 		list = append(list, *byDurable[key])
 	}
-	slices.SortStableFunc(list, func(a, b SubscriptionState) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(list, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(a.Name, b.Name) })
 	return list, nil
 }
 
 // Subscription reads one subscription, or [ErrNoSubscription].
-func (reg *Registry) Subscription(ctx context.Context, name string) (SubscriptionState, error) {
+func (reg *Registry) Subscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	list, err := reg.Subscriptions(ctx)
 	if err != nil {
-		return SubscriptionState{}, err
+		return meshtype.SubscriptionState{}, err
 	}
-	found := slices.DeleteFunc(list, func(s SubscriptionState) bool { return s.Name != name })
+	found := slices.DeleteFunc(list, func(s meshtype.SubscriptionState) bool { return s.Name != name })
 	if len(found) == 0 {
-		return SubscriptionState{}, reg.noSubscription(ctx, name)
+		return meshtype.SubscriptionState{}, reg.noSubscription(ctx, name)
 	}
 	// The name may be a former one of another subscription, or have been of another kind before.
-	return slices.MinFunc(found, func(a, b SubscriptionState) int { return cmp.Compare(goneRank(&a), goneRank(&b)) }), nil
+	return slices.MinFunc(found, func(a, b meshtype.SubscriptionState) int { return cmp.Compare(goneRank(&a), goneRank(&b)) }), nil
 }
 
 // checkIdle refuses a subscription whose durable is being pulled from. A process all of
 // whose handlers are busy does not ask, and is not seen.
-func (reg *Registry) checkIdle(ctx context.Context, s SubscriptionState, force bool) error {
+func (reg *Registry) checkIdle(ctx context.Context, s meshtype.SubscriptionState, force bool) error {
 	if err := reg.refuseChanging(ctx, s.Name); err != nil {
 		return err
 	}
@@ -107,35 +84,29 @@ func (reg *Registry) checkIdle(ctx context.Context, s SubscriptionState, force b
 	}
 	seen, err := reg.bus.JS.Observe(ctx, reg.bus.Names.EventsStream(), s.Durable.Name)
 	if seen.Pulled {
-		return fmt.Errorf("%w (%s)", ErrInUse, s.Name)
+		return fmt.Errorf("%w (%s)", meshtype.ErrInUse, s.Name)
 	}
 	return err
 }
 
-// RemoveOptions of [Mesh.RemoveSubscription].
-type RemoveOptions struct {
-	Force  bool // also while it is consumed; a process that runs it makes the durable again
-	Forget bool // the checkpoint, failure records and dead letters too: whoever takes the name begins anew
-}
-
 // RemoveSubscription is [Mesh.EndSubscription] without the report of deleted data.
-func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o RemoveOptions) error {
+func (reg *Registry) RemoveSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) error {
 	_, err := reg.EndSubscription(ctx, name, o)
 	return err
 }
 
 // EndSubscription deletes a subscription's durable and gives its name and consumers free. mesh.Mesh.EndSubscription has
 // the full contract.
-func (reg *Registry) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {
+func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtype.RemoveOptions) (done meshtype.Ended, err error) {
 	s, err := reg.Subscription(ctx, name)
-	if errors.Is(err, ErrNoSubscription) {
+	if errors.Is(err, meshtype.ErrNoSubscription) {
 		var c claim // of one that never got as far as a durable
 		_, claimed, getErr := reg.Checkpoints.Load(ctx, nameKey(name), &c)
 		if getErr != nil {
 			return done, errors.Join(err, getErr)
 		}
 		if !claimed && o.Forget && !errors.Is(err, errIsQueue) && bounds.ValidName(name, bounds.MaxConsumer) { // it may have ended before, and left failures
-			if left, forgetErr := reg.forgetFailures(ctx, name); forgetErr != nil || left != (Ended{}) {
+			if left, forgetErr := reg.forgetFailures(ctx, name); forgetErr != nil || left != (meshtype.Ended{}) {
 				return left, forgetErr
 			}
 		}
@@ -197,16 +168,16 @@ func (reg *Registry) releaseClaims(ctx context.Context, name string, keep []stri
 }
 
 // checkpointNow stores a durable's position and returns it. Without the durable, it returns the stored checkpoint.
-func (reg *Registry) checkpointNow(ctx context.Context, durable string) (Checkpoint, error) {
+func (reg *Registry) checkpointNow(ctx context.Context, durable string) (meshtype.Checkpoint, error) {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
-		return Checkpoint{}, err
+		return meshtype.Checkpoint{}, err
 	}
 	d, found, err := reg.Durable(ctx, durable)
 	if err != nil {
-		return Checkpoint{}, err
+		return meshtype.Checkpoint{}, err
 	}
-	return kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *Checkpoint, _ bool) bool {
+	return kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, _ bool) bool {
 		if found && (!sameStream(f, stream.CachedInfo()) || !covers(f, d.Consumers) || d.AckFloor > f.Seq) {
 			setPosition(f, d, stream.CachedInfo())
 		}
@@ -223,7 +194,7 @@ func (reg *Registry) deleteDurable(ctx context.Context, name string) error {
 }
 
 // makeDurable makes the durable of a subscription behind its checkpoint.
-func (reg *Registry) makeDurable(ctx context.Context, f Checkpoint, ackWait time.Duration) error {
+func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ackWait time.Duration) error {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return err

@@ -2,25 +2,19 @@ package mesh
 
 import (
 	"iter"
-	"time"
-)
 
-// A Summary is one group of the failure summary.
-type Summary struct {
-	Consumer, EventType, AggregateType, Status string
-	Total, Retryable, Exhausted                int
-	LastUpdatedAt                              time.Time
-}
+	"jetmesh/mesh/meshtype"
+)
 
 // Summarize counts the failed and skipped records that match, by consumer, event type, aggregate
 // type and status. A failed record is retryable while another attempt is planned.
-func (v *View) Summarize(f RecordFilter) ([]Summary, Freshness) {
+func (v *View) Summarize(f meshtype.RecordFilter) ([]meshtype.Summary, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	tally := &v.tally
-	if f.byRecord() {
+	if filtersByRecord(f) {
 		tally = &Tally{}
-		for c := range v.counted(f.matches) {
+		for c := range v.counted(func(r *meshtype.Record) bool { return recordMatches(f, r) }) {
 			tally.Add(c)
 		}
 	}
@@ -32,13 +26,13 @@ func (v *View) Summarize(f RecordFilter) ([]Summary, Freshness) {
 	return list, v.freshness()
 }
 
-// byRecord reports whether the records of one group need not all match.
-func (f RecordFilter) byRecord() bool {
+// filtersByRecord reports whether the records of one group need not all match.
+func filtersByRecord(f meshtype.RecordFilter) bool {
 	return f.AggregateID != "" || f.IdempotencyKey != "" || f.TraceID != "" || !f.UpdatedFrom.IsZero() || !f.UpdatedTo.IsZero()
 }
 
 // counted are the records that match; nil: all.
-func (v *View) counted(matches func(*Record) bool) iter.Seq[Counted] {
+func (v *View) counted(matches func(*meshtype.Record) bool) iter.Seq[Counted] {
 	return func(yield func(Counted) bool) {
 		for _, r := range v.records {
 			if (matches == nil || matches(&r.Record)) && !yield(r.counted()) {

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
 )
 
 // restLooks is how many checks of an idle durable are skipped in a row.
@@ -47,7 +48,7 @@ func (r *runner) supervise(ctx context.Context) {
 // stores the new checkpoint.
 func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	name := r.durableName()
-	var checkpoint Checkpoint
+	var checkpoint meshtype.Checkpoint
 	revision, _, err := r.registry.Checkpoints.Load(ctx, name, &checkpoint)
 	if err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if moved {
 		setPosition(&next, d, stream.CachedInfo())
 	}
-	var gap *Gap
+	var gap *meshtype.Gap
 	if r.sub.tap {
 		if gap, err = lookAhead(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
 			return info, err
@@ -100,7 +101,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
 	switch {
-	case errors.Is(err, ErrConflict): // another process has just done it
+	case errors.Is(err, meshtype.ErrConflict): // another process has just done it
 		return info, nil
 	case err == nil && gap != nil:
 		logGap(r.bus, r.sub.Name, *gap)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"jetmesh/mesh/meshtype"
 )
 
 // A Tally counts failed and skipped events, or commands, in groups as they come and go, so that a summary does not look at
@@ -28,7 +30,9 @@ type Counted struct {
 	UpdatedAt time.Time
 }
 
-func (c *Counted) counts() bool { return c.Status == RecordFailed || c.Status == RecordSkipped }
+func (c *Counted) counts() bool {
+	return c.Status == meshtype.RecordFailed || c.Status == meshtype.RecordSkipped
+}
 
 // Add counts one.
 func (t *Tally) Add(c Counted) {
@@ -66,16 +70,16 @@ func (g *tallied) count(c *Counted, n int) {
 	switch {
 	case c.Exhausted:
 		g.exhausted += n
-	case c.Status == RecordFailed:
+	case c.Status == meshtype.RecordFailed:
 		g.retryable += n
 	}
 }
 
 // Summaries are the groups that are wanted, those of several subscriptions together. all lists everything that counts:
 // it is looked at when the latest of a group has left.
-func (t *Tally) Summaries(all iter.Seq[Counted], want func(*TallyKey) bool) []Summary {
+func (t *Tally) Summaries(all iter.Seq[Counted], want func(*TallyKey) bool) []meshtype.Summary {
 	t.refresh(all)
-	sums := map[TallyKey]*Summary{}
+	sums := map[TallyKey]*meshtype.Summary{}
 	for key, g := range t.groups {
 		if !want(&key) {
 			continue
@@ -83,7 +87,7 @@ func (t *Tally) Summaries(all iter.Seq[Counted], want func(*TallyKey) bool) []Su
 		key.Subscription = ""
 		s := sums[key]
 		if s == nil {
-			s = &Summary{Consumer: key.Consumer, EventType: key.Type, AggregateType: key.AggregateType, Status: key.Status}
+			s = &meshtype.Summary{Consumer: key.Consumer, EventType: key.Type, AggregateType: key.AggregateType, Status: key.Status}
 			sums[key] = s
 		}
 		s.Total, s.Retryable, s.Exhausted = s.Total+g.total, s.Retryable+g.retryable, s.Exhausted+g.exhausted
@@ -91,11 +95,11 @@ func (t *Tally) Summaries(all iter.Seq[Counted], want func(*TallyKey) bool) []Su
 			s.LastUpdatedAt = g.last
 		}
 	}
-	list := make([]Summary, 0, len(sums))
+	list := make([]meshtype.Summary, 0, len(sums))
 	for _, s := range sums {
 		list = append(list, *s)
 	}
-	slices.SortFunc(list, func(a, b Summary) int {
+	slices.SortFunc(list, func(a, b meshtype.Summary) int {
 		return cmp.Or(strings.Compare(a.Consumer, b.Consumer), strings.Compare(a.EventType, b.EventType),
 			strings.Compare(a.AggregateType, b.AggregateType), strings.Compare(a.Status, b.Status))
 	})

@@ -2,23 +2,16 @@ package mesh
 
 import (
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
 )
 
-// Start is where a tap begins when its durable is first made: with everything that the stream
-// holds by default. Later it goes on from where it was.
-type Start struct {
-	New   bool      // with what is published from then on
-	Since time.Time // with what was published since
-}
-
 // applyStart sets the place in a durable that is to be made.
-func applyStart(s Start, cfg *jetstream.ConsumerConfig) {
+func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
 	switch {
 	case s.New:
 		cfg.DeliverPolicy = jetstream.DeliverNewPolicy
@@ -33,17 +26,9 @@ func applyStart(s Start, cfg *jetstream.ConsumerConfig) {
 // kind of the subscription's durable.
 func (s *plan) kind() string {
 	if s.tap {
-		return KindTap
+		return meshtype.KindTap
 	}
-	return KindOwner
-}
-
-// durableName is the durable of a subscription of a kind.
-func durableName(n Names, kind, subscription string) string {
-	if kind == KindTap {
-		return n.TapDurable(subscription)
-	}
-	return n.OwnerDurable(subscription)
+	return meshtype.KindOwner
 }
 
 // retries that bind an event at this subscription: at its owner the event's own come first.

@@ -15,21 +15,8 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
 )
-
-// Topology is the size of a mesh's streams. Zero values mean the defaults.
-type Topology struct {
-	Replicas     int   // 1, or 3 on a cluster; default: as the streams that exist, else 1
-	MaxBytes     int64 // of the events stream; default 4 GiB. A full stream pauses the relays
-	MaxDeadBytes int64 // of the dead letters; default 1 GiB
-	MaxLedger    int64 // bytes of failure records, of outcomes on their way, of the admin API's bucket and of its log, each; default 512 MiB
-	// MaxCommandBytes is the size of the bucket of compensation commands; default MaxLedger.
-	MaxCommandBytes int64
-	DedupeWindow    time.Duration // of Nats-Msg-Id; default 2 min, at least 100 ms
-	// AuditRetention is how long the admin API's log of actions is kept; default 365 days. When it takes more than
-	// MaxLedger, the oldest entries go earlier.
-	AuditRetention time.Duration
-}
 
 // minServerVersion is the oldest server that holds no known hole in the JetStream API's
 // authorisation and loses no message at a consumer's edge.
@@ -39,7 +26,7 @@ const minServerVersion = "2.12.6"
 const minMaxPayload = 64 << 10
 
 // withDefaults fills in unset fields, for streams that are to be created.
-func withDefaults(t Topology) Topology {
+func withDefaults(t meshtype.Topology) meshtype.Topology {
 	t.Replicas = cmp.Or(t.Replicas, 1)
 	t.MaxBytes = cmp.Or(t.MaxBytes, 4<<30)
 	t.MaxDeadBytes = cmp.Or(t.MaxDeadBytes, 1<<30)
@@ -49,37 +36,15 @@ func withDefaults(t Topology) Topology {
 	return t
 }
 
-// TopologyError names a stream that exists with another configuration than the mesh
-// needs. The mesh does not change it: correct the setting, or the stream.
-type TopologyError struct {
-	Stream  string
-	Missing bool     // it does not exist
-	Fields  []string // "max_bytes is 1048576, want 4294967296"
-	Denied  error    // why it was not created: a *PermissionError; nil where nobody tried
-}
-
-func (e *TopologyError) Unwrap() error { return e.Denied }
-
-func (e *TopologyError) Error() string {
-	switch {
-	case e.Denied != nil:
-		return fmt.Sprintf("mesh: stream %s does not exist, and this user may not create it: run `jetmesh topology apply` as the admin user (%v)", e.Stream, e.Denied)
-	case e.Missing:
-		return fmt.Sprintf("mesh: stream %s does not exist: run `jetmesh topology apply` as the admin user", e.Stream)
-	}
-	return fmt.Sprintf("mesh: stream %s differs from the configuration: %s; set the mesh's topology to match, or change the stream",
-		e.Stream, strings.Join(e.Fields, "; "))
-}
-
 // EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
 // creates missing ones if [Config].CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
 func (m *Manager) EnsureTopology(ctx context.Context) error {
-	err := m.VerifyTopology(ctx, Topology{})
-	if missing := (*TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
-		var states []StreamState
-		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(RoleRelay))
-		if slices.ContainsFunc(states, func(s StreamState) bool { return s.State == StreamDiffers }) {
-			return m.VerifyTopology(ctx, Topology{}) // perhaps only in size: another process may be creating them too
+	err := m.VerifyTopology(ctx, meshtype.Topology{})
+	if missing := (*meshtype.TopologyError)(nil); m.createStreams && errors.As(err, &missing) && missing.Missing {
+		var states []meshtype.StreamState
+		states, err = m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleRelay))
+		if slices.ContainsFunc(states, func(s meshtype.StreamState) bool { return s.State == meshtype.StreamDiffers }) {
+			return m.VerifyTopology(ctx, meshtype.Topology{}) // perhaps only in size: another process may be creating them too
 		}
 	}
 	return err
@@ -88,44 +53,27 @@ func (m *Manager) EnsureTopology(ctx context.Context) error {
 // verifyOwn is for a start: here sizes that were set must agree.
 func (m *Manager) verifyOwn(ctx context.Context) error {
 	if m.createStreams {
-		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(RoleHandler))
+		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
 		return err
 	}
 	return m.VerifyTopology(ctx, m.configured)
 }
 
-// States of a stream after [Mesh.ApplyStreams].
-const (
-	StreamCreated = "created"
-	StreamExists  = "exists"  // and is as it should be
-	StreamChanged = "changed" // by [Mesh.ChangeStreams]; see the note
-	StreamDiffers = "differs" // see the error
-	StreamFailed  = "failed"  // to be looked up, or created
-)
-
-// StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>.
-type StreamState struct {
-	Stream string
-	State  string
-	Err    error  // of a stream that differs a [*TopologyError]
-	Note   string // a remark about an accepted stream; usually ""
-}
-
 // ApplyTopology creates the streams and buckets that do not exist and verifies those that do; it changes nothing but
 // the limit of consumers, where the admin role finds none. mesh.Mesh.ApplyTopology has the full contract.
-func (m *Manager) ApplyTopology(ctx context.Context, t Topology) error {
+func (m *Manager) ApplyTopology(ctx context.Context, t meshtype.Topology) error {
 	_, err := m.ApplyStreams(ctx, t)
 	return err
 }
 
 // ApplyStreams is [Mesh.ApplyTopology] with a result for each stream. mesh.Mesh.ApplyStreams has the full contract.
-func (m *Manager) ApplyStreams(ctx context.Context, t Topology) ([]StreamState, error) {
-	return m.applyStreams(ctx, t, m.bus.RoleOr(RoleAdmin))
+func (m *Manager) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]meshtype.StreamState, error) {
+	return m.applyStreams(ctx, t, m.bus.RoleOr(meshtype.RoleAdmin))
 }
 
-func (m *Manager) applyStreams(ctx context.Context, t Topology, r Role) ([]StreamState, error) {
+func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r meshtype.Role) ([]meshtype.StreamState, error) {
 	created := map[string]bool{} // by an attempt before, too
-	var states []StreamState
+	var states []meshtype.StreamState
 	err := m.bus.awaitCluster(ctx, func() (err error) {
 		states, err = m.applyTopology(ctx, t, r, created)
 		return err
@@ -133,7 +81,7 @@ func (m *Manager) applyStreams(ctx context.Context, t Topology, r Role) ([]Strea
 	return states, err
 }
 
-func (m *Manager) applyTopology(ctx context.Context, t Topology, r Role, created map[string]bool) ([]StreamState, error) {
+func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r meshtype.Role, created map[string]bool) ([]meshtype.StreamState, error) {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return nil, err
 	}
@@ -141,18 +89,18 @@ func (m *Manager) applyTopology(ctx context.Context, t Topology, r Role, created
 	for _, cfg := range firstStreams(withDefaults(t), m.bus.Names) {
 		full[cfg.Name] = cfg
 	}
-	var states []StreamState
+	var states []meshtype.StreamState
 	var errs []error
 	for _, want := range firstStreams(t, m.bus.Names) {
-		st := StreamState{Stream: want.Name, State: StreamExists}
+		st := meshtype.StreamState{Stream: want.Name, State: meshtype.StreamExists}
 		st.Note, st.Err = m.applyStream(ctx, t, r, want, full[want.Name], created)
-		switch differs, ok := errors.AsType[*TopologyError](st.Err); {
+		switch differs, ok := errors.AsType[*meshtype.TopologyError](st.Err); {
 		case ok && !differs.Missing:
-			st.State = StreamDiffers
+			st.State = meshtype.StreamDiffers
 		case st.Err != nil:
-			st.State = StreamFailed
+			st.State = meshtype.StreamFailed
 		case created[want.Name]:
-			st.State = StreamCreated
+			st.State = meshtype.StreamCreated
 		}
 		states, errs = append(states, st), append(errs, st.Err)
 	}
@@ -160,7 +108,7 @@ func (m *Manager) applyTopology(ctx context.Context, t Topology, r Role, created
 }
 
 // applyStream creates a missing stream from full, which includes the defaults, and compares the stream with want.
-func (m *Manager) applyStream(ctx context.Context, t Topology, r Role, want, full jetstream.StreamConfig, created map[string]bool) (note string, err error) {
+func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshtype.Role, want, full jetstream.StreamConfig, created map[string]bool) (note string, err error) {
 	s, err := m.bus.JS.Stream(ctx, want.Name)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
 		s, err = m.createStream(ctx, t, want, full)
@@ -169,8 +117,8 @@ func (m *Manager) applyStream(ctx context.Context, t Topology, r Role, want, ful
 			s, err = m.bus.JS.Stream(ctx, want.Name)
 		}
 	}
-	if denied := (*PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
-		return "", &TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
+	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) && denied.Subject == jetstream.DefaultAPIPrefix+"STREAM.CREATE."+want.Name {
+		return "", &meshtype.TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
 	}
 	if err != nil {
 		return "", fmt.Errorf("mesh: create stream %s: %w", want.Name, placed(err))
@@ -180,14 +128,14 @@ func (m *Manager) applyStream(ctx context.Context, t Topology, r Role, want, ful
 		note = fmt.Sprintf("has no size limit, and none was set; %d bytes are enough", full.MaxBytes)
 	}
 	err = m.compareOwnStream(want, got)
-	if err == nil && r == RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
+	if err == nil && r == meshtype.RoleAdmin && got.MaxConsumers <= 0 && want.Name != m.bus.Names.AuditStream() { // no role may change the audit log
 		err = m.allowConsumers(ctx, want.Name)
 	}
 	return note, err
 }
 
 // VerifyTopology reports missing or differing streams, and changes nothing.
-func (m *Manager) VerifyTopology(ctx context.Context, t Topology) error {
+func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error {
 	if err := m.checkTopology(ctx, t); err != nil {
 		return err
 	}
@@ -196,7 +144,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t Topology) error {
 	_ = eachTogether(len(all), func(i int) error {
 		switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 		case errors.Is(err, jetstream.ErrStreamNotFound):
-			errs[i] = &TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
+			errs[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
 		case err != nil:
 			errs[i] = fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
 		default:
@@ -210,13 +158,13 @@ func (m *Manager) VerifyTopology(ctx context.Context, t Topology) error {
 // CheckStreams returns an error unless the mesh's streams can store messages now: a [*TopologyError] that names the missing ones, or
 // the reason why JetStream is unavailable. It compares no settings. A stream that this user may not look up counts as usable.
 func (m *Manager) CheckStreams(ctx context.Context) error {
-	all := firstStreams(Topology{}, m.bus.Names)
+	all := firstStreams(meshtype.Topology{}, m.bus.Names)
 	missing := make([]error, len(all))
 	streams := func() error {
 		return eachTogether(len(all), func(i int) error {
 			switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
-				missing[i] = &TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
+				missing[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
 			case errors.Is(err, nats.ErrPermissionViolation):
 			case err != nil:
 				return fmt.Errorf("mesh: look up stream %s: %w", all[i].Name, err)
@@ -240,7 +188,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 }
 
 // checkTopology checks the server and the settings, before any stream is looked up.
-func (m *Manager) checkTopology(ctx context.Context, t Topology) error {
+func (m *Manager) checkTopology(ctx context.Context, t meshtype.Topology) error {
 	if err := m.CheckServer(ctx); err != nil {
 		return err
 	}
@@ -251,7 +199,7 @@ func (m *Manager) checkTopology(ctx context.Context, t Topology) error {
 }
 
 // missingStreams is one message about several streams that do not exist.
-type missingStreams []*TopologyError
+type missingStreams []*meshtype.TopologyError
 
 func (e missingStreams) Error() string {
 	names := make([]string, len(e))
@@ -278,7 +226,7 @@ func joinMissing(errs []error) error {
 	var missing missingStreams
 	var others []error
 	for _, err := range errs {
-		if e := (*TopologyError)(nil); errors.As(err, &e) && e.Missing {
+		if e := (*meshtype.TopologyError)(nil); errors.As(err, &e) && e.Missing {
 			missing = append(missing, e)
 		} else {
 			others = append(others, err)
@@ -324,7 +272,7 @@ func compareStream(want, got jetstream.StreamConfig) error {
 	diff.check("mirror", got.Mirror != nil, want.Mirror != nil)
 	diff.check("sources", len(got.Sources), len(want.Sources))
 	if len(diff) > 0 {
-		return &TopologyError{Stream: want.Name, Fields: diff}
+		return &meshtype.TopologyError{Stream: want.Name, Fields: diff}
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/mesh/meshtype"
 )
 
 // A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
@@ -45,7 +46,7 @@ func (f ErrorFilter) matcher() func(*viewed) bool {
 }
 
 // Matches reports whether a dead letter's error matches. The letter's record decides, since it has the whole error.
-func (v *View) Matches(d *DeadLetter, f ErrorFilter) bool {
+func (v *View) Matches(d *meshtype.DeadLetter, f ErrorFilter) bool {
 	if f.empty() {
 		return true
 	}
@@ -55,13 +56,13 @@ func (v *View) Matches(d *DeadLetter, f ErrorFilter) bool {
 }
 
 // DeadLetters is [Mesh.DeadLetters] for the letters whose errors match.
-func (v *View) DeadLetters(ctx context.Context, f DeadFilter, by ErrorFilter, limit int, cursor string) (page []DeadLetter, next string, err error) {
+func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
 	if by.empty() {
 		return v.letters.DeadLetters(ctx, f, limit, cursor)
 	}
 	candidates, indexed := v.candidates(by)
 	return v.letters.deadLetters(ctx, f, limit, cursor, deadSearch{
-		keep: func(d *DeadLetter) bool { return v.Matches(d, by) },
+		keep: func(d *meshtype.DeadLetter) bool { return v.Matches(d, by) },
 		skip: func(below uint64) uint64 {
 			if below > indexed+1 {
 				return below
@@ -82,7 +83,7 @@ func (v *View) candidates(by ErrorFilter) (seqs []uint64, indexed uint64) {
 	matches, causes := by.matcher(), map[string]cause{}
 	matched := make(map[string]bool, len(v.records)) // by event id; absent without a record
 	for _, r := range v.records {
-		if r.Status == RecordFailed || r.Status == RecordSkipped {
+		if r.Status == meshtype.RecordFailed || r.Status == meshtype.RecordSkipped {
 			r.group(causes)
 			matched[r.EventID] = matched[r.EventID] || matches(r)
 		}
@@ -111,7 +112,7 @@ func (t variantTally) add(r *viewed) {
 		c = &countedVariant{FailureVariant: FailureVariant{Key: r.variant}}
 		t[r.variant] = c
 	}
-	if c.Total++; r.Status == RecordFailed && !r.Exhausted {
+	if c.Total++; r.Status == meshtype.RecordFailed && !r.Exhausted {
 		c.Retryable++
 	}
 	if !r.UpdatedAt.Before(c.sampledAt) {

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
 )
 
 // A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
@@ -52,7 +53,7 @@ type seen struct {
 }
 
 type viewed struct {
-	Record
+	meshtype.Record
 	revision    uint64
 	fingerprint string // see FailureGroup; "" until somebody asks
 	variant     string // set with it
@@ -139,7 +140,7 @@ func (v *View) take(msg *streamread.Message) {
 // readTaps lists the subscriptions that are taps, and those that own consumers.
 func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[string]string, err error) {
 	durables, err := v.registry.Durables(ctx)
-	if err != nil && !errors.As(err, new(*UnansweredError)) {
+	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
 		return nil, nil, err
 	}
 	taps, owners = map[string]bool{}, map[string]string{}
@@ -148,8 +149,8 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 	maps.Copy(owners, v.owners)
 	v.mu.Unlock()
 	for _, d := range durables {
-		taps[d.Subscription] = d.Kind == KindTap
-		if d.Kind == KindOwner {
+		taps[d.Subscription] = d.Kind == meshtype.KindTap
+		if d.Kind == meshtype.KindOwner {
 			for _, consumer := range d.Consumers {
 				owners[consumer] = d.Subscription
 			}
@@ -193,7 +194,7 @@ func (s *seen) drop(key string) {
 	s.countAgain(&old.Record, -1)
 }
 
-func (s *seen) countAgain(r *Record, n int) {
+func (s *seen) countAgain(r *meshtype.Record, n int) {
 	if !failedAgain(r) {
 		return
 	}
@@ -211,16 +212,16 @@ func (v *View) FailedAgain(job string) int {
 }
 
 // Of returns an event's failure record at each subscription that has one, by name.
-func (v *View) Of(eventID string) ([]Record, Freshness) {
+func (v *View) Of(eventID string) ([]meshtype.Record, meshtype.Freshness) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var list []Record
+	var list []meshtype.Record
 	for name := range v.names {
 		if r, ok := v.records[name+"."+eventID]; ok {
 			list = append(list, r.Record)
 		}
 	}
-	slices.SortFunc(list, func(a, b Record) int { return strings.Compare(a.Subscription, b.Subscription) })
+	slices.SortFunc(list, func(a, b meshtype.Record) int { return strings.Compare(a.Subscription, b.Subscription) })
 	return list, v.freshness()
 }
 
@@ -231,32 +232,18 @@ func (v *View) Parked() map[string]int {
 	defer v.mu.Unlock()
 	parked := map[string]int{}
 	for _, r := range v.records {
-		if r.Status == RecordFailed && r.NextRetryAt.After(now) {
+		if r.Status == meshtype.RecordFailed && r.NextRetryAt.After(now) {
 			parked[r.Subscription]++
 		}
 	}
 	return parked
 }
 
-// Freshness says how current a view's data is.
-type Freshness struct {
-	AsOf  time.Time // the view showed everything that was stored by then; zero: never yet
-	Stale bool      // it may lack what happened since
+func (v *View) freshness() meshtype.Freshness {
+	return meshtype.Freshness{AsOf: v.asOf, Stale: time.Since(v.asOf) > viewFresh}
 }
 
-func (v *View) freshness() Freshness {
-	return Freshness{AsOf: v.asOf, Stale: time.Since(v.asOf) > viewFresh}
-}
-
-// A RecordFilter selects failure records; fields that are set must all match.
-type RecordFilter struct {
-	Subscription, Consumer, EventType, AggregateType, AggregateID, IdempotencyKey, TraceID, Status string
-	UpdatedFrom, UpdatedTo                                                                         time.Time // inclusive, exclusive
-	// OwnersOnly leaves out failures at taps, which do not fail the event.
-	OwnersOnly bool
-}
-
-func (f RecordFilter) matches(r *Record) bool {
+func recordMatches(f meshtype.RecordFilter, r *meshtype.Record) bool {
 	for _, p := range [][2]string{{f.Subscription, r.Subscription}, {f.Consumer, r.Consumer}, {f.EventType, r.EventType}, {f.AggregateType, r.AggregateType},
 		{f.AggregateID, r.AggregateID}, {f.IdempotencyKey, r.IdempotencyKey}, {f.TraceID, r.TraceID}, {f.Status, r.Status}} {
 		if p[0] != "" && p[0] != p[1] {
@@ -269,21 +256,21 @@ func (f RecordFilter) matches(r *Record) bool {
 // List returns one page of records, the latest change first. limit is 1 to 200; cursor comes from
 // the previous page, "" for the first; the cursor returned is "" on the last page. A record that
 // changes between two pages moves to the front and is not shown again.
-func (v *View) List(f RecordFilter, limit int, cursor string) (page []Record, next string, fresh Freshness, err error) {
+func (v *View) List(f meshtype.RecordFilter, limit int, cursor string) (page []meshtype.Record, next string, fresh meshtype.Freshness, err error) {
 	if limit < 1 || limit > 200 {
-		return nil, "", Freshness{}, check.Errorf("limit", "must be 1 to 200, not %d", limit)
+		return nil, "", meshtype.Freshness{}, check.Errorf("limit", "must be 1 to 200, not %d", limit)
 	}
 	below := ^uint64(0)
 	if cursor != "" {
 		if below, err = parseCursor("r2", f, cursor); err != nil {
-			return nil, "", Freshness{}, err
+			return nil, "", meshtype.Freshness{}, err
 		}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var found []*viewed
 	for _, r := range v.records {
-		if r.revision < below && f.matches(&r.Record) && !(f.OwnersOnly && v.isTapLocked(r.Subscription)) {
+		if r.revision < below && recordMatches(f, &r.Record) && !(f.OwnersOnly && v.isTapLocked(r.Subscription)) {
 			found = append(found, r)
 		}
 	}
@@ -299,7 +286,7 @@ func (v *View) List(f RecordFilter, limit int, cursor string) (page []Record, ne
 }
 
 // Freshness reports how current the view's data is.
-func (v *View) Freshness() Freshness {
+func (v *View) Freshness() meshtype.Freshness {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.freshness()

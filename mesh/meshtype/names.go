@@ -1,4 +1,4 @@
-package mesh
+package meshtype
 
 import (
 	"cmp"
@@ -134,34 +134,3 @@ func (n Names) TapDurable(subscription string) string { return "tap_" + subscrip
 
 // OutcomesDurable is the durable through which an outbox reads its outcomes.
 func (n Names) OutcomesDurable(source string) string { return "outbox_" + source }
-
-// mentionsMesh reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
-func mentionsMesh(n Names, subject string) bool {
-	if strings.HasPrefix(subject, n.Prefix()+".") {
-		return true
-	}
-	for token := range strings.SplitSeq(subject, ".") {
-		bucket := strings.TrimPrefix(token, "KV_")
-		if strings.HasPrefix(token, strings.ToUpper(n.Prefix())+"_") || bucket == n.FailuresBucket() || bucket == n.FloorsBucket() || bucket == n.CommandsBucket() ||
-			bucket == n.AdminBucket() || bucket == n.RulesBucket() || bucket == n.WebhooksBucket() {
-			return true
-		}
-	}
-	return false
-}
-
-// parseEventSubject takes consumer and type from the subject of an event or a replay; a
-// subject that holds neither gives "unknown".
-func parseEventSubject(n Names, subject string) (consumer, eventType string) {
-	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
-	if !ok {
-		if rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay."); ok {
-			_, rest, ok = strings.Cut(rest, ".")
-		}
-	}
-	consumer, eventType, found := strings.Cut(rest, ".")
-	if !ok || !found || check.Consumer(consumer) != nil || check.Type("eventType", eventType) != nil {
-		return "unknown", "unknown"
-	}
-	return consumer, eventType
-}

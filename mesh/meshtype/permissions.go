@@ -1,6 +1,9 @@
-package mesh
+package meshtype
 
-import "jetmesh/internal/jsx/hookstream"
+import (
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/jsx/natsrights"
+)
 
 // A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's permissions.
 type Role string
@@ -33,9 +36,7 @@ func (n Names) User(r Role) string {
 
 // InboxPrefix is where a role's user receives answers. Each role has its own, because a user that may
 // subscribe to _INBOX.> can read all users' replies. [Connect] uses it for a user of that name.
-func (n Names) InboxPrefix(r Role) string { return inboxOf(n.User(r)) }
-
-func inboxOf(user string) string { return "_INBOX_" + user }
+func (n Names) InboxPrefix(r Role) string { return natsrights.InboxOf(n.User(r)) }
 
 // Permissions are the minimal NATS permissions of a role. nats.conf spells them out.
 //
@@ -76,7 +77,7 @@ func (n Names) Permissions(r Role) Permissions {
 		// The durables' filters and positions; no durable is made or deleted.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.INFO."+events+".*")
 		// One consumer of a fixed name counts the events that a trim takes from taps.
-		add("$JS.API.CONSUMER.CREATE."+events+"."+trimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+trimCounter)
+		add("$JS.API.CONSUMER.CREATE."+events+"."+natsrights.TrimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+natsrights.TrimCounter)
 		// Its own outcomes come through a durable of its own.
 		add("$JS.API.CONSUMER.CREATE."+outcomes+".*."+n.OutcomeSubject("*"), "$JS.API.CONSUMER.INFO."+outcomes+".*",
 			"$JS.API.CONSUMER.MSG.NEXT."+outcomes+".*", "$JS.ACK."+outcomes+".>")

@@ -1,0 +1,22 @@
+package meshtype
+
+import "time"
+
+// A Limit bounds the handlers of a subscription in all its processes together. Zero means no bound. An event that waits for the
+// limit spends no attempt and none of its Timeout. While a process cannot reach NATS, it starts no handler.
+type Limit struct {
+	// Concurrency is how many handlers run at once. It is exact while every process reaches NATS. The slots of a process that
+	// has been silent for AckWait go to the others, as its events do. A handler that ignores its Timeout keeps its slot.
+	Concurrency int
+	// Rate is how many handlers start in the time Per (default 1 s), retries included; skipped events do not count. Starts are evenly
+	// spaced, and idle time earns no burst. A process that stalls may catch up on 100 ms worth of starts at once.
+	Rate int
+	Per  time.Duration
+}
+
+// Start is where a tap begins when its durable is first made: with everything that the stream
+// holds by default. Later it goes on from where it was.
+type Start struct {
+	New   bool      // with what is published from then on
+	Since time.Time // with what was published since
+}

@@ -1,0 +1,63 @@
+package meshtype
+
+import "time"
+
+// A SubscriptionState is a subscription as the server knows it, whether a process runs it or not.
+type SubscriptionState struct {
+	Name      string      `json:"name"`
+	Kind      string      `json:"kind"` // KindOwner or KindTap
+	Consumers []string    `json:"consumers"`
+	Durable   *Durable    `json:"durable"`         // nil when it was removed or renamed, or nobody made it yet
+	Floor     *Checkpoint `json:"floor"`           // nil when nothing was checkpointed yet
+	Queue     *Queue      `json:"queue,omitempty"` // in place of a durable
+}
+
+// Lag is the number of messages that wait for the subscription, 0 without a durable.
+func (s *SubscriptionState) Lag() uint64 {
+	if s.Durable == nil {
+		return 0
+	}
+	return s.Durable.Lag()
+}
+
+// Exists reports whether the server keeps events for the subscription.
+func (s *SubscriptionState) Exists() bool { return s.Durable != nil || s.Queue != nil }
+
+// Kinds of a [Durable]. They are stored in its metadata.
+const (
+	KindOwner = "owner" // its outcome is the event's status
+	KindTap   = "tap"   // listens beside the owner
+)
+
+// A Durable is the server's state of one subscription: its position in the events stream.
+type Durable struct {
+	Name         string    `json:"name"`
+	Subscription string    `json:"subscription"`
+	Kind         string    `json:"kind"` // KindOwner or KindTap
+	Consumers    []string  `json:"consumers"`
+	Ordered      bool      `json:"ordered"` // it keeps the order of each aggregate
+	Filters      []string  `json:"filters"`
+	Pending      uint64    `json:"pending"`    // messages not yet delivered
+	AckPending   int       `json:"ackPending"` // delivered and not answered for good: running, or waiting for a retry
+	Waiting      int       `json:"waiting"`    // pulls that wait for messages; above 0 while somebody consumes
+	Delivered    uint64    `json:"delivered"`  // stream sequence of the last message delivered
+	AckFloor     uint64    `json:"ackFloor"`   // stream sequence up to which everything is answered for good
+	Answered     uint64    `json:"answered"`   // deliveries up to AckFloor
+	Deliveries   uint64    `json:"deliveries"` // since it was made, redeliveries included
+	Created      time.Time `json:"created"`
+	Paused       bool      `json:"paused"` // by an operator, who said until when
+	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
+}
+
+// Lag is the number of the subscription's pending and unacked messages.
+func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
+
+// A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream MESH_HOOKS, on a subject of
+// its own: a copy that exists is still to be delivered. Failure records and dead letters are those of any tap. Package internal/engine/hookqueue
+// stores and schedules the copies.
+//
+// This document is stored under queue.<name> in the bucket mesh-floors.
+type Queue struct {
+	Consumers   []string  `json:"consumers"`
+	PausedUntil time.Time `json:"pausedUntil,omitzero"`
+}

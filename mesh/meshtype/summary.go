@@ -1,0 +1,31 @@
+package meshtype
+
+import "time"
+
+// A RecordFilter selects failure records; fields that are set must all match.
+type RecordFilter struct {
+	Subscription, Consumer, EventType, AggregateType, AggregateID, IdempotencyKey, TraceID, Status string
+	UpdatedFrom, UpdatedTo                                                                         time.Time // inclusive, exclusive
+	// OwnersOnly leaves out failures at taps, which do not fail the event.
+	OwnersOnly bool
+}
+
+// A Summary is one group of the failure summary.
+type Summary struct {
+	Consumer, EventType, AggregateType, Status string
+	Total, Retryable, Exhausted                int
+	LastUpdatedAt                              time.Time
+}
+
+// Freshness says how current a view's data is.
+type Freshness struct {
+	AsOf  time.Time // the view showed everything that was stored by then; zero: never yet
+	Stale bool      // it may lack what happened since
+}
+
+// Replays is the present state of the events or commands whose latest decision came from one job.
+type Replays struct {
+	Seen    int
+	Pending int      // of Seen: no outcome yet
+	Failed  []string // those that have failed since: <subscription>.<event id>, or a command's id
+}

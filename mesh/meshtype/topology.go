@@ -1,0 +1,73 @@
+package meshtype
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Topology is the size of a mesh's streams. Zero values mean the defaults.
+type Topology struct {
+	Replicas     int   // 1, or 3 on a cluster; default: as the streams that exist, else 1
+	MaxBytes     int64 // of the events stream; default 4 GiB. A full stream pauses the relays
+	MaxDeadBytes int64 // of the dead letters; default 1 GiB
+	MaxLedger    int64 // bytes of failure records, of outcomes on their way, of the admin API's bucket and of its log, each; default 512 MiB
+	// MaxCommandBytes is the size of the bucket of compensation commands; default MaxLedger.
+	MaxCommandBytes int64
+	DedupeWindow    time.Duration // of Nats-Msg-Id; default 2 min, at least 100 ms
+	// AuditRetention is how long the admin API's log of actions is kept; default 365 days. When it takes more than
+	// MaxLedger, the oldest entries go earlier.
+	AuditRetention time.Duration
+}
+
+// WebhookStreams are the sizes of MESH_HOOKS and MESH_WEBHOOK_FAILURES. Zero means the default, or the size that a stream has already.
+type WebhookStreams struct {
+	QueueBytes   int64 // of all waiting events; default 512 MiB
+	QueueDepth   int64 // waiting events of one endpoint; default 10,000, at least 2
+	FailureBytes int64 // of the log of failed requests; default 128 MiB
+
+	// NoNewQueues leaves MESH_HOOKS out unless it exists, so that endpoints keep their durables.
+	NoNewQueues bool
+}
+
+// StreamState is the result of applying the topology to a stream, or to a bucket's stream KV_<bucket>.
+type StreamState struct {
+	Stream string
+	State  string
+	Err    error  // of a stream that differs a [*TopologyError]
+	Note   string // a remark about an accepted stream; usually ""
+}
+
+// States of a stream after [Mesh.ApplyStreams].
+const (
+	StreamCreated = "created"
+	StreamExists  = "exists"  // and is as it should be
+	StreamChanged = "changed" // by [Mesh.ChangeStreams]; see the note
+	StreamDiffers = "differs" // see the error
+	StreamFailed  = "failed"  // to be looked up, or created
+)
+
+// StreamSkipped is the state of an optional stream that this user or server cannot make; the note says why.
+const StreamSkipped = "skipped"
+
+// TopologyError names a stream that exists with another configuration than the mesh
+// needs. The mesh does not change it: correct the setting, or the stream.
+type TopologyError struct {
+	Stream  string
+	Missing bool     // it does not exist
+	Fields  []string // "max_bytes is 1048576, want 4294967296"
+	Denied  error    // why it was not created: a *PermissionError; nil where nobody tried
+}
+
+func (e *TopologyError) Unwrap() error { return e.Denied }
+
+func (e *TopologyError) Error() string {
+	switch {
+	case e.Denied != nil:
+		return fmt.Sprintf("mesh: stream %s does not exist, and this user may not create it: run `jetmesh topology apply` as the admin user (%v)", e.Stream, e.Denied)
+	case e.Missing:
+		return fmt.Sprintf("mesh: stream %s does not exist: run `jetmesh topology apply` as the admin user", e.Stream)
+	}
+	return fmt.Sprintf("mesh: stream %s differs from the configuration: %s; set the mesh's topology to match, or change the stream",
+		e.Stream, strings.Join(e.Fields, "; "))
+}

@@ -1,0 +1,53 @@
+package mesh
+
+import (
+	"strings"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/mesh/meshtype"
+)
+
+// mentionsMesh reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
+func mentionsMesh(n meshtype.Names, subject string) bool {
+	if strings.HasPrefix(subject, n.Prefix()+".") {
+		return true
+	}
+	for token := range strings.SplitSeq(subject, ".") {
+		bucket := strings.TrimPrefix(token, "KV_")
+		if strings.HasPrefix(token, strings.ToUpper(n.Prefix())+"_") || bucket == n.FailuresBucket() || bucket == n.FloorsBucket() || bucket == n.CommandsBucket() ||
+			bucket == n.AdminBucket() || bucket == n.RulesBucket() || bucket == n.WebhooksBucket() {
+			return true
+		}
+	}
+	return false
+}
+
+// parseEventSubject takes consumer and type from the subject of an event or a replay; a
+// subject that holds neither gives "unknown".
+func parseEventSubject(n meshtype.Names, subject string) (consumer, eventType string) {
+	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
+	if !ok {
+		if rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay."); ok {
+			_, rest, ok = strings.Cut(rest, ".")
+		}
+	}
+	consumer, eventType, found := strings.Cut(rest, ".")
+	if !ok || !found || check.Consumer(consumer) != nil || check.Type("eventType", eventType) != nil {
+		return "unknown", "unknown"
+	}
+	return consumer, eventType
+}
+
+// subscriptionOf is the subscription whose dead letter has a subject.
+func subscriptionOf(n meshtype.Names, subject string) string {
+	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
+	return subscription
+}
+
+// durableName is the durable of a subscription of a kind.
+func durableName(n meshtype.Names, kind, subscription string) string {
+	if kind == meshtype.KindTap {
+		return n.TapDurable(subscription)
+	}
+	return n.OwnerDurable(subscription)
+}
