@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -70,7 +71,7 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 
 // waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming.
 // If the event has no row, or must keep its place in an order, the message waits instead.
-func (d *delivery) waitInRow(ctx context.Context, o Outcome) {
+func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	source := d.source()
 	if source == "" || d.held != nil {
 		d.finish(ctx, settled{answer: nakAfter(o.RetryIn)})
@@ -92,7 +93,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 	// Its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
 	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
-	e.Consumer, e.Type = parseEventSubject(d.r.bus.Names, d.msg.Subject())
+	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
 	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
 	d.bury(ctx, &e, rec, settled{})
 }

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -50,7 +51,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 				d.count(attemptFailed)
 				d.logFailure(tried)
 				o := d.outcomeOf(tried)
-				o.Earlier = earlier(tried.Attempts) // the log of attempts has it from here
+				o.Earlier = wire.EarlierFailures(tried.Attempts) // the log of attempts has it from here
 				d.waitInRow(handlers, o)
 				return
 			}
@@ -142,15 +143,15 @@ func (d *delivery) next(f *invoke.Failure, took time.Duration) *meshtype.Record 
 	return rec
 }
 
-func (d *delivery) outcome() Outcome {
-	return Outcome{
+func (d *delivery) outcome() wire.Outcome {
+	return wire.Outcome{
 		EventID: d.event.ID, Generation: d.event.Generation, Attempt: d.attempt,
 		StartedAt: d.startedAt, StreamSeq: d.meta.Sequence.Stream, PublishedAt: d.meta.Timestamp,
 	}
 }
 
 // outcomeOf is the outcome of the record's last attempt.
-func (d *delivery) outcomeOf(rec *meshtype.Record) Outcome {
+func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	o := d.outcome()
 	o.RetryCount = rec.RetryCount
 	o.Code, o.Message, o.Exhausted = rec.ErrorCode, rec.ErrorMessage, rec.Exhausted
@@ -160,7 +161,7 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) Outcome {
 		if o.Succeeded() {
 			o.Message = last.ErrorMessage
 		}
-		o.Earlier = earlier(rec.Attempts[:n-1])
+		o.Earlier = wire.EarlierFailures(rec.Attempts[:n-1])
 	}
 	if !rec.NextRetryAt.IsZero() {
 		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.bus.Now()), 0)

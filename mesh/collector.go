@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/internal/obs/version"
 	"jetmesh/mesh/meshtype"
@@ -234,7 +235,7 @@ func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by m
 		letters := streamread.Source{JS: pool.bus.JS, Stream: pool.bus.Names.DeadStream(), Subject: pool.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
 		looked := 0
 		err := letters.All(ctx, func(msg *streamread.Message) bool {
-			if name := subscriptionOf(pool.bus.Names, msg.Subject); missing[name] {
+			if name := wire.SubscriptionOf(pool.bus.Names, msg.Subject); missing[name] {
 				by[name] = deadLetters{by[name].depth, msg.Time}
 				delete(missing, name)
 			}

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -46,7 +47,7 @@ func (st *Store) deadLetters(ctx context.Context, f meshtype.DeadFilter, limit i
 	state := stream.CachedInfo().State
 	below := state.LastSeq + 1
 	if cursor != "" {
-		if below, err = parseCursor("d2", f, cursor); err != nil {
+		if below, err = wire.ParseCursor("d2", f, cursor); err != nil {
 			return nil, "", err
 		}
 	}
@@ -72,7 +73,7 @@ func (st *Store) deadLetters(ctx context.Context, f meshtype.DeadFilter, limit i
 	}
 	if len(page) > limit {
 		page = page[:limit]
-		next = cursorOf("d2", f, page[limit-1].Seq)
+		next = wire.CursorOf("d2", f, page[limit-1].Seq)
 	}
 	return page, next, nil
 }
@@ -185,7 +186,7 @@ func (st *Store) deadDepths(ctx context.Context, stream jetstream.Stream) (map[s
 		return nil, fmt.Errorf("mesh: count dead letters: %w", err)
 	}
 	for subject, n := range info.State.Subjects {
-		depths[subscriptionOf(st.bus.Names, subject)] += n
+		depths[wire.SubscriptionOf(st.bus.Names, subject)] += n
 	}
 	return depths, nil
 }

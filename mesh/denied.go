@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/meshtype"
@@ -29,7 +30,7 @@ func (b *Bus) logDenials() (stop func()) {
 	var last time.Time
 	return b.JS.OnUnhandled(func(d *natsconn.Denial) bool {
 		e := (*meshtype.PermissionError)(d)
-		if !mentionsMesh(b.Names, e.Subject) && !e.Inbox {
+		if !wire.MentionsMesh(b.Names, e.Subject) && !e.Inbox {
 			return false
 		}
 		mu.Lock()

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -160,7 +161,7 @@ func durableConfig(n meshtype.Names, kind, subscription string, consumers []stri
 		filters = append(filters, n.ConsumerFilter(c))
 	}
 	cfg := jetstream.ConsumerConfig{
-		Durable:        durableName(n, kind, subscription),
+		Durable:        wire.DurableName(n, kind, subscription),
 		Description:    bounds.Clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
 		FilterSubjects: filters,
 		DeliverPolicy:  jetstream.DeliverAllPolicy,

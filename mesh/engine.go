@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -63,5 +64,5 @@ func (engine) RecordFailure(span trace.Span, f *invoke.Failure) { invoke.RecordF
 
 // SetHeaders sets the headers that [Event.Message] would make.
 func (engine) SetHeaders(b *sibling.HeaderBuffer, e *event.Event, msgID string) {
-	SetHeaders(b, e, msgID)
+	wire.SetHeaders(b, e, msgID)
 }

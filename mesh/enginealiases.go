@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/wire"
 )
 
 // A Failure describes a failed attempt.
@@ -21,3 +22,14 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 
 // Undecodable is a handler's error about a payload that does not decode into the handler's type. It is not retried.
 func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }
+
+// An Outcome is what one attempt came to. It travels from the handler's process to the
+// outbox that wrote the event, whose row it settles, and is the event's delivery log.
+// The JSON names are short because every failure pays for them; stored batches keep them.
+type Outcome = wire.Outcome
+
+// An OutcomeBatch is one message of the outcomes stream.
+type OutcomeBatch = wire.OutcomeBatch
+
+// ParseOutcomes reads a message of the outcomes stream: successes first.
+func ParseOutcomes(data []byte) (OutcomeBatch, error) { return wire.ParseOutcomes(data) }

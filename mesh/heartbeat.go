@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 )
 
 // heartbeat keeps unanswered messages alive on the server, settles those whose handler ignores
@@ -58,7 +59,7 @@ func (d *delivery) show(now time.Time) {
 	if d.over || d.source() == "" {
 		return
 	}
-	o := Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
+	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
 	select {
 	case d.r.pool.outcomes <- settled{source: d.source(), outcome: o}:
 		d.shown = true

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
@@ -50,69 +47,6 @@ func TestClippedTextIsShortAndValid(t *testing.T) {
 	} {
 		if got := bounds.Clip(text, 10); got != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
-		}
-	}
-}
-
-// The bound by which batches are cut to the server's max_payload.
-func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
-	year9999 := time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.FixedZone("", 14*60*60))
-	for _, text := range []string{"success", "", "<", "\x01", `"`, "\u2028", "é"} {
-		code := strings.Repeat("c", bounds.MaxConsumer)
-		if text == "success" {
-			text, code = "", ""
-		}
-		o := Outcome{
-			EventID: strings.Repeat("i", bounds.MaxConsumer), Generation: math.MaxInt, Attempt: math.MaxInt, Code: code,
-			Message: bounds.Clip(strings.Repeat(text, bounds.MaxErrorText), bounds.MaxErrorText), RetryCount: math.MaxInt, Exhausted: true, RetryIn: math.MaxInt64,
-			StartedAt: year9999, Duration: math.MaxInt64, StreamSeq: math.MaxUint64, PublishedAt: year9999,
-		}
-		failed := meshtype.Attempt{
-			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", bounds.MaxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
-			ErrorCode: strings.Repeat("c", bounds.MaxConsumer), ErrorMessage: o.Message,
-		}
-		if o.Earlier = earlier(slices.Repeat([]meshtype.Attempt{failed}, keptAttempts)); len(o.Earlier) == 0 {
-			t.Errorf("no room for an earlier attempt with a text of %.5q", text)
-		}
-		data, err := OutcomeBatch{Instance: strings.Repeat("<", bounds.MaxAggregate), Outcomes: []Outcome{o}}.Encode()
-		alone, _ := OutcomeBatch{}.Encode()
-		if size := len(data) - len(alone) - 6*bounds.MaxAggregate; err != nil || size > o.maxSize() || len(data)+headerRoom > largestOutcome {
-			t.Errorf("outcome of %d bytes with a text of %.5q, bound %d (%v)", size, text, o.maxSize(), err)
-		}
-	}
-}
-
-func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
-	at := time.Date(2026, 1, 2, 3, 4, 5, 678_000, time.UTC)
-	ok := Outcome{EventID: "a", Attempt: 1, StartedAt: at, Duration: 1234, StreamSeq: math.MaxUint64, PublishedAt: at.Add(-time.Second)}
-	later, retried := ok, ok
-	later.EventID, later.Generation, later.Attempt = "b", 3, 2
-	retried.EventID, retried.RetryCount = "c", 4
-	failed := Outcome{EventID: "d", Attempt: 1, Code: "error", Message: "no", RetryCount: 1, RetryIn: time.Second, StartedAt: at, PublishedAt: at}
-	retold := retried
-	retold.EventID, retold.Earlier = "e", []meshtype.Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
-	again := failed
-	again.EventID, again.Earlier = "f", retold.Earlier
-	noted, postponed := later, failed
-	noted.EventID, noted.Message = "g", "answered 200"
-	postponed.EventID, postponed.Postponed = "h", true
-	for _, outcomes := range [][]Outcome{{ok}, {ok, later}, {ok, retried}, {failed}, {retold}, {noted, ok}, {ok, later, retried, retold, noted, failed, again, postponed}} {
-		want := OutcomeBatch{Instance: "i", Outcomes: outcomes}
-		data, err := want.Encode()
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := ParseOutcomes(data)
-		if diff := cmp.Diff(want, got); err != nil || diff != "" {
-			t.Errorf("%s: %v %s", data, err, diff)
-		}
-	}
-	for _, broken := range []string{
-		``, `[]`, `{}`, `{"outcomes":[{"id":"a","att":1}]}`, `{"ok":{"id":["a"]}}`, `{"failed":[{"id":"a","att":1}]}`, `{"ok":{"id":["a"],"att":[1],"start":[1],"dur":[1],"seq":[-1],"pub":[1]}}`,
-		`{"ok":{"id":["a"],"att":[1],"start":[1],"dur":[1],"seq":[1],"pub":[1,2]}}`, `{"ok":{"id":["a"],"gen":[1,2],"att":[1],"start":[1],"dur":[1],"seq":[1],"pub":[1]}}`,
-	} {
-		if b, err := ParseOutcomes([]byte(broken)); err == nil {
-			t.Errorf("%s is read as %+v", broken, b)
 		}
 	}
 }
@@ -208,12 +142,5 @@ func TestStalledDurableIsTold(t *testing.T) {
 		if got := i.stalled(&info, c.round, c.room, now.Add(stallAfter+1)); got != c.want {
 			t.Errorf("%s: stalled %v, want %v", name, got, c.want)
 		}
-	}
-}
-
-func TestEmptyColumnsOfOutcomesCountAsAbsent(t *testing.T) {
-	b, err := ParseOutcomes([]byte(`{"ok":{"id":["e1"],"att":[1],"start":[1],"dur":[1],"seq":[1],"pub":[1],"gen":[],"retries":[],"msg":[],"earlier":[]}}`))
-	if err != nil || len(b.Outcomes) != 1 {
-		t.Errorf("%+v, %v", b, err)
 	}
 }

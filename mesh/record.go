@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
-
-// keptAttempts bounds the attempts a record and a dead letter keep: the latest ones.
-const keptAttempts = 20
 
 // failedAgain reports whether the event has failed since a job replayed it, and has had no operator decision since.
 func failedAgain(r *meshtype.Record) bool {
@@ -51,11 +49,8 @@ func conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event
 		a.ErrorCode, a.ErrorMessage = r.ErrorCode, r.ErrorMessage
 	}
 	r.Attempts = append(r.Attempts, a)
-	r.Attempts = r.Attempts[max(0, len(r.Attempts)-keptAttempts):]
+	r.Attempts = r.Attempts[max(0, len(r.Attempts)-wire.KeptAttempts):]
 }
-
-// headerRoom is kept free of max_payload for the headers of records and outcomes.
-const headerRoom = 1 << 10
 
 // Ledger reads and writes records. Reads ask the stream's leader: the bucket has no
 // direct access, see [Topology].
@@ -105,7 +100,7 @@ func (l *Ledger) encode(r *meshtype.Record) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("mesh: encode failure record of event %s: %w", r.EventID, err)
 		}
-		if len(data) <= int(l.JS.Conn().MaxPayload())-headerRoom || len(r.Attempts) <= 1 {
+		if len(data) <= int(l.JS.Conn().MaxPayload())-wire.HeaderRoom || len(r.Attempts) <= 1 {
 			return data, nil
 		}
 		r.Attempts = r.Attempts[1:]

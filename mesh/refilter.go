@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -53,7 +54,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 		return 0, err
 	}
 
-	durable := durableName(reg.bus.Names, s.Kind, name)
+	durable := wire.DurableName(reg.bus.Names, s.Kind, name)
 	checkpoint := meshtype.Checkpoint{}
 	if s.Floor != nil {
 		checkpoint = *s.Floor

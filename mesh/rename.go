@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
@@ -51,7 +52,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	}
 
 	// The checkpoint under the old name, which from now on keeps the old name's processes out.
-	oldDurable := durableName(reg.bus.Names, old.Kind, from)
+	oldDurable := wire.DurableName(reg.bus.Names, old.Kind, from)
 	var ackWait time.Duration
 	if old.Durable != nil {
 		info, err := reg.durableInfo(ctx, oldDurable)
@@ -90,7 +91,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 
 	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
 	checkpoint.Renames = append(checkpoint.Renames, meshtype.Rename{From: from, At: time.Now()})
-	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, durableName(reg.bus.Names, old.Kind, to), func(f *meshtype.Checkpoint, found bool) bool {
+	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, wire.DurableName(reg.bus.Names, old.Kind, to), func(f *meshtype.Checkpoint, found bool) bool {
 		*f = checkpoint
 		return !found
 	})
@@ -201,7 +202,7 @@ func (reg *Registry) formerNames(ctx context.Context, subscription string) ([]st
 	var names []string
 	for _, kind := range []string{meshtype.KindOwner, meshtype.KindTap} {
 		var f meshtype.Checkpoint
-		if _, _, err := reg.Checkpoints.Load(ctx, durableName(reg.bus.Names, kind, subscription), &f); err != nil {
+		if _, _, err := reg.Checkpoints.Load(ctx, wire.DurableName(reg.bus.Names, kind, subscription), &f); err != nil {
 			return nil, err
 		}
 		for _, r := range f.Renames {

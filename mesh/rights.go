@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/mesh/meshtype"
@@ -39,7 +40,7 @@ func (pool *Pool) checkSettling(ctx context.Context, subs []*plan) error {
 	storing := pool.topology.need(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
 	var missing error
 	for _, s := range subs {
-		acking := pool.topology.need(rights, meshtype.RoleHandler, consuming(pool.bus.Names.EventsStream(), durableName(pool.bus.Names, s.kind(), s.Name))...)
+		acking := pool.topology.need(rights, meshtype.RoleHandler, consuming(pool.bus.Names.EventsStream(), wire.DurableName(pool.bus.Names, s.kind(), s.Name))...)
 		switch {
 		case s.tap:
 			missing = cmp.Or(missing, acking)
@@ -75,7 +76,7 @@ func (m *Manager) allowsLongAck(rights natsrights.Rights, subject string) bool {
 	rest, isAck := strings.CutPrefix(subject, "$JS.ACK.")
 	return isAck && slices.ContainsFunc(rights.Allow, func(rule string) bool {
 		tokens := strings.Split(rule, ".")
-		return len(tokens) > 3 && !mentionsMesh(m.bus.Names, tokens[2]) && // a stream's name is no domain
+		return len(tokens) > 3 && !wire.MentionsMesh(m.bus.Names, tokens[2]) && // a stream's name is no domain
 			natsrights.Rights{Allow: []string{rule}, Deny: rights.Deny}.Some("$JS.ACK.*.*."+rest)
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
@@ -166,4 +167,4 @@ func (r *runner) consume(ctx, handlers, term context.Context) error {
 	return err
 }
 
-func (r *runner) durableName() string { return durableName(r.bus.Names, r.sub.kind(), r.sub.Name) }
+func (r *runner) durableName() string { return wire.DurableName(r.bus.Names, r.sub.kind(), r.sub.Name) }

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -144,7 +145,7 @@ func (pool *Pool) inForce(ctx context.Context, code *plan) (_ *plan, err error) 
 	if sub.assigned.Command != "" {
 		return &sub, pool.registry.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
 	}
-	switch info, err := pool.registry.durableInfo(ctx, durableName(pool.bus.Names, sub.kind(), sub.Name)); {
+	switch info, err := pool.registry.durableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
 	case err == nil:
 		cfg := info.Config
 		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[metaOrdered] == "true"

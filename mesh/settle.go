@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 )
 
@@ -22,8 +23,6 @@ const (
 	outcomeRush      = 10
 	outcomesInFlight = 8 // batches published and not yet acked
 
-	// largestOutcome bounds the JSON of one outcome and of the batch's envelope.
-	largestOutcome = 32 << 10
 )
 
 // settled is an attempt that ended: its outcome is to be stored, then its message to be
@@ -31,7 +30,7 @@ const (
 type settled struct {
 	source  string // where the outcome goes; "" for nowhere
 	inbox   string // see [sibling.InboxHeader]; "" for none
-	outcome Outcome
+	outcome wire.Outcome
 	of      *delivery           // nil: there is no message to answer
 	answer  func(message) error // acks, naks or terminates
 }
@@ -41,7 +40,7 @@ type batchKey struct{ source, inbox string }
 
 // A batch is the outcomes gathered for one key.
 type batch struct {
-	outcomes []Outcome
+	outcomes []wire.Outcome
 	answers  []pendingAnswer
 }
 
@@ -73,7 +72,7 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 		}
 	}()
 	for {
-		gathered, open := pool.collect(int(pool.bus.Conn.MaxPayload()) - largestOutcome)
+		gathered, open := pool.collect(int(pool.bus.Conn.MaxPayload()) - wire.LargestOutcome)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {
@@ -122,7 +121,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 			gathered[key] = b
 		}
 		b.add(s)
-		size, n = size+s.outcome.maxSize(), n+1
+		size, n = size+s.outcome.MaxSize(), n+1
 	}
 	add(first)
 	began, before := time.Now(), 0
@@ -151,11 +150,11 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 
 // storeOutcomes publishes a batch, again and again until it is stored or ctx ends. A batch
 // stored twice is harmless: a row applies an attempt once.
-func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []Outcome) bool {
+func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []wire.Outcome) bool {
 	if key.source == "" {
 		return true
 	}
-	data, err := OutcomeBatch{Instance: pool.bus.Instance, Outcomes: outcomes}.Encode()
+	data, err := wire.OutcomeBatch{Instance: pool.bus.Instance, Outcomes: outcomes}.Encode()
 	if err != nil {
 		pool.bus.Log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
 		return false

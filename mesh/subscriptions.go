@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -134,7 +135,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := reg.Checkpoints.Delete(ctx, durableName(reg.bus.Names, s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
+		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/meshtype"
@@ -262,7 +263,7 @@ func (v *View) List(f meshtype.RecordFilter, limit int, cursor string) (page []m
 	}
 	below := ^uint64(0)
 	if cursor != "" {
-		if below, err = parseCursor("r2", f, cursor); err != nil {
+		if below, err = wire.ParseCursor("r2", f, cursor); err != nil {
 			return nil, "", meshtype.Freshness{}, err
 		}
 	}
@@ -277,7 +278,7 @@ func (v *View) List(f meshtype.RecordFilter, limit int, cursor string) (page []m
 	slices.SortFunc(found, func(a, b *viewed) int { return cmp.Compare(b.revision, a.revision) })
 	if len(found) > limit {
 		found = found[:limit]
-		next = cursorOf("r2", f, found[limit-1].revision)
+		next = wire.CursorOf("r2", f, found[limit-1].revision)
 	}
 	for _, r := range found {
 		page = append(page, r.Record)

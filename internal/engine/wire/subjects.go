@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"strings"
@@ -7,8 +7,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// mentionsMesh reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
-func mentionsMesh(n meshtype.Names, subject string) bool {
+// MentionsMesh reports whether a subject is one of the mesh's own, or of an API request or an answer about its streams.
+func MentionsMesh(n meshtype.Names, subject string) bool {
 	if strings.HasPrefix(subject, n.Prefix()+".") {
 		return true
 	}
@@ -22,9 +22,9 @@ func mentionsMesh(n meshtype.Names, subject string) bool {
 	return false
 }
 
-// parseEventSubject takes consumer and type from the subject of an event or a replay; a
+// ParseEventSubject takes consumer and type from the subject of an event or a replay; a
 // subject that holds neither gives "unknown".
-func parseEventSubject(n meshtype.Names, subject string) (consumer, eventType string) {
+func ParseEventSubject(n meshtype.Names, subject string) (consumer, eventType string) {
 	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
 	if !ok {
 		if rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay."); ok {
@@ -38,14 +38,14 @@ func parseEventSubject(n meshtype.Names, subject string) (consumer, eventType st
 	return consumer, eventType
 }
 
-// subscriptionOf is the subscription whose dead letter has a subject.
-func subscriptionOf(n meshtype.Names, subject string) string {
+// SubscriptionOf is the subscription whose dead letter has a subject.
+func SubscriptionOf(n meshtype.Names, subject string) string {
 	subscription, _, _ := strings.Cut(strings.TrimPrefix(subject, n.Prefix()+".dead."), ".")
 	return subscription
 }
 
-// durableName is the durable of a subscription of a kind.
-func durableName(n meshtype.Names, kind, subscription string) string {
+// DurableName is the durable of a subscription of a kind.
+func DurableName(n meshtype.Names, kind, subscription string) string {
 	if kind == meshtype.KindTap {
 		return n.TapDurable(subscription)
 	}

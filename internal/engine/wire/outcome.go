@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"encoding/json"
@@ -49,8 +49,8 @@ type Outcome struct {
 // Succeeded reports whether the handler returned without error.
 func (o *Outcome) Succeeded() bool { return o.Code == "" }
 
-// maxSize bounds the outcome's JSON in bytes; a byte of text may take six.
-func (o *Outcome) maxSize() int {
+// MaxSize bounds the outcome's JSON in bytes; a byte of text may take six.
+func (o *Outcome) MaxSize() int {
 	earlier := 0
 	for i := range o.Earlier {
 		earlier += 320 + 6*(len(o.Earlier[i].Instance)+len(o.Earlier[i].ErrorMessage))
@@ -61,8 +61,8 @@ func (o *Outcome) maxSize() int {
 // earlierMost bounds the JSON of Earlier in bytes.
 const earlierMost = 16 << 10
 
-// earlier are the failures among attempts, the latest of them that fit into an outcome.
-func earlier(attempts []meshtype.Attempt) []meshtype.Attempt {
+// EarlierFailures are the failures among attempts, the latest of them that fit into an outcome.
+func EarlierFailures(attempts []meshtype.Attempt) []meshtype.Attempt {
 	var failed []meshtype.Attempt
 	size := len(`,"earlier":[]`)
 	for _, a := range slices.Backward(attempts) {
@@ -233,3 +233,12 @@ func (s *successes) rows(more int) ([]Outcome, error) {
 	}
 	return rows, nil
 }
+
+// LargestOutcome bounds the JSON of one outcome and of the batch's envelope.
+const LargestOutcome = 32 << 10
+
+// HeaderRoom is kept free of max_payload for the headers of records and outcomes.
+const HeaderRoom = 1 << 10
+
+// KeptAttempts bounds the attempts a record and a dead letter keep: the latest ones.
+const KeptAttempts = 20

@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"github.com/nats-io/nats.go"

@@ -1,4 +1,4 @@
-package mesh
+package wire
 
 import (
 	"encoding/base64"
@@ -8,19 +8,19 @@ import (
 	"jetmesh/internal/engine/check"
 )
 
-// cursorOf is the cursor of a list: its version, the filter it belongs to, and the number below which the next page begins.
-func cursorOf(version string, filter any, below uint64) string {
+// CursorOf is the cursor of a list: its version, the filter it belongs to, and the number below which the next page begins.
+func CursorOf(version string, filter any, below uint64) string {
 	return base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, "%s.%016x.%d", version, filterHash(filter), below))
 }
 
-func parseCursor(version string, filter any, cursor string) (below uint64, err error) {
+func ParseCursor(version string, filter any, cursor string) (below uint64, err error) {
 	data, decodeErr := base64.RawURLEncoding.DecodeString(cursor)
 	var hash uint64
 	_, scanErr := fmt.Sscanf(string(data), version+".%16x.%d", &hash, &below)
 	switch {
 	case decodeErr != nil || scanErr != nil || below == 0:
 		return 0, check.Errorf("cursor", "is not a cursor that a list returned")
-	case cursorOf(version, filter, below) != cursor:
+	case CursorOf(version, filter, below) != cursor:
 		return 0, check.Errorf("cursor", "belongs to a list with another filter")
 	}
 	return below, nil
