@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
@@ -102,7 +103,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 // the message comes back, without its handler, and holds up no others.
 func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settled) {
 	if err := d.r.dead.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
-		logFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
+		bus.LogFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
 		d.finish(ctx, settled{answer: nakAfter(delay)})
 		return

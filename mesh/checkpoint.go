@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
@@ -109,7 +110,7 @@ func (pool *Pool) checkpoint(runners []*runner) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
 	defer cancel()
-	_ = eachTogether(len(runners), func(i int) error {
+	_ = bus.EachTogether(len(runners), func(i int) error {
 		r := runners[i]
 		if r.streamOf().IsZero() {
 			return nil // it never began

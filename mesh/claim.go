@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -51,7 +52,7 @@ func (f Checkpoints) claim(ctx context.Context, kind, subscription string, consu
 		}
 	}
 	holders := make([]claim, len(keys))
-	if err := eachTogether(len(keys), func(i int) error { _, _, err := f.Load(ctx, keys[i], &holders[i]); return err }); err != nil {
+	if err := bus.EachTogether(len(keys), func(i int) error { _, _, err := f.Load(ctx, keys[i], &holders[i]); return err }); err != nil {
 		return err
 	}
 	var news []string

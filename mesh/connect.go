@@ -3,7 +3,6 @@ package mesh
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/retry"
@@ -62,7 +62,7 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 			closed := nc.IsClosed() || errors.Is(err, nats.ErrConnectionClosed) || errors.Is(err, jetstream.ErrConnectionClosed)
 			nc.Close()
 			if !closed && ctx.Err() == nil {
-				if topology, ok := errors.AsType[*meshtype.TopologyError](err); first || !(ok && topology.Missing || Unreachable(err)) {
+				if topology, ok := errors.AsType[*meshtype.TopologyError](err); first || !(ok && topology.Missing || bus.Unreachable(err)) {
 					return err
 				}
 				natsconn.Logger(nc).Warn().Err(err).Msg("cannot resume on a new NATS connection, retrying")
@@ -70,38 +70,6 @@ func KeepConnected(ctx context.Context, connect func() (*nats.Conn, error), run 
 		}
 		first = false
 		b.ResetAfter(most)
-	}
-	return nil
-}
-
-// UntilClosed is a context that ends with ctx, or when the connection is closed permanently. The
-// function must be called; it returns when nothing runs any more.
-func (b *Bus) UntilClosed(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	closed := b.Conn.StatusChanged(nats.CLOSED)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		defer cancel()
-		if b.Conn.IsClosed() {
-			return
-		}
-		select {
-		case <-closed:
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() {
-		cancel()
-		<-done
-		b.Conn.RemoveStatusListener(closed)
-	}
-}
-
-// closedError is the result of an operation that ran until ctx ended or the connection was closed.
-func (b *Bus) closedError(ctx context.Context, operation string) error {
-	if b.Conn.IsClosed() && ctx.Err() == nil {
-		return fmt.Errorf("mesh: %s: %w", operation, nats.ErrConnectionClosed)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/retry"
 )
 
@@ -31,7 +32,7 @@ const snapshotsResetDurables = "2.15.0"
 
 // RepeatedAfterSnapshot counts the acked messages that a durable would deliver again if its stream were restored from a snapshot.
 func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.ConsumerInfo) (uint64, error) {
-	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !versionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotsResetDurables) {
+	if d.NumAckPending == 0 || reg.bus.Conn.ConnectedClusterName() == "" || !bus.VersionAtLeast(reg.bus.Conn.ConnectedServerVersion(), snapshotsResetDurables) {
 		return 0, nil
 	}
 	stream, err := reg.bus.JS.Stream(ctx, d.Stream)

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/streamread"
 )
 
@@ -100,10 +101,10 @@ func (d *OpenDecisions) follow(ctx context.Context, notice func(subject string))
 	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, streamread.Follower{
 		Take:   func(msg *streamread.Message) { d.add(msg); d.lookSoon(); notice(msg.Subject) },
 		Look:   d.look,
-		Failed: func(err error) { logRare(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying") },
+		Failed: func(err error) { bus.LogRare(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying") },
 		Current: func(streamread.Moment) {
 			if err := d.drop(ctx); err != nil && ctx.Err() == nil {
-				logRare(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
+				bus.LogRare(d.l.bus.Log, err).Msg("cannot list open operator decisions, retrying")
 			}
 		},
 	})

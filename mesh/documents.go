@@ -6,12 +6,10 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 )
-
-// documentTimeout bounds one request to NATS, whatever time its caller has left.
-const documentTimeout = 3 * time.Second
 
 // Documents are the contents of one of the mesh's KV buckets. Reads ask the leader, writes are compare-and-set. Methods are safe for concurrent
 // use.
@@ -28,7 +26,7 @@ func (b Documents) Subject(key string) string { return "$KV." + b.Bucket + "." +
 
 // Get returns the document under a key; found is false if the key is missing or deleted.
 func (b Documents) Get(ctx context.Context, key string) (data []byte, revision uint64, found bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
 	return b.open().Get(ctx, key)
 }
@@ -36,7 +34,7 @@ func (b Documents) Get(ctx context.Context, key string) (data []byte, revision u
 // Put stores data under a key whose revision is still the given one, else [ErrConflict]; nil deletes. It ends after ttl;
 // 0 means never.
 func (b Documents) Put(ctx context.Context, key string, data []byte, revision uint64, ttl time.Duration) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
 	if data == nil {
 		ttl = time.Hour
@@ -49,7 +47,7 @@ func (b Documents) Put(ctx context.Context, key string, data []byte, revision ui
 
 // All calls fn with everything whose key matches a pattern.
 func (b Documents) All(ctx context.Context, pattern string, fn func(key string, data []byte, revision uint64)) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*documentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
 	defer cancel()
 	return b.open().All(ctx, pattern, fn)
 }
@@ -74,7 +72,7 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 	documents.HeadersOnly = true
 	documents.Follow(open, streamread.Follower{
 		Failed: func(err error) {
-			logFault(b.Mesh.bus.Log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
+			bus.LogFault(b.Mesh.bus.Log, err).Str("bucket", b.Bucket).Msg("cannot watch the bucket, retrying")
 		},
 		Begin: func() { current = false },
 		Take: func(*streamread.Message) {
@@ -89,5 +87,5 @@ func (b Documents) Watch(ctx context.Context, pattern string, fn func()) error {
 			}
 		},
 	})
-	return b.Mesh.bus.closedError(ctx, "watch bucket "+b.Bucket)
+	return b.Mesh.bus.ClosedError(ctx, "watch bucket "+b.Bucket)
 }

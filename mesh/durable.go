@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
@@ -36,7 +37,7 @@ func (r *runner) bind(ctx context.Context) error {
 	defer r.pool.binding.Release(share)
 	var stream jetstream.Stream
 	var assigned assignment
-	if err := together(
+	if err := bus.Together(
 		func() (err error) { stream, err = r.bus.Events(ctx); return err },
 		func() (err error) { assigned, err = r.registry.assignment(ctx, r.sub.Name); return err },
 	); err != nil {
@@ -49,7 +50,7 @@ func (r *runner) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := together(
+	if err := bus.Together(
 		func() error {
 			if err := r.pool.decided.begin(ctx); err != nil || r.streamOf().IsZero() {
 				return err

@@ -6,6 +6,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
@@ -15,7 +16,7 @@ import (
 
 // An engine is the layers of a mesh, for relays, command executors, webhooks and the admin API.
 type engine struct {
-	*Bus
+	*bus.Bus
 	*Manager
 	*Ledger
 	*Registry

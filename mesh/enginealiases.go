@@ -4,6 +4,9 @@ import (
 	"context"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/wire"
 )
@@ -33,3 +36,10 @@ type OutcomeBatch = wire.OutcomeBatch
 
 // ParseOutcomes reads a message of the outcomes stream: successes first.
 func ParseOutcomes(data []byte) (OutcomeBatch, error) { return wire.ParseOutcomes(data) }
+
+// Unreachable reports whether the server is down or electing a leader, as opposed to refusing the request.
+func Unreachable(err error) bool { return bus.Unreachable(err) }
+
+// Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
+// provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
+func Tracer(p trace.TracerProvider) trace.Tracer { return bus.Tracer(p) }

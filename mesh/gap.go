@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsrights"
 	"jetmesh/internal/jsx/streamread"
@@ -139,7 +140,7 @@ func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d me
 	}, nil
 }
 
-func logGap(b *Bus, subscription string, g meshtype.Gap) {
+func logGap(b *bus.Bus, subscription string, g meshtype.Gap) {
 	b.Log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
 		Msg("events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -169,7 +170,7 @@ func (l *limiter) run(ctx context.Context) {
 		}
 		switch {
 		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:
-			logFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
+			bus.LogFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
 			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
 		case err == nil && got.n > 0:
 			served, again = time.Now(), time.After(0)

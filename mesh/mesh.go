@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -58,7 +59,7 @@ type Config struct {
 type Mesh struct {
 	Names meshtype.Names
 
-	bus      *Bus
+	bus      *bus.Bus
 	topology *Manager
 	ledger   *Ledger
 	registry *Registry
@@ -105,7 +106,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	natsconn.LogOutages(nc, cfg.Logger)
 	cfg.Logger = logging.Or(cfg.Logger, logging.Default())
-	b, err := NewBus(nc, names, busConfig{Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
+	b, err := bus.New(nc, names, bus.Config{Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +138,6 @@ func (m *Mesh) Logger() *zerolog.Logger { return &m.bus.Log }
 
 // Instance names this process in the delivery log.
 func (m *Mesh) Instance() string { return m.bus.Instance }
-
-// RoleOr is that of the settings, or another where they leave it open.
-func (b *Bus) RoleOr(otherwise meshtype.Role) meshtype.Role { return cmp.Or(b.Role, otherwise) }
 
 // Handle adds subscriptions. [Mesh.Run] reports all their invalid settings at once. It panics when Run was already called.
 func (m *Mesh) Handle(subs ...Subscription) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
@@ -96,7 +97,7 @@ func (o *order) await(ctx context.Context) context.Context {
 func (o *order) keep(ctx, handlers context.Context) {
 	for ctx.Err() == nil {
 		ends, orderly, ok := o.lease.acquire(ctx, func(err error) {
-			logFault(o.r.log, err).Msg("cannot acquire the lease of an ordered subscription, retrying")
+			bus.LogFault(o.r.log, err).Msg("cannot acquire the lease of an ordered subscription, retrying")
 		})
 		if !ok {
 			return

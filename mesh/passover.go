@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/roster"
@@ -67,7 +68,7 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 		return true, nil
 	}
 	began, first := time.Now(), false
-	reading, cancel := context.WithTimeout(ctx, 2*documentTimeout)
+	reading, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
 	defer cancel()
 	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
 		if first = false; t.Handles(e.Consumer, e.Type) || t.Covers(span) {
@@ -81,7 +82,7 @@ func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error)
 	if err != nil {
 		if ctx.Err() == nil && time.Since(p.warned) > time.Minute {
 			p.warned = time.Now()
-			logFault(r.log, err).Str("type", e.Type).Msg("cannot record the event types that the tap passes over; their events wait")
+			bus.LogFault(r.log, err).Str("type", e.Type).Msg("cannot record the event types that the tap passes over; their events wait")
 		}
 		return false, err
 	}
@@ -105,7 +106,7 @@ func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.
 	defer h.mu.Unlock()
 	if !pool.readSince(h.at, since) {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
-			logRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
+			bus.LogRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	return slices.Clone(h.others)
@@ -122,8 +123,8 @@ func (r *runner) noteTypes(ctx context.Context) error {
 		routes[route.consumer] = append(routes[route.consumer], route.eventType)
 	}
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.bus.Now()) })
-	if err != nil && !Unreachable(err) {
-		logRare(r.log, err).Msg("cannot store the event types that the tap handles")
+	if err != nil && !bus.Unreachable(err) {
+		bus.LogRare(r.log, err).Msg("cannot store the event types that the tap handles")
 		return nil
 	}
 	return err

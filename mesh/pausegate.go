@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
@@ -119,7 +120,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 		g.r.mu.Unlock()
 		if err != nil && ctx.Err() == nil {
 			if g.r.bus.Conn.IsConnected() { // a lost connection is logged once, elsewhere
-				logFault(g.r.log, err).Msg("cannot check whether the subscription is paused: handlers wait until the check succeeds")
+				bus.LogFault(g.r.log, err).Msg("cannot check whether the subscription is paused: handlers wait until the check succeeds")
 			}
 			retry.Sleep(ctx, pullRetry)
 		}

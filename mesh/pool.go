@@ -8,12 +8,13 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/obs/logging"
 )
 
 // A Pool runs the subscriptions of one mesh, each with a runner, and holds what the runners share.
 type Pool struct {
-	bus      *Bus
+	bus      *bus.Bus
 	topology *Manager
 	ledger   *Ledger
 	registry *Registry
@@ -41,7 +42,7 @@ type poolConfig struct {
 }
 
 // NewPool makes a pool. It starts nothing.
-func NewPool(b *Bus, streams *Manager, l *Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
+func NewPool(b *bus.Bus, streams *Manager, l *Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      NewOpenDecisions(l),
@@ -56,7 +57,7 @@ func NewPool(b *Bus, streams *Manager, l *Ledger, reg *Registry, dead *Store, cf
 
 // Run runs the subscriptions until ctx ends, see mesh.Mesh.Run. It may be called once.
 func (pool *Pool) Run(ctx context.Context, subs []*plan) error {
-	defer pool.bus.logDenials()()
+	defer pool.bus.LogDenials()()
 	defer pool.flood.Flush()
 	pool.meters.limit(subs, pool.cfg.MetricEventTypes)
 	runners := make([]*runner, len(subs))
@@ -92,7 +93,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*plan) error {
 			}
 		})
 	}
-	running.Go(func() { pool.bus.keepClock(taking) })
+	running.Go(func() { pool.bus.KeepClock(taking) })
 	writer.Go(func() { pool.describe(following, subs, taking.Done()) })
 	running.Wait()
 	stopTaking()
@@ -106,14 +107,14 @@ func (pool *Pool) Run(ctx context.Context, subs []*plan) error {
 	if err := errors.Join(refused...); err != nil {
 		return err
 	}
-	return pool.bus.closedError(ctx, "run subscriptions")
+	return pool.bus.ClosedError(ctx, "run subscriptions")
 }
 
 // reach runs a startup step, and retries while the server is unreachable. It returns why it was refused.
 func (pool *Pool) reach(ctx context.Context, what string, do func() error) (refused error) {
 	pool.persist(ctx, what, func() error {
 		err := do()
-		if Unreachable(err) {
+		if bus.Unreachable(err) {
 			return err
 		}
 		refused = err

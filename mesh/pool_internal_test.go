@@ -5,6 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh/meshtype"
 )
@@ -14,7 +15,7 @@ func newPool(t *testing.T) *Pool {
 	t.Helper()
 	_, nc := natstest.Start(t)
 	names, _ := meshtype.NewNames("")
-	b, err := NewBus(nc, names, busConfig{Instance: "test", Logger: zerolog.Nop()})
+	b, err := bus.New(nc, names, bus.Config{Instance: "test", Logger: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,7 @@ func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.Webhoo
 	if sizes.QueueBytes < 0 || sizes.FailureBytes < 0 || sizes.QueueDepth < 0 || sizes.QueueDepth == 1 {
 		return nil, check.Errorf("sizes", "of the webhook streams must be positive, and the depth of a queue at least 2")
 	}
-	err = m.bus.awaitCluster(ctx, func() error {
+	err = m.bus.AwaitCluster(ctx, func() error {
 		events, err := m.bus.Events(ctx)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
@@ -56,12 +57,12 @@ func conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event
 // direct access, see [Topology].
 type Ledger struct {
 	*kv.Bucket
-	bus  *Bus
+	bus  *bus.Bus
 	fill fill
 }
 
 // NewLedger opens the bucket of failure records.
-func NewLedger(b *Bus) *Ledger {
+func NewLedger(b *bus.Bus) *Ledger {
 	return &Ledger{Bucket: kv.Open(b.JS, b.Names.FailuresBucket()), bus: b}
 }
 

@@ -3,6 +3,7 @@ package mesh
 import (
 	"sync"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 )
 
@@ -10,7 +11,7 @@ import (
 type Registry struct {
 	Checkpoints Checkpoints
 
-	bus    *Bus
+	bus    *bus.Bus
 	ledger *Ledger
 
 	restoring sync.Mutex
@@ -18,6 +19,6 @@ type Registry struct {
 }
 
 // NewRegistry opens the bucket of checkpoints.
-func NewRegistry(b *Bus, l *Ledger) *Registry {
+func NewRegistry(b *bus.Bus, l *Ledger) *Registry {
 	return &Registry{Checkpoints: Checkpoints{kv.Open(b.JS, b.Names.FloorsBucket())}, bus: b, ledger: l}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -42,7 +43,7 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 		st := &states[i]
 		if st.State != meshtype.StreamFailed {
 			var changes []string
-			st.Err = m.bus.awaitCluster(ctx, func() (err error) {
+			st.Err = m.bus.AwaitCluster(ctx, func() (err error) {
 				changes, err = m.changeStream(ctx, wanted[st.Stream])
 				return err
 			})
@@ -100,7 +101,7 @@ func (m *Manager) changeStream(ctx context.Context, want jetstream.StreamConfig)
 		return nil, fmt.Errorf("mesh: no role may change the audit log: allow this user %s for one run", denied.Subject)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("mesh: change stream %s: %w", want.Name, placed(err))
+		return nil, fmt.Errorf("mesh: change stream %s: %w", want.Name, bus.ExplainPlacement(err))
 	}
 	return changes, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
@@ -25,8 +26,10 @@ func (r *runner) noteRetries(ctx context.Context) {
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
 	v.registry.Checkpoints.Source(kv.RetriesKey("*")).Follow(ctx, streamread.Follower{
-		Every:  viewFresh,
-		Failed: func(err error) { logRare(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying") },
+		Every: viewFresh,
+		Failed: func(err error) {
+			bus.LogRare(v.bus.Log, err).Msg("cannot watch the subscriptions' retry limits, retrying")
+		},
 		Take: func(msg *streamread.Message) {
 			n := 0
 			if msg.Deleted() || json.Unmarshal(msg.Data, &n) != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
@@ -51,7 +52,7 @@ func (pool *Pool) checkSettling(ctx context.Context, subs []*plan) error {
 		}
 	}
 	if missing != nil {
-		logFault(pool.bus.Log, missing).Msg("the NATS user lacks a permission")
+		bus.LogFault(pool.bus.Log, missing).Msg("the NATS user lacks a permission")
 	}
 	return nil
 }

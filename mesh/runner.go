@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
@@ -23,7 +24,7 @@ const abandonAfter = 2 * time.Second
 type runner struct {
 	pool *Pool
 	// The pool's, for short.
-	bus      *Bus
+	bus      *bus.Bus
 	ledger   *Ledger
 	registry *Registry
 	dead     *Store
@@ -124,7 +125,7 @@ func (r *runner) run(ctx context.Context) {
 		if err := r.consume(ctx, handlers, term); errors.Is(err, errOutdated) {
 			<-ctx.Done()
 		} else if err != nil && ctx.Err() == nil {
-			logFault(r.log, err).Msg("consuming stopped, starting again")
+			bus.LogFault(r.log, err).Msg("consuming stopped, starting again")
 			retry.Sleep(ctx, time.Second)
 		}
 	}

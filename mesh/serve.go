@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/event"
@@ -37,7 +38,7 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
 		case !started:
 			return err
 		default:
-			logFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
+			bus.LogFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
 			pool.awaitNotice(ctx, code.Name, 5*time.Second)
 		}
 		sub := pool.awaitTurn(ctx, code)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
@@ -188,7 +189,7 @@ func (pool *Pool) persist(ctx context.Context, what string, do func() error) boo
 		}
 		denied := errors.Is(err, nats.ErrPermissionViolation)
 		if b.Pause >= time.Second || denied {
-			logFault(pool.bus.Log, err).Str("what", what).Msg("NATS request failed, retrying")
+			bus.LogFault(pool.bus.Log, err).Str("what", what).Msg("NATS request failed, retrying")
 		}
 		if denied {
 			b.Pause = max(b.Pause, time.Second) // it takes a person

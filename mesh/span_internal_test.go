@@ -6,13 +6,14 @@ import (
 
 	"go.opentelemetry.io/otel"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/mesh/event"
 )
 
 // idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
 func idleDelivery() *delivery {
 	sub := plan{Name: "orders", routes: map[route]callHandler{{"orders", event.AnyType}: nil}}
-	pool := &Pool{bus: new(Bus), meters: newMeters()}
+	pool := &Pool{bus: new(bus.Bus), meters: newMeters()}
 	return &delivery{
 		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
 		event: event.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
@@ -28,7 +29,7 @@ func measure(ctx context.Context, d *delivery) {
 
 // What counts and would trace takes no memory of its own.
 func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
-	if unset == nil || Tracer(otel.GetTracerProvider()) != nil {
+	if bus.Unset == nil || bus.Tracer(otel.GetTracerProvider()) != nil {
 		t.Fatal("the global provider, which nobody has set, is taken for one")
 	}
 	ctx, d := t.Context(), idleDelivery()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
@@ -35,7 +36,7 @@ func (r *runner) supervise(ctx context.Context) {
 			left = restLooks
 		}
 		if err != nil && ctx.Err() == nil {
-			logRare(r.log, err).Msg("cannot inspect and checkpoint the durable")
+			bus.LogRare(r.log, err).Msg("cannot inspect and checkpoint the durable")
 		}
 		if info != nil && r.idle.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
 			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))

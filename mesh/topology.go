@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -74,7 +74,7 @@ func (m *Manager) ApplyStreams(ctx context.Context, t meshtype.Topology) ([]mesh
 func (m *Manager) applyStreams(ctx context.Context, t meshtype.Topology, r meshtype.Role) ([]meshtype.StreamState, error) {
 	created := map[string]bool{} // by an attempt before, too
 	var states []meshtype.StreamState
-	err := m.bus.awaitCluster(ctx, func() (err error) {
+	err := m.bus.AwaitCluster(ctx, func() (err error) {
 		states, err = m.applyTopology(ctx, t, r, created)
 		return err
 	})
@@ -121,7 +121,7 @@ func (m *Manager) applyStream(ctx context.Context, t meshtype.Topology, r meshty
 		return "", &meshtype.TopologyError{Stream: want.Name, Missing: true, Fields: []string{"it does not exist"}, Denied: denied}
 	}
 	if err != nil {
-		return "", fmt.Errorf("mesh: create stream %s: %w", want.Name, placed(err))
+		return "", fmt.Errorf("mesh: create stream %s: %w", want.Name, bus.ExplainPlacement(err))
 	}
 	got := s.CachedInfo().Config
 	if full.MaxBytes > 0 && got.MaxBytes <= 0 {
@@ -141,7 +141,7 @@ func (m *Manager) VerifyTopology(ctx context.Context, t meshtype.Topology) error
 	}
 	all := firstStreams(t, m.bus.Names)
 	errs := make([]error, len(all))
-	_ = eachTogether(len(all), func(i int) error {
+	_ = bus.EachTogether(len(all), func(i int) error {
 		switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 		case errors.Is(err, jetstream.ErrStreamNotFound):
 			errs[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
@@ -161,7 +161,7 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 	all := firstStreams(meshtype.Topology{}, m.bus.Names)
 	missing := make([]error, len(all))
 	streams := func() error {
-		return eachTogether(len(all), func(i int) error {
+		return bus.EachTogether(len(all), func(i int) error {
 			switch s, err := m.bus.JS.Stream(ctx, all[i].Name); {
 			case errors.Is(err, jetstream.ErrStreamNotFound):
 				missing[i] = &meshtype.TopologyError{Stream: all[i].Name, Missing: true, Fields: []string{"it does not exist"}}
@@ -178,12 +178,12 @@ func (m *Manager) CheckStreams(ctx context.Context) error {
 		if m.bus.Conn.ConnectedClusterName() == "" {
 			return nil
 		}
-		if _, err := m.bus.JS.AccountInfo(ctx); Unreachable(err) {
-			return fmt.Errorf("mesh: %w", errNoLeader)
+		if _, err := m.bus.JS.AccountInfo(ctx); bus.Unreachable(err) {
+			return fmt.Errorf("mesh: %w", bus.ErrNoLeader)
 		}
 		return nil
 	}
-	err := together(cluster, streams)
+	err := bus.Together(cluster, streams)
 	return cmp.Or(joinMissing(missing), err)
 }
 
@@ -295,15 +295,15 @@ func (m *Manager) CheckServer(ctx context.Context) error {
 	case !m.bus.Conn.IsConnected():
 		return fmt.Errorf("mesh: ask the server: %w", nats.ErrDisconnected)
 	}
-	if v := m.bus.Conn.ConnectedServerVersion(); !versionAtLeast(v, minServerVersion) {
+	if v := m.bus.Conn.ConnectedServerVersion(); !bus.VersionAtLeast(v, minServerVersion) {
 		return fmt.Errorf("mesh: nats-server %s is too old, %s or newer is needed", v, minServerVersion)
 	}
 	if limit := m.bus.Conn.MaxPayload(); limit < minMaxPayload {
 		return fmt.Errorf("mesh: the server's max_payload is %d bytes, at least %d are needed", limit, minMaxPayload)
 	}
 	if _, err := m.bus.JS.AccountInfo(ctx); err != nil {
-		if m.bus.Conn.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || Unreachable(err)) {
-			return fmt.Errorf("mesh: ask for JetStream's limits: %w: %w", errNoLeader, err)
+		if m.bus.Conn.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || bus.Unreachable(err)) {
+			return fmt.Errorf("mesh: ask for JetStream's limits: %w: %w", bus.ErrNoLeader, err)
 		}
 		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) || errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
 			return fmt.Errorf("mesh: the server has no JetStream for this account, enable it in its configuration: %w", err)
@@ -311,17 +311,4 @@ func (m *Manager) CheckServer(ctx context.Context) error {
 		return fmt.Errorf("mesh: ask for JetStream's limits: %w", err)
 	}
 	return nil
-}
-
-// versionAtLeast compares major.minor.patch; a pre-release counts as its release.
-func versionAtLeast(version, least string) bool {
-	parse := func(s string) (v [3]int) {
-		s, _, _ = strings.Cut(s, "-")
-		for i, part := range strings.SplitN(s, ".", 3) {
-			v[i], _ = strconv.Atoi(part)
-		}
-		return v
-	}
-	a, b := parse(version), parse(least)
-	return slices.Compare(a[:], b[:]) >= 0
 }

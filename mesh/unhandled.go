@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh/event"
@@ -47,7 +48,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *plan, e *event.Event) *invok
 	defer h.mu.Unlock()
 	if time.Since(h.at) > handlersEvery {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
-			logRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
+			bus.LogRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}
 	}
 	key := s.Name + " " + e.Type
@@ -77,7 +78,7 @@ func (pool *Pool) unhandled(ctx context.Context, s *plan, e *event.Event) *invok
 }
 
 func (h *handlers) read(ctx context.Context, pool *Pool) error {
-	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
 	h.at = time.Now()
 	processes, err := pool.registry.processes(ctx)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
@@ -25,7 +26,7 @@ type View struct {
 	// record's DecisionID and <subscription>.<event id>. It must return soon, and must not use the view. Set it before Run.
 	OnFailedAgain func(job, key string)
 
-	bus      *Bus
+	bus      *bus.Bus
 	ledger   *Ledger
 	registry *Registry
 	letters  *Store
@@ -68,7 +69,7 @@ func newSeen() *seen {
 }
 
 // newView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func newView(b *Bus, l *Ledger, reg *Registry, letters *Store) *View {
+func newView(b *bus.Bus, l *Ledger, reg *Registry, letters *Store) *View {
 	return &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
 		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
@@ -85,7 +86,7 @@ func (v *View) Run(ctx context.Context) error {
 	open, stop := v.bus.UntilClosed(ctx)
 	defer stop()
 	v.follow(open)
-	return v.bus.closedError(ctx, "follow failure records")
+	return v.bus.ClosedError(ctx, "follow failure records")
 }
 
 func (v *View) follow(ctx context.Context) {
@@ -94,7 +95,7 @@ func (v *View) follow(ctx context.Context) {
 	followers.Go(func() { v.followDead(ctx) })
 	followers.Go(func() { v.followRetries(ctx) })
 	failed := func(err error) {
-		logFault(v.bus.Log, err).Msg("view of failure records is stale, trying again")
+		bus.LogFault(v.bus.Log, err).Msg("view of failure records is stale, trying again")
 	}
 	v.ledger.Source(">").Follow(ctx, streamread.Follower{
 		Every: viewFresh / 5, Failed: failed, Take: v.take,

@@ -81,3 +81,11 @@ func shift[T any](queue *[]T) T {
 	}
 	return first
 }
+
+// trySend sends without blocking. If the channel is full, the value is dropped.
+func trySend[T any](ch chan<- T, value T) {
+	select {
+	case ch <- value:
+	default:
+	}
+}

@@ -1,10 +1,11 @@
-package mesh
+package bus
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,8 +24,8 @@ import (
 // formWithin is the time that a cluster gets to form, to elect leaders and to take a lost server back, before a failed creation is reported.
 const formWithin = 30 * time.Second
 
-// errNoLeader: no server in the cluster answers for JetStream.
-var errNoLeader = errors.New("the cluster has no leader: its servers have not found each other yet, or most of them are down")
+// ErrNoLeader: no server in the cluster answers for JetStream.
+var ErrNoLeader = errors.New("the cluster has no leader: its servers have not found each other yet, or most of them are down")
 
 // Error codes of a server that cannot answer now, or cannot place a stream.
 const (
@@ -44,7 +45,7 @@ const (
 
 // Unreachable reports whether the server is down or electing a leader, as opposed to refusing the request.
 func Unreachable(err error) bool {
-	if errors.Is(err, errNoLeader) {
+	if errors.Is(err, ErrNoLeader) {
 		return true
 	}
 	if api := (*jetstream.APIError)(nil); errors.As(err, &api) {
@@ -63,8 +64,8 @@ func noRoom(api *jetstream.APIError) bool {
 	return api.ErrorCode == codeNoPeers && strings.Contains(api.Description, "insufficient storage")
 }
 
-// placed adds a remedy to the error of a stream that cannot be placed on its servers.
-func placed(err error) error {
+// ExplainPlacement adds a remedy to the error of a stream that cannot be placed on its servers.
+func ExplainPlacement(err error) error {
 	api := (*jetstream.APIError)(nil)
 	switch {
 	case !errors.As(err, &api):
@@ -81,8 +82,8 @@ func placed(err error) error {
 	return err
 }
 
-// awaitCluster repeats do while a cluster has no leader or lacks servers, for up to formWithin.
-func (b *Bus) awaitCluster(ctx context.Context, do func() error) error {
+// AwaitCluster repeats do while a cluster has no leader or lacks servers, for up to formWithin.
+func (b *Bus) AwaitCluster(ctx context.Context, do func() error) error {
 	clustered := b.Conn.ConnectedClusterName() != ""
 	var last error // more useful than the error of a cancelled attempt
 	for began := time.Now(); ; {
@@ -97,4 +98,17 @@ func (b *Bus) awaitCluster(ctx context.Context, do func() error) error {
 		b.Log.Info().Err(err).Msg("the cluster is not ready, trying again")
 		retry.Sleep(ctx, time.Second)
 	}
+}
+
+// VersionAtLeast compares major.minor.patch; a pre-release counts as its release.
+func VersionAtLeast(version, least string) bool {
+	parse := func(s string) (v [3]int) {
+		s, _, _ = strings.Cut(s, "-")
+		for i, part := range strings.SplitN(s, ".", 3) {
+			v[i], _ = strconv.Atoi(part)
+		}
+		return v
+	}
+	a, b := parse(version), parse(least)
+	return slices.Compare(a[:], b[:]) >= 0
 }

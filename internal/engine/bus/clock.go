@@ -1,4 +1,4 @@
-package mesh
+package bus
 
 import (
 	"context"
@@ -41,8 +41,8 @@ func (c *clock) now() time.Time {
 // clockEvery is the time between questions for the server's time.
 const clockEvery = 30 * time.Second
 
-// keepClock follows the server's clock until ctx ends.
-func (b *Bus) keepClock(ctx context.Context) {
+// KeepClock follows the server's clock until ctx ends.
+func (b *Bus) KeepClock(ctx context.Context) {
 	for range retry.Every(ctx, clockEvery) {
 		if _, err := b.Events(ctx); err != nil && ctx.Err() == nil {
 			b.Log.Debug().Err(err).Msg("cannot read the server's time")

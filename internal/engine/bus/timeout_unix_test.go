@@ -1,30 +1,33 @@
 //go:build unix
 
-package mesh
+package bus
 
 import (
 	"context"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/testkit/natstest"
+	"jetmesh/mesh/meshtype"
 )
 
 // A server that dies, or hangs, owes answers for ever. The client leaves it at that for an ordered consumer.
 func TestRequestsWithoutDeadlineEnd(t *testing.T) {
 	t.Parallel()
 	server := natstest.Child(t)
-	nc, err := Connect(server.URL())
+	nc, err := natsconn.Connect(server.URL())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	m, err := New(nc, Config{})
+	b, err := New(nc, meshtype.Names{}, Config{Logger: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := m.bus.JS.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LIST"})
+	s, err := b.JS.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LIST"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +42,7 @@ func TestRequestsWithoutDeadlineEnd(t *testing.T) {
 	for name, ask := range map[string]func(context.Context) error{
 		"an ordered consumer": func(ctx context.Context) error { _, err := ordered.Info(ctx); return err },
 		"a bare request": func(ctx context.Context) error {
-			_, err := m.bus.JS.Request(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
+			_, err := b.JS.Request(ctx, jetstream.DefaultAPIPrefix+"INFO", nil)
 			return err
 		},
 	} {

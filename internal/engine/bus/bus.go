@@ -1,7 +1,9 @@
-package mesh
+package bus
 
 import (
+	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
@@ -25,16 +27,16 @@ type Bus struct {
 	tracing tracing
 }
 
-// busConfig is the part of mesh.Config that a [Bus] needs, with the defaults filled in.
-type busConfig struct {
+// Config is the part of mesh.Config that a [Bus] needs, with the defaults filled in.
+type Config struct {
 	Instance       string
 	Role           meshtype.Role
 	Logger         zerolog.Logger
 	TracerProvider trace.TracerProvider
 }
 
-// NewBus makes a bus on a connection, which it never closes.
-func NewBus(nc *nats.Conn, names meshtype.Names, cfg busConfig) (*Bus, error) {
+// New makes a bus on a connection, which it never closes.
+func New(nc *nats.Conn, names meshtype.Names, cfg Config) (*Bus, error) {
 	js, err := natsconn.New(nc, func(d *natsconn.Denial) error { return (*meshtype.PermissionError)(d) })
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
@@ -46,3 +48,9 @@ func NewBus(nc *nats.Conn, names meshtype.Names, cfg busConfig) (*Bus, error) {
 	b.tracing.use(cfg.TracerProvider)
 	return b, nil
 }
+
+// RoleOr is that of the settings, or another where they leave it open.
+func (b *Bus) RoleOr(otherwise meshtype.Role) meshtype.Role { return cmp.Or(b.Role, otherwise) }
+
+// DocumentTimeout bounds one request to NATS, whatever time its caller has left.
+const DocumentTimeout = 3 * time.Second

@@ -1,4 +1,4 @@
-package mesh
+package bus
 
 import (
 	"errors"
@@ -24,8 +24,8 @@ func (b *Bus) OnDenied(fn func(*meshtype.PermissionError) bool) (stop func()) {
 // deniedEvery is the least time between two log entries about denials that no caller waits for.
 const deniedEvery = 10 * time.Second
 
-// logDenials logs denials that no caller waits for, such as of acks, until stop is called.
-func (b *Bus) logDenials() (stop func()) {
+// LogDenials logs denials that no caller waits for, such as of acks, until stop is called.
+func (b *Bus) LogDenials() (stop func()) {
 	var mu sync.Mutex
 	var last time.Time
 	return b.JS.OnUnhandled(func(d *natsconn.Denial) bool {
@@ -37,25 +37,25 @@ func (b *Bus) logDenials() (stop func()) {
 		defer mu.Unlock()
 		if last.IsZero() || time.Since(last) > deniedEvery {
 			last = time.Now()
-			logFault(b.Log, e).Msg("the NATS user lacks a permission")
+			LogFault(b.Log, e).Msg("the NATS user lacks a permission")
 		}
 		return true
 	})
 }
 
-// logFault is an entry about a fault that is tried again: an error, with its subject, where it takes a person to mend
+// LogFault is an entry about a fault that is tried again: an error, with its subject, where it takes a person to mend
 // the permissions, else a warning.
-func logFault(log zerolog.Logger, err error) *zerolog.Event {
+func LogFault(log zerolog.Logger, err error) *zerolog.Event {
 	if denied := (*meshtype.PermissionError)(nil); errors.As(err, &denied) {
 		return log.Error().Err(err).Str("subject", denied.Subject)
 	}
 	return logging.Retry(log, err)
 }
 
-// logRare is logFault for faults that mend themselves and are told at debug level only.
-func logRare(log zerolog.Logger, err error) *zerolog.Event {
+// LogRare is LogFault for faults that mend themselves and are told at debug level only.
+func LogRare(log zerolog.Logger, err error) *zerolog.Event {
 	if errors.Is(err, nats.ErrPermissionViolation) {
-		return logFault(log, err)
+		return LogFault(log, err)
 	}
 	return log.Debug().Err(err)
 }

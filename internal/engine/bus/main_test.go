@@ -1,0 +1,14 @@
+package bus
+
+import (
+	"os"
+	"testing"
+
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
+)
+
+func TestMain(m *testing.M) {
+	natsd.MaybeChildMain()
+	os.Exit(leaktest.Run(m.Run))
+}
