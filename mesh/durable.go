@@ -4,17 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -153,57 +147,6 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 
 func (r *runner) durable() jetstream.ConsumerConfig {
 	return durableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
-}
-
-// durableConfig is the configuration of a subscription's durable; where it begins is not set.
-func durableConfig(n meshtype.Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
-	filters := []string{n.ReplayFilter(subscription)}
-	for _, c := range consumers {
-		filters = append(filters, n.ConsumerFilter(c))
-	}
-	cfg := jetstream.ConsumerConfig{
-		Durable:        wire.DurableName(n, kind, subscription),
-		Description:    bounds.Clip(kind+" of "+strings.Join(consumers, ", "), maxDescription),
-		FilterSubjects: filters,
-		DeliverPolicy:  jetstream.DeliverAllPolicy,
-		AckPolicy:      jetstream.AckExplicitPolicy,
-		AckWait:        ackWait,
-		// No BackOff: it distorts the delay of a nak. Attempts are counted in records,
-		// since a message that reaches MaxDeliver is stuck for ever.
-		MaxDeliver:    -1,
-		MaxAckPending: natsconn.MaxAckPending,
-		Metadata:      map[string]string{metaKind: kind, metaConsumers: strings.Join(consumers, ",")},
-	}
-	if ordered {
-		cfg.Metadata[metaOrdered] = "true"
-	}
-	return cfg
-}
-
-func compareDurable(want, got jetstream.ConsumerConfig) error {
-	var diff differences
-	got.FilterSubjects = filtersOf(got)
-	slices.Sort(want.FilterSubjects)
-	slices.Sort(got.FilterSubjects)
-	diff.check("filter_subjects", got.FilterSubjects, want.FilterSubjects)
-	diff.check("ack_policy", got.AckPolicy, want.AckPolicy)
-	diff.check("ack_wait", got.AckWait, want.AckWait)
-	diff.check("backoff", got.BackOff, want.BackOff)
-	diff.check("max_deliver", got.MaxDeliver, want.MaxDeliver)
-	diff.check("max_ack_pending", natsconn.WantedAckPending(got), natsconn.WantedAckPending(want))
-	diff.check("headers_only", got.HeadersOnly, want.HeadersOnly)
-	if len(diff) == 0 {
-		return nil
-	}
-	err := fmt.Errorf("mesh: durable %s differs from the subscription: %s", want.Durable, strings.Join(diff, "; "))
-	if consumers := want.Metadata[metaConsumers]; consumers != got.Metadata[metaConsumers] {
-		_, name, _ := strings.Cut(want.Durable, "_")
-		err = fmt.Errorf("%w; to change its consumers run `jetmesh subs filter %s --consumers %s`", err, name, consumers)
-		if want.Metadata[metaKind] == meshtype.KindOwner {
-			err = fmt.Errorf("%w, or, if a consumer goes to another subscription, `jetmesh subs move %s OTHER --consumers CONSUMER`", err, name)
-		}
-	}
-	return err
 }
 
 // compare refuses a durable that was made for something else, and outdates a runner that is to follow the durable's settings.

@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -17,7 +18,7 @@ import (
 // An engine is the layers of a mesh, for relays, command executors, webhooks and the admin API.
 type engine struct {
 	*bus.Bus
-	*Manager
+	*topology.Manager
 	*Ledger
 	*Registry
 	*Store

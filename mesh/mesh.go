@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/meshtype"
@@ -60,7 +61,7 @@ type Mesh struct {
 	Names meshtype.Names
 
 	bus      *bus.Bus
-	topology *Manager
+	topology *topology.Manager
 	ledger   *Ledger
 	registry *Registry
 	dead     *Store
@@ -110,7 +111,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mesh{Names: names, bus: b, topology: NewManager(b, cfg.Topology, cfg.CreateStreams), ledger: NewLedger(b)}
+	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: NewLedger(b)}
 	m.registry = NewRegistry(b, m.ledger)
 	m.dead = NewStore(b, m.registry)
 	m.pool = NewPool(b, m.topology, m.ledger, m.registry, m.dead, poolConfig{

@@ -9,13 +9,14 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/obs/logging"
 )
 
 // A Pool runs the subscriptions of one mesh, each with a runner, and holds what the runners share.
 type Pool struct {
 	bus      *bus.Bus
-	topology *Manager
+	topology *topology.Manager
 	ledger   *Ledger
 	registry *Registry
 	dead     *Store
@@ -42,7 +43,7 @@ type poolConfig struct {
 }
 
 // NewPool makes a pool. It starts nothing.
-func NewPool(b *bus.Bus, streams *Manager, l *Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
+func NewPool(b *bus.Bus, streams *topology.Manager, l *Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      NewOpenDecisions(l),
@@ -68,7 +69,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*plan) error {
 	pool.mu.Lock()
 	pool.runners = runners
 	pool.mu.Unlock()
-	if err := pool.reach(ctx, "start", func() error { return pool.topology.verifyOwn(ctx) }); err != nil || ctx.Err() != nil {
+	if err := pool.reach(ctx, "start", func() error { return pool.topology.VerifyOwn(ctx) }); err != nil || ctx.Err() != nil {
 		return err
 	}
 	if err := pool.checkSettling(ctx, subs); err != nil {

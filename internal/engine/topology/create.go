@@ -1,7 +1,6 @@
-package mesh
+package topology
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,20 +77,6 @@ func (m *Manager) existingReplicas(ctx context.Context) (int, error) {
 	return 1, nil
 }
 
-// compareOwnStream is compareStream with the differences that some of the mesh's streams may have.
-func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
-	switch want.Name {
-	case m.bus.Names.AuditStream():
-		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compared only where it is set, like a size
-	case "KV_" + m.bus.Names.FloorsBucket():
-		want.MaxBytes = 0 // the first release made it without a limit
-	}
-	if want.Name != m.bus.Names.EventsStream() {
-		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow less
-	}
-	return compareStream(want, got)
-}
-
 // allowConsumers raises the limit of a stream that was made without one, if the account allows that.
 func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
 	err := m.bus.JS.SetStreamFields(ctx, stream, map[string]int64{"max_consumers": manyConsumers})
@@ -100,3 +85,13 @@ func (m *Manager) allowConsumers(ctx context.Context, stream string) error {
 	}
 	return nil
 }
+
+// The mesh asks for its defaults first, since programs of the first release compare them exactly. Only when the server
+// refuses does it ask for less. A server tells its own limits nowhere but at the end of that refusal.
+
+// Codes by which the server refuses a stream or a consumer.
+const (
+	codeInvalidStream    = 10052
+	codeMaxBytesRequired = 10113
+	codeStreamTooLarge   = 10122
+)

@@ -1,4 +1,4 @@
-package mesh
+package topology
 
 import (
 	"cmp"
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -17,24 +16,6 @@ import (
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
-
-// minServerVersion is the oldest server that holds no known hole in the JetStream API's
-// authorisation and loses no message at a consumer's edge.
-const minServerVersion = "2.12.6"
-
-// minMaxPayload is the least max_payload in bytes that leaves events room worth having.
-const minMaxPayload = 64 << 10
-
-// withDefaults fills in unset fields, for streams that are to be created.
-func withDefaults(t meshtype.Topology) meshtype.Topology {
-	t.Replicas = cmp.Or(t.Replicas, 1)
-	t.MaxBytes = cmp.Or(t.MaxBytes, 4<<30)
-	t.MaxDeadBytes = cmp.Or(t.MaxDeadBytes, 1<<30)
-	t.MaxLedger = cmp.Or(t.MaxLedger, 512<<20)
-	t.DedupeWindow = cmp.Or(t.DedupeWindow, 2*time.Minute)
-	t.AuditRetention = cmp.Or(t.AuditRetention, 365*24*time.Hour)
-	return t
-}
 
 // EnsureTopology verifies that streams and buckets have the configuration that a relay needs, ignoring their sizes, and
 // creates missing ones if [Config].CreateStreams is set. mesh.Mesh.EnsureTopology has the full contract.
@@ -50,8 +31,8 @@ func (m *Manager) EnsureTopology(ctx context.Context) error {
 	return err
 }
 
-// verifyOwn is for a start: here sizes that were set must agree.
-func (m *Manager) verifyOwn(ctx context.Context) error {
+// VerifyOwn is for a start: here sizes that were set must agree.
+func (m *Manager) VerifyOwn(ctx context.Context) error {
 	if m.createStreams {
 		_, err := m.applyStreams(ctx, m.configured, m.bus.RoleOr(meshtype.RoleHandler))
 		return err
@@ -236,79 +217,4 @@ func joinMissing(errs []error) error {
 		return errors.Join(errs...)
 	}
 	return errors.Join(append(others, missing)...)
-}
-
-// compareStream reports where got differs. Sizes are compared only where want sets them:
-// a process that leaves them open works with whatever an operator chose.
-func compareStream(want, got jetstream.StreamConfig) error {
-	var diff differences
-	const noLimit = -1 // as the server stores it
-	want.Duplicates = cmp.Or(want.Duplicates, got.Duplicates)
-	want.Replicas = cmp.Or(want.Replicas, got.Replicas)
-	want.MaxBytes = cmp.Or(want.MaxBytes, got.MaxBytes)
-	slices.Sort(want.Subjects)
-	slices.Sort(got.Subjects)
-	diff.check("subjects", got.Subjects, want.Subjects)
-	diff.check("retention", got.Retention, want.Retention)
-	diff.check("storage", got.Storage, want.Storage)
-	diff.check("discard", got.Discard, want.Discard)
-	diff.check("num_replicas", got.Replicas, want.Replicas)
-	diff.check("max_bytes", got.MaxBytes, cmp.Or(want.MaxBytes, noLimit))
-	diff.check("max_msgs", got.MaxMsgs, cmp.Or(want.MaxMsgs, noLimit))
-	diff.check("max_msg_size", got.MaxMsgSize, cmp.Or(int64(want.MaxMsgSize), noLimit))
-	diff.check("max_msgs_per_subject", got.MaxMsgsPerSubject, cmp.Or(want.MaxMsgsPerSubject, noLimit))
-	diff.check("max_age", got.MaxAge, want.MaxAge)
-	diff.check("duplicate_window", got.Duplicates, want.Duplicates)
-	diff.check("allow_atomic", got.AllowAtomicPublish, want.AllowAtomicPublish)
-	diff.check("allow_direct", got.AllowDirect, want.AllowDirect)
-	diff.check("allow_rollup_hdrs", got.AllowRollup, want.AllowRollup)
-	diff.check("allow_msg_schedules", got.AllowMsgSchedules, want.AllowMsgSchedules)
-	diff.check("allow_msg_ttl", got.AllowMsgTTL, want.AllowMsgTTL)
-	diff.check("deny_delete", got.DenyDelete, want.DenyDelete)
-	diff.check("deny_purge", got.DenyPurge, want.DenyPurge)
-	diff.check("no_ack", got.NoAck, want.NoAck)
-	diff.check("sealed", got.Sealed, want.Sealed)
-	diff.check("subject_transform", got.SubjectTransform != nil, want.SubjectTransform != nil)
-	diff.check("mirror", got.Mirror != nil, want.Mirror != nil)
-	diff.check("sources", len(got.Sources), len(want.Sources))
-	if len(diff) > 0 {
-		return &meshtype.TopologyError{Stream: want.Name, Fields: diff}
-	}
-	return nil
-}
-
-// differences lists fields in which something that exists is not as it should be.
-type differences []string
-
-func (d *differences) check(field string, got, want any) {
-	if g, w := fmt.Sprint(got), fmt.Sprint(want); g != w {
-		*d = append(*d, fmt.Sprintf("%s is %s, want %s", field, g, w))
-	}
-}
-
-// CheckServer returns an error when the server cannot be reached, is too old for a mesh, allows too little, or has no
-// JetStream for this account. mesh.Mesh.CheckServer has the full contract.
-func (m *Manager) CheckServer(ctx context.Context) error {
-	switch {
-	case m.bus.Conn.IsClosed():
-		return fmt.Errorf("mesh: ask the server: %w", nats.ErrConnectionClosed)
-	case !m.bus.Conn.IsConnected():
-		return fmt.Errorf("mesh: ask the server: %w", nats.ErrDisconnected)
-	}
-	if v := m.bus.Conn.ConnectedServerVersion(); !bus.VersionAtLeast(v, minServerVersion) {
-		return fmt.Errorf("mesh: nats-server %s is too old, %s or newer is needed", v, minServerVersion)
-	}
-	if limit := m.bus.Conn.MaxPayload(); limit < minMaxPayload {
-		return fmt.Errorf("mesh: the server's max_payload is %d bytes, at least %d are needed", limit, minMaxPayload)
-	}
-	if _, err := m.bus.JS.AccountInfo(ctx); err != nil {
-		if m.bus.Conn.ConnectedClusterName() != "" && (errors.Is(err, nats.ErrNoResponders) || bus.Unreachable(err)) {
-			return fmt.Errorf("mesh: ask for JetStream's limits: %w: %w", bus.ErrNoLeader, err)
-		}
-		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrJetStreamNotEnabled) || errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount) {
-			return fmt.Errorf("mesh: the server has no JetStream for this account, enable it in its configuration: %w", err)
-		}
-		return fmt.Errorf("mesh: ask for JetStream's limits: %w", err)
-	}
-	return nil
 }

@@ -1,7 +1,6 @@
-package mesh
+package topology
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/natsrights"
@@ -23,46 +21,23 @@ func (m *Manager) CheckRights(ctx context.Context) error {
 	var needed []string
 	switch m.bus.Role {
 	case meshtype.RoleRelay:
-		needed = append([]string{n.Prefix() + ".events.>"}, consuming(n.OutcomesStream(), "*")...)
+		needed = append([]string{n.Prefix() + ".events.>"}, Consuming(n.OutcomesStream(), "*")...)
 	case meshtype.RoleHandler, meshtype.RoleWebhook:
-		needed = append(consuming(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
+		needed = append(Consuming(n.EventsStream(), "*"), n.OutcomeSubject("*"), n.Prefix()+".dead.>")
 	case meshtype.RoleAdmin:
 		needed = []string{n.AuditSubject("*", "*"), "$KV." + n.AdminBucket() + ".>"}
 	default:
 		return nil
 	}
-	return m.need(m.bus.JS.Rights(ctx, m.bus.Log), m.bus.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
+	return m.Need(m.bus.JS.Rights(ctx, m.bus.Log), m.bus.Role, append(needed, "$KV."+n.FailuresBucket()+".>")...)
 }
 
-// checkSettling refuses a user of the wrong role, who may neither store an owner's outcomes nor ack its events. Other missing rights
-// are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
-func (pool *Pool) checkSettling(ctx context.Context, subs []*plan) error {
-	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
-	storing := pool.topology.need(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
-	var missing error
-	for _, s := range subs {
-		acking := pool.topology.need(rights, meshtype.RoleHandler, consuming(pool.bus.Names.EventsStream(), wire.DurableName(pool.bus.Names, s.kind(), s.Name))...)
-		switch {
-		case s.tap:
-			missing = cmp.Or(missing, acking)
-		case acking != nil && storing != nil:
-			return acking
-		default:
-			missing = cmp.Or(missing, acking, storing)
-		}
-	}
-	if missing != nil {
-		bus.LogFault(pool.bus.Log, missing).Msg("the NATS user lacks a permission")
-	}
-	return nil
-}
-
-// consuming are the subjects by which a durable's messages are pulled and acked.
-func consuming(stream, durable string) []string {
+// Consuming are the subjects by which a durable's messages are pulled and acked.
+func Consuming(stream, durable string) []string {
 	return []string{jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + stream + "." + durable, "$JS.ACK." + stream + "." + durable + ".>"}
 }
 
-func (m *Manager) need(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
+func (m *Manager) Need(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
 		if !rights.Some(subject) && !m.allowsLongAck(rights, subject) {
 			denied := &meshtype.PermissionError{Subject: subject, User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}

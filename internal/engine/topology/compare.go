@@ -1,0 +1,73 @@
+package topology
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/mesh/meshtype"
+)
+
+// compareOwnStream is compareStream with the differences that some of the mesh's streams may have.
+func (m *Manager) compareOwnStream(want, got jetstream.StreamConfig) error {
+	switch want.Name {
+	case m.bus.Names.AuditStream():
+		want.MaxAge = cmp.Or(want.MaxAge, got.MaxAge) // compared only where it is set, like a size
+	case "KV_" + m.bus.Names.FloorsBucket():
+		want.MaxBytes = 0 // the first release made it without a limit
+	}
+	if want.Name != m.bus.Names.EventsStream() {
+		want.Duplicates = min(want.Duplicates, got.Duplicates) // the server may allow less
+	}
+	return compareStream(want, got)
+}
+
+// compareStream reports where got differs. Sizes are compared only where want sets them:
+// a process that leaves them open works with whatever an operator chose.
+func compareStream(want, got jetstream.StreamConfig) error {
+	var diff Differences
+	const noLimit = -1 // as the server stores it
+	want.Duplicates = cmp.Or(want.Duplicates, got.Duplicates)
+	want.Replicas = cmp.Or(want.Replicas, got.Replicas)
+	want.MaxBytes = cmp.Or(want.MaxBytes, got.MaxBytes)
+	slices.Sort(want.Subjects)
+	slices.Sort(got.Subjects)
+	diff.Check("subjects", got.Subjects, want.Subjects)
+	diff.Check("retention", got.Retention, want.Retention)
+	diff.Check("storage", got.Storage, want.Storage)
+	diff.Check("discard", got.Discard, want.Discard)
+	diff.Check("num_replicas", got.Replicas, want.Replicas)
+	diff.Check("max_bytes", got.MaxBytes, cmp.Or(want.MaxBytes, noLimit))
+	diff.Check("max_msgs", got.MaxMsgs, cmp.Or(want.MaxMsgs, noLimit))
+	diff.Check("max_msg_size", got.MaxMsgSize, cmp.Or(int64(want.MaxMsgSize), noLimit))
+	diff.Check("max_msgs_per_subject", got.MaxMsgsPerSubject, cmp.Or(want.MaxMsgsPerSubject, noLimit))
+	diff.Check("max_age", got.MaxAge, want.MaxAge)
+	diff.Check("duplicate_window", got.Duplicates, want.Duplicates)
+	diff.Check("allow_atomic", got.AllowAtomicPublish, want.AllowAtomicPublish)
+	diff.Check("allow_direct", got.AllowDirect, want.AllowDirect)
+	diff.Check("allow_rollup_hdrs", got.AllowRollup, want.AllowRollup)
+	diff.Check("allow_msg_schedules", got.AllowMsgSchedules, want.AllowMsgSchedules)
+	diff.Check("allow_msg_ttl", got.AllowMsgTTL, want.AllowMsgTTL)
+	diff.Check("deny_delete", got.DenyDelete, want.DenyDelete)
+	diff.Check("deny_purge", got.DenyPurge, want.DenyPurge)
+	diff.Check("no_ack", got.NoAck, want.NoAck)
+	diff.Check("sealed", got.Sealed, want.Sealed)
+	diff.Check("subject_transform", got.SubjectTransform != nil, want.SubjectTransform != nil)
+	diff.Check("mirror", got.Mirror != nil, want.Mirror != nil)
+	diff.Check("sources", len(got.Sources), len(want.Sources))
+	if len(diff) > 0 {
+		return &meshtype.TopologyError{Stream: want.Name, Fields: diff}
+	}
+	return nil
+}
+
+// Differences lists fields in which something that exists is not as it should be.
+type Differences []string
+
+func (d *Differences) Check(field string, got, want any) {
+	if g, w := fmt.Sprint(got), fmt.Sprint(want); g != w {
+		*d = append(*d, fmt.Sprintf("%s is %s, want %s", field, g, w))
+	}
+}
