@@ -195,7 +195,7 @@ func (o *order) decided() {
 	defer o.r.mu.Unlock()
 	var now []*held
 	for _, h := range o.lanes.waiting {
-		if o.r.pool.decided.has(o.r.sub.Name, h.id) {
+		if o.r.pool.decided.Has(o.r.sub.Name, h.id) {
 			now = append(now, h)
 		}
 	}

@@ -27,7 +27,7 @@ func (d *delivery) admit(ctx context.Context) bool {
 
 // due reports whether the event's next attempt is due. An earlier attempt may have come to something, or an operator may have decided.
 func (d *delivery) due(ctx context.Context) bool {
-	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.pool.decided.has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
+	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
 		return true
 	}
 	return d.loadRecord(ctx) && !d.decided(ctx)
@@ -46,7 +46,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 		return false
 	}
 	// The record may have changed during the wait. A redelivery notices that when it stores its start.
-	if d.meta.NumDelivered > 1 && !d.r.pool.decided.has(d.r.sub.Name, d.event.ID) {
+	if d.meta.NumDelivered > 1 && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) {
 		return true
 	}
 	return d.due(ctx)

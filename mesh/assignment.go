@@ -49,13 +49,13 @@ func (reg *Registry) assign(ctx context.Context, subscription string, edit func(
 	if err != nil {
 		return a, err
 	}
-	return a, reg.bus.JS.Store(ctx, &nats.Msg{Subject: reg.ledger.decisionSubject(subscription, noticeID), Data: []byte("{}")})
+	return a, reg.bus.JS.Store(ctx, &nats.Msg{Subject: reg.ledger.DecisionSubject(subscription, noticeID), Data: []byte("{}")})
 }
 
 // notice wakes a subscription of this process if the subject is that of its notices.
 func (pool *Pool) notice(subject string) {
 	name, _, _ := strings.Cut(pool.ledger.Key(subject), ".")
-	if subject == pool.ledger.decisionSubject(name, noticeID) {
+	if subject == pool.ledger.DecisionSubject(name, noticeID) {
 		trySend(pool.notices[name], struct{}{})
 	}
 }

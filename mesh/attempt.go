@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/meshtype"
 )
@@ -66,19 +67,19 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if !d.loadRecord(handlers) {
 			return
 		}
-		if f != nil && overtook(d.record, mine, d.r.bus.Instance) {
+		if f != nil && ledger.Overtook(d.record, mine, d.r.bus.Instance) {
 			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
 			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
-			d.attempt = lastAttempt(d.record) + 1 // it failed there, but it succeeded here
+			d.attempt = ledger.LastAttempt(d.record) + 1 // it failed there, but it succeeded here
 			continue
 		}
 		if d.decided(handlers) {
 			d.count(attemptUncounted)
 			return
 		}
-		if d.record != nil && lastAttempt(d.record) >= mine && f != nil {
+		if d.record != nil && ledger.LastAttempt(d.record) >= mine && f != nil {
 			d.count(attemptUncounted)
 			d.retry(handlers)
 			return
@@ -114,7 +115,7 @@ func (d *delivery) takeBack(handlers context.Context) {
 // base is a copy of the record, or a new one.
 func (d *delivery) base() *meshtype.Record {
 	now := d.r.bus.Now()
-	rec := newRecord(&d.event, d.r.sub.Name, now)
+	rec := ledger.NewRecord(&d.event, d.r.sub.Name, now)
 	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
@@ -139,7 +140,7 @@ func (d *delivery) next(f *invoke.Failure, took time.Duration) *meshtype.Record 
 	if f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
 	}
-	conclude(rec, attempt, f, d.r.sub.Backoff)
+	ledger.Conclude(rec, attempt, f, d.r.sub.Backoff)
 	return rec
 }
 

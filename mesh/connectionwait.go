@@ -51,7 +51,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 		return true
 	}
 	ctx, cancel := context.WithCancel(d.event.TraceContext(handlers))
-	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.has(d.r.sub.Name, d.event.ID), cancel: cancel}
+	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
 	w.checkSoon()
 	d.connection = connection{db.Acquire(ctx), cancel}
 	slow := w.end()
@@ -114,7 +114,7 @@ func (w *connectionWait) pointless() bool {
 		return true
 	default:
 	}
-	if !w.decided && r.pool.decided.has(r.sub.Name, d.event.ID) {
+	if !w.decided && r.pool.decided.Has(r.sub.Name, d.event.ID) {
 		return true
 	}
 	// Another process may have a free connection, or the one that this wait has picked may never answer.

@@ -221,3 +221,28 @@ func parseDeadLetter(header nats.Header, data []byte, seq uint64) meshtype.DeadL
 	_ = json.Unmarshal([]byte(cloudevent.PercentDecode(header.Get(hdrDeadAttempts))), &d.Attempts) // left empty, see above
 	return d
 }
+
+// deadWindow is how many numbers of the dead letters' stream are looked through at once.
+const deadWindow = 1000
+
+// DeadLettersFrom reads dead letters without their payloads, oldest first, from a number in their stream on: some
+// at once, and the number to go on from, which is 0 at the end.
+func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []meshtype.DeadLetter, next uint64, err error) {
+	stream, err := st.bus.JS.Stream(ctx, st.bus.Names.DeadStream())
+	if err != nil {
+		return nil, 0, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
+	}
+	state := stream.CachedInfo().State
+	seq = max(seq, state.FirstSeq, 1)
+	if seq > state.LastSeq {
+		return nil, 0, nil
+	}
+	all := st.bus.Names.DeadSubject("*", "*", ">")
+	if letters, err = st.deadBetween(ctx, []string{all}, seq, seq+deadWindow); err != nil {
+		return nil, 0, err
+	}
+	if next = seq + deadWindow; next > state.LastSeq {
+		next = 0
+	}
+	return letters, next, nil
+}

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -84,4 +85,12 @@ func (m *Mesh) PlaceTap(ctx context.Context, name string, consumers []string, st
 		subs = append(subs, s)
 	}
 	return m.Place(ctx, subs...)
+}
+
+// IsConflict recognises a lost compare-and-set: 10071 from a single server, 10164 from a
+// cluster under contention.
+//
+// Deprecated: [Documents.Put] returns [ErrConflict].
+func IsConflict(err error) bool {
+	return kv.IsConflict(err)
 }

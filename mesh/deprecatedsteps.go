@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -24,7 +25,7 @@ func (m *Mesh) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 // Records reads the failure records of events.
 //
 // Deprecated: use [Mesh.Record].
-func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []string) ([]Recorded, error) {
+func (m *Mesh) Records(ctx context.Context, subscription string, eventIDs []string) ([]ledger.Recorded, error) {
 	return m.ledger.Records(ctx, subscription, eventIDs)
 }
 
@@ -45,21 +46,21 @@ func (m *Mesh) Decide(ctx context.Context, rec *meshtype.Record, revision uint64
 // DecideMany stores many decisions.
 //
 // Deprecated: use outbox.Operator.
-func (m *Mesh) DecideMany(ctx context.Context, list []Recorded, passing bool) (opened []Decision, errs []error) {
+func (m *Mesh) DecideMany(ctx context.Context, list []ledger.Recorded, passing bool) (opened []ledger.Decision, errs []error) {
 	return m.ledger.DecideMany(ctx, list, passing)
 }
 
 // OpenDecisions lists the open decisions.
 //
 // Deprecated: the relay finishes them.
-func (m *Mesh) OpenDecisions(ctx context.Context) ([]Decision, error) {
+func (m *Mesh) OpenDecisions(ctx context.Context) ([]ledger.Decision, error) {
 	return m.ledger.OpenDecisions(ctx)
 }
 
 // CloseDecision ends a decision.
 //
 // Deprecated: the relay does this.
-func (m *Mesh) CloseDecision(ctx context.Context, d Decision) error {
+func (m *Mesh) CloseDecision(ctx context.Context, d ledger.Decision) error {
 	return m.ledger.CloseDecision(ctx, d)
 }
 

@@ -46,10 +46,10 @@ func (r *runner) bind(ctx context.Context) error {
 	}
 	if err := bus.Together(
 		func() error {
-			if err := r.pool.decided.begin(ctx); err != nil || r.streamOf().IsZero() {
+			if err := r.pool.decided.Begin(ctx); err != nil || r.streamOf().IsZero() {
 				return err
 			}
-			return r.pool.decided.load(ctx, r.sub.Name)
+			return r.pool.decided.Load(ctx, r.sub.Name)
 		},
 		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.signs()) },
 		func() (err error) {

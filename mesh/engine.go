@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/engine/wire"
@@ -19,7 +20,7 @@ import (
 type engine struct {
 	*bus.Bus
 	*topology.Manager
-	*Ledger
+	*ledger.Ledger
 	*Registry
 	*Store
 

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/wire"
 )
 
@@ -43,3 +44,13 @@ func Unreachable(err error) bool { return bus.Unreachable(err) }
 // Tracer is a provider's tracer for the spans of the mesh. It is nil, and making a span costs nothing, where there is no
 // provider: the one given is nil, or OpenTelemetry's no-op, or the global one while nobody has set it.
 func Tracer(p trace.TracerProvider) trace.Tracer { return bus.Tracer(p) }
+
+// A Decision is an operator's word about one event at one subscription: it raised the record's
+// generation, and messages of a lower one count for nothing. While a decision is open, under
+// <subscription>.<eventId>.open beside the record, runners look at the record before they run
+// the handler even of a first delivery, and a relay makes the row follow. The set of open
+// decisions is small; runners watch it.
+type Decision = ledger.Decision
+
+// A Recorded is a failure record and the revision at which it was read; nil and 0 where there is none.
+type Recorded = ledger.Recorded

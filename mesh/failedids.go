@@ -2,13 +2,9 @@ package mesh
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"sync"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/engine/ledger"
 )
 
 // failedIDs are the events of a subscription that had a record when its durable was bound, and after
@@ -36,8 +32,8 @@ func (f *failedIDs) mayHold(eventID string, signs uint64) bool {
 }
 
 // load lists the records.
-func (f *failedIDs) load(ctx context.Context, l *Ledger, subscription string, signs uint64) error {
-	ids, err := l.ids(ctx, subscription)
+func (f *failedIDs) load(ctx context.Context, l *ledger.Ledger, subscription string, signs uint64) error {
+	ids, err := l.IDs(ctx, subscription)
 	if err != nil {
 		return err
 	}
@@ -45,23 +41,4 @@ func (f *failedIDs) load(ctx context.Context, l *Ledger, subscription string, si
 	defer f.mu.Unlock()
 	f.signs, f.ids = signs, ids
 	return nil
-}
-
-// ids lists the events of a subscription that have a record.
-func (l *Ledger) ids(ctx context.Context, subscription string) (map[string]bool, error) {
-	prefix := l.RecordSubject(subscription, "")
-	records := l.source(prefix + "*")
-	records.HeadersOnly = true
-	ids := map[string]bool{}
-	err := l.Use(ctx, func(s jetstream.Stream) error {
-		records.Opened = s
-		return records.All(ctx, func(msg *streamread.Message) bool {
-			ids[strings.TrimPrefix(msg.Subject, prefix)] = true
-			return true
-		})
-	})
-	if err != nil {
-		return nil, fmt.Errorf("mesh: list failure records: %w", err)
-	}
-	return ids, nil
 }

@@ -3,6 +3,7 @@ package mesh
 import (
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/meshtype"
 )
@@ -27,5 +28,5 @@ func (d *delivery) logDeadLetter(rec *meshtype.Record) {
 
 func (d *delivery) withFailure(entry *zerolog.Event, rec *meshtype.Record) *zerolog.Event {
 	return entry.Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).
-		Int("attempt", lastAttempt(rec)).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
+		Int("attempt", ledger.LastAttempt(rec)).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
 }

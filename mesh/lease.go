@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
@@ -30,39 +31,19 @@ const (
 	leaseLook   = time.Second
 )
 
-// leaseDocument is stored; all processes of a subscription read it.
-type leaseDocument struct {
-	Holder   string         `json:"holder"` // a random id
-	Instance string         `json:"instance"`
-	Epoch    uint64         `json:"epoch"` // +1 with each holder
-	Released bool           `json:"released,omitempty"`
-	Since    time.Time      `json:"since"`
-	Waiting  map[string]int `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
-	Needs    *needed        `json:"needs,omitempty"`   // of a released lease
-}
-
 // waitingMost bounds the heads that a lease names.
 const waitingMost = 1000
 
 type lease struct {
-	ledger       *Ledger
+	ledger       *ledger.Ledger
 	subscription string
-	doc          leaseDocument // as this process stored it last
+	doc          ledger.LeaseDocument // as this process stored it last
 	revision     uint64
 	succession   *succession
 }
 
 func newLease(r *runner) lease {
-	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: leaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, succession: &succession{r: r}}
-}
-
-func leaseKey(subscription string) string { return subscription + ".order.lease" }
-
-// readLease returns nil and no error if the lease was never held.
-func (l *Ledger) readLease(ctx context.Context, subscription string) (*leaseDocument, uint64, error) {
-	var doc *leaseDocument
-	revision, _, err := l.Load(ctx, leaseKey(subscription), &doc)
-	return doc, revision, err
+	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, succession: &succession{r: r}}
 }
 
 // errLeaseOlder: the document is this process's own, but of an earlier time: try again.
@@ -75,9 +56,9 @@ func (l *lease) store(ctx context.Context, revision uint64) error {
 	if err != nil {
 		return fmt.Errorf("mesh: encode the lease of subscription %s: %w", l.subscription, err)
 	}
-	revision, err = l.ledger.Put(ctx, leaseKey(l.subscription), data, revision)
+	revision, err = l.ledger.Put(ctx, ledger.LeaseKey(l.subscription), data, revision)
 	if errors.Is(err, meshtype.ErrConflict) {
-		doc, stored, err := l.ledger.readLease(ctx, l.subscription)
+		doc, stored, err := l.ledger.ReadLease(ctx, l.subscription)
 		if err != nil {
 			return err
 		}
@@ -101,7 +82,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 	var seenAt time.Time
 	for ctx.Err() == nil {
 		looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
-		doc, revision, err := l.ledger.readLease(looking, l.subscription)
+		doc, revision, err := l.ledger.ReadLease(looking, l.subscription)
 		if err == nil && (revision != seen || seenAt.IsZero()) {
 			seen, seenAt = revision, time.Now()
 		}

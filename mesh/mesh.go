@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -62,7 +63,7 @@ type Mesh struct {
 
 	bus      *bus.Bus
 	topology *topology.Manager
-	ledger   *Ledger
+	ledger   *ledger.Ledger
 	registry *Registry
 	dead     *Store
 	pool     *Pool
@@ -111,7 +112,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: NewLedger(b)}
+	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b)}
 	m.registry = NewRegistry(b, m.ledger)
 	m.dead = NewStore(b, m.registry)
 	m.pool = NewPool(b, m.topology, m.ledger, m.registry, m.dead, poolConfig{

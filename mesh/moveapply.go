@@ -51,7 +51,7 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	if err := pauseFor(ctx, relaysNotice); err != nil {
 		return err
 	}
-	copied, err := reg.ledger.moveRecords(ctx, from, to, p.From.Checkpoint.Consumers)
+	copied, err := reg.ledger.MoveRecords(ctx, from, to, p.From.Checkpoint.Consumers)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/obs/logging"
 )
@@ -17,13 +18,13 @@ import (
 type Pool struct {
 	bus      *bus.Bus
 	topology *topology.Manager
-	ledger   *Ledger
+	ledger   *ledger.Ledger
 	registry *Registry
 	dead     *Store
 	cfg      poolConfig
 
 	flood        logging.Flood
-	decided      *OpenDecisions
+	decided      *ledger.DecisionWatcher
 	outcomes     chan settled
 	binding      *semaphore.Weighted // of bindMost
 	readingAhead *semaphore.Weighted // of readAheadMost
@@ -43,10 +44,10 @@ type poolConfig struct {
 }
 
 // NewPool makes a pool. It starts nothing.
-func NewPool(b *bus.Bus, streams *topology.Manager, l *Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
+func NewPool(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
-		decided:      NewOpenDecisions(l),
+		decided:      ledger.NewDecisionWatcher(l),
 		outcomes:     make(chan settled, outcomeBatch),
 		binding:      semaphore.NewWeighted(bindMost),
 		readingAhead: semaphore.NewWeighted(readAheadMost),
@@ -82,7 +83,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*plan) error {
 	var writer, running sync.WaitGroup
 	writer.Go(func() { pool.writeOutcomes(settling) })
 	following, stopFollowing := pool.bus.UntilClosed(settling)
-	writer.Go(func() { pool.decided.follow(following, pool.notice) })
+	writer.Go(func() { pool.decided.Follow(following, pool.notice) })
 	open, stopTaking := pool.bus.UntilClosed(ctx)
 	taking, refuse := context.WithCancel(open)
 	defer refuse()

@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh/meshtype"
@@ -20,7 +21,7 @@ func newPool(t *testing.T) *Pool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	streams, l := topology.New(b, meshtype.Topology{}, false), NewLedger(b)
+	streams, l := topology.New(b, meshtype.Topology{}, false), ledger.New(b)
 	if err := streams.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}

@@ -52,5 +52,5 @@ func (p Probe) AwaitingLimit() int {
 
 // KnowsDecision reports whether the process has read an operator's decision about an event.
 func (p Probe) KnowsDecision(subscription, eventID string) bool {
-	return p.Pool.decided.has(subscription, eventID)
+	return p.Pool.decided.Has(subscription, eventID)
 }

@@ -41,15 +41,6 @@ func (reg *Registry) noSubscription(ctx context.Context, name string) error {
 	return fmt.Errorf("%w: %.80q", meshtype.ErrNoSubscription, name)
 }
 
-// DecideAt is [engine.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
-func (l *Ledger) DecideAt(ctx context.Context, s *meshtype.SubscriptionState, rec *meshtype.Record, revision uint64) error {
-	if s.Queue == nil {
-		return l.Decide(ctx, rec, revision)
-	}
-	_, err := l.Store(ctx, rec, revision)
-	return err
-}
-
 // setPause pauses a subscription of either form. While a tap moves to a queue it has both.
 func (reg *Registry) setPause(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
 	s, err := reg.pauseDurable(ctx, name, until)

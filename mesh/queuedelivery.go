@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
@@ -60,7 +61,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 
 	a := meshtype.Attempt{Number: 1, Generation: d.event.Generation, Instance: pool.bus.Instance, StartedAt: time.Now()}
 	if rec != nil {
-		a.Number = lastAttempt(rec) + 1
+		a.Number = ledger.LastAttempt(rec) + 1
 	}
 	f := pool.callQueued(ctx, d, &a)
 	switch {
@@ -100,12 +101,12 @@ func (pool *Pool) callQueued(ctx context.Context, d queued, a *meshtype.Attempt)
 // recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
 func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Record, revision uint64, a meshtype.Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
 	e := d.event
-	room := rec != nil || pool.ledger.takesNew(ctx, pool.bus.Log)
+	room := rec != nil || pool.ledger.TakesNew(ctx, pool.bus.Log)
 	if rec == nil {
-		rec = newRecord(e, d.Queue, pool.bus.Now())
+		rec = ledger.NewRecord(e, d.Queue, pool.bus.Now())
 	}
 	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.MaxRetries, pool.bus.Now()
-	conclude(rec, a, f, d.backoff)
+	ledger.Conclude(rec, a, f, d.backoff)
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
 		_, err := pool.ledger.Store(ctx, rec, revision)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -50,7 +51,7 @@ func (d *delivery) decided(ctx context.Context) bool {
 	case rec.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack:
 		d.retry(ctx)
 	default:
-		d.attempt = max(lastAttempt(rec), d.event.LastAttempt) + 1
+		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
 		d.retell(ctx)
 		return false
 	}
@@ -112,7 +113,7 @@ func (d *delivery) begin(ctx context.Context) bool {
 			if d.record == nil && d.meta.NumDelivered <= crashLoop {
 				return true
 			}
-			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), fillEvery)
+			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.FillEvery)
 			d.finish(ctx, settled{answer: nakAfter(delay)})
 			return false
 		}
@@ -136,7 +137,7 @@ const (
 // put stores the record, waiting out faults that end by themselves.
 func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putResult) {
 	l := d.r.ledger
-	if d.record == nil && !l.takesNew(ctx, d.r.bus.Log) {
+	if d.record == nil && !l.TakesNew(ctx, d.r.bus.Log) {
 		return putNoRoom
 	}
 	d.r.pool.persist(ctx, "write failure record", func() error {
@@ -151,7 +152,7 @@ func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putRes
 			return err
 		case natsconn.StreamFull(err):
 			result = putNoRoom
-			l.refused(d.r.bus.Log)
+			l.Refused(d.r.bus.Log)
 		default:
 			return err
 		}

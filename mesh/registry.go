@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/jsx/kv"
 )
 
@@ -12,13 +13,13 @@ type Registry struct {
 	Checkpoints Checkpoints
 
 	bus    *bus.Bus
-	ledger *Ledger
+	ledger *ledger.Ledger
 
 	restoring sync.Mutex
 	restored  bool // the claims of all durables are there
 }
 
 // NewRegistry opens the bucket of checkpoints.
-func NewRegistry(b *bus.Bus, l *Ledger) *Registry {
+func NewRegistry(b *bus.Bus, l *ledger.Ledger) *Registry {
 	return &Registry{Checkpoints: Checkpoints{kv.Open(b.JS, b.Names.FloorsBucket())}, bus: b, ledger: l}
 }

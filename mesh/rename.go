@@ -1,9 +1,7 @@
 package mesh
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -14,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/kv"
@@ -71,7 +70,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err := reg.deleteDurable(ctx, oldDurable); err != nil {
 		return err
 	}
-	copied, err := reg.ledger.moveRecords(ctx, from, to, nil)
+	copied, err := reg.ledger.MoveRecords(ctx, from, to, nil)
 	if err != nil {
 		return err
 	}
@@ -108,55 +107,15 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 			return err
 		}
 	}
-	if _, revision, err := reg.ledger.readLease(ctx, from); err != nil {
+	if _, revision, err := reg.ledger.ReadLease(ctx, from); err != nil {
 		return err
 	} else if revision > 0 {
-		copied = append(copied, kv.Version{Subject: reg.ledger.Subject(leaseKey(from)), Revision: revision}) // nobody needs it under the new name
+		copied = append(copied, kv.Version{Subject: reg.ledger.Subject(ledger.LeaseKey(from)), Revision: revision}) // nobody needs it under the new name
 	}
 	if err := kv.Purge(ctx, reg.bus.JS, reg.ledger.Stream, copied...); err != nil {
 		return err
 	}
 	return reg.Checkpoints.release(ctx, nameKey(from), from)
-}
-
-// moveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
-// consumers that the subscription keeps, and returns the keys that it needs no more.
-func (l *Ledger) moveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
-	var records, decisions []*streamread.Message
-	if err := l.each(ctx, l.RecordSubject(from, "*"), func(msg *streamread.Message) { records = append(records, msg) }); err != nil {
-		return nil, err
-	}
-	if err := l.each(ctx, l.decisionSubject(from, "*"), func(msg *streamread.Message) { decisions = append(decisions, msg) }); err != nil {
-		return nil, err
-	}
-	for _, msg := range records {
-		var r meshtype.Record
-		readable := !msg.Deleted() && json.Unmarshal(msg.Data, &r) == nil
-		if slices.Contains(keeps, r.Consumer) {
-			continue
-		}
-		if copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq}); !readable {
-			continue
-		}
-		r.Subscription = to
-		if _, err := l.Store(ctx, &r, 0); err != nil && !errors.Is(err, meshtype.ErrConflict) {
-			return nil, err
-		}
-	}
-	for _, msg := range decisions {
-		if len(keeps) == 0 { // otherwise both have the decision, and a relay closes it where there is no record
-			copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq})
-		}
-		var d decisionsWire
-		if json.Unmarshal(msg.Data, &d) != nil || cmp.Or(d.Batch, d.EventID) == "" {
-			continue
-		}
-		d.Subscription = to
-		if err := l.openDecision(ctx, d); err != nil {
-			return nil, err
-		}
-	}
-	return copied, nil
 }
 
 // MoveReplays republishes a subscription's replay messages in a half-open range of

@@ -29,7 +29,7 @@ func TestRenamePurgesOnlyWhatItHasCopied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	copied, err := m.ledger.moveRecords(ctx, "old", "new", nil)
+	copied, err := m.ledger.MoveRecords(ctx, "old", "new", nil)
 	if err != nil || len(copied) != 2 {
 		t.Fatal(copied, err)
 	}

@@ -36,3 +36,8 @@ func failedSinceDecision(r *meshtype.Record) bool {
 	return failedAgain(r) || r.DecisionID != "" &&
 		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Generation == r.Generation && a.ErrorCode != "" })
 }
+
+// failedAgain reports whether the event has failed since a job replayed it, and has had no operator decision since.
+func failedAgain(r *meshtype.Record) bool {
+	return r.DecisionID != "" && r.Status == meshtype.RecordFailed && !r.Marked
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
@@ -25,7 +26,7 @@ type runner struct {
 	pool *Pool
 	// The pool's, for short.
 	bus      *bus.Bus
-	ledger   *Ledger
+	ledger   *ledger.Ledger
 	registry *Registry
 	dead     *Store
 
@@ -87,7 +88,7 @@ func newRunner(pool *Pool, sub *plan) *runner {
 	}
 	if sub.Ordered {
 		r.order = newOrder(r)
-		pool.decided.tell(sub.Name, r.order.decided)
+		pool.decided.Tell(sub.Name, r.order.decided)
 	}
 	return r
 }

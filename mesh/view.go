@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
@@ -27,7 +28,7 @@ type View struct {
 	OnFailedAgain func(job, key string)
 
 	bus      *bus.Bus
-	ledger   *Ledger
+	ledger   *ledger.Ledger
 	registry *Registry
 	letters  *Store
 
@@ -69,7 +70,7 @@ func newSeen() *seen {
 }
 
 // newView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func newView(b *bus.Bus, l *Ledger, reg *Registry, letters *Store) *View {
+func newView(b *bus.Bus, l *ledger.Ledger, reg *Registry, letters *Store) *View {
 	return &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
 		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
@@ -135,7 +136,7 @@ func (v *View) take(msg *streamread.Message) {
 		v.countFailure(old, rec)
 	}
 	if rec != nil && v.OnFailedAgain != nil && failedSinceDecision(&rec.Record) {
-		v.OnFailedAgain(rec.DecisionID, recordKey(&rec.Record))
+		v.OnFailedAgain(rec.DecisionID, ledger.RecordKey(&rec.Record))
 	}
 }
 

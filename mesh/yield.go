@@ -4,21 +4,16 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/mesh/event"
 )
-
-// A needed names the handler that the next holder of a lease is to have.
-type needed struct {
-	Consumer string `json:"consumer"`
-	Type     string `json:"type"`
-}
 
 // A succession passes the lease of an ordered subscription to a process that handles an event which this one does not.
 type succession struct {
 	r *runner
 
 	mu    sync.Mutex
-	needs *needed
+	needs *ledger.Needed
 }
 
 // offer ends the runner if another process has announced a handler for the event.
@@ -30,19 +25,19 @@ func (s *succession) offer(e *event.Event) {
 	defer h.mu.Unlock()
 	if s.needs == nil && h.announced(s.r.sub.Name, e, h.unclaimed[s.r.sub.Name]) {
 		s.r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("handing the ordered subscription over to a process that handles this event type")
-		s.needs = &needed{e.Consumer, e.Type}
+		s.needs = &ledger.Needed{Consumer: e.Consumer, Type: e.Type}
 		_ = s.r.outdate()
 	}
 }
 
-func (s *succession) offered() *needed {
+func (s *succession) offered() *ledger.Needed {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.needs
 }
 
 // mayTake reports whether this process may take a released lease at once. Otherwise it waits until the lease has run out.
-func (s *succession) mayTake(n *needed) bool {
+func (s *succession) mayTake(n *ledger.Needed) bool {
 	if n == nil {
 		return true
 	}
@@ -51,7 +46,7 @@ func (s *succession) mayTake(n *needed) bool {
 }
 
 // taking notes that this process is about to follow the given holder.
-func (s *succession) taking(before *leaseDocument) {
+func (s *succession) taking(before *ledger.LeaseDocument) {
 	if before != nil && !s.mayTake(before.Needs) {
 		h := &s.r.pool.handlers
 		h.mu.Lock()

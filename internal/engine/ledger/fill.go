@@ -1,4 +1,4 @@
-package mesh
+package ledger
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 const recordsTenths = 9
 
 const (
-	fillEvery = 2 * time.Second // between checks; a process checks only when it has a new record to store
+	FillEvery = 2 * time.Second // between checks; a process checks only when it has a new record to store
 	fillTold  = time.Minute     // between log lines
 )
 
@@ -27,11 +27,11 @@ type fill struct {
 	told    time.Time
 }
 
-// takesNew reports whether the bucket has room for a new record. If the check fails, the last result applies.
-func (l *Ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
+// TakesNew reports whether the bucket has room for a new record. If the check fails, the last result applies.
+func (l *Ledger) TakesNew(ctx context.Context, log zerolog.Logger) bool {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
-	if time.Since(l.fill.looked) < fillEvery {
+	if time.Since(l.fill.looked) < FillEvery {
 		return !l.fill.crowded
 	}
 	// Other failures wait for the answer: by an old one, a burst of them could use up the operators' reserve.
@@ -51,8 +51,8 @@ func (l *Ledger) takesNew(ctx context.Context, log zerolog.Logger) bool {
 	return !l.fill.crowded
 }
 
-// refused notes that the server had no room.
-func (l *Ledger) refused(log zerolog.Logger) {
+// Refused notes that the server had no room.
+func (l *Ledger) Refused(log zerolog.Logger) {
 	l.fill.mu.Lock()
 	defer l.fill.mu.Unlock()
 	l.fill.looked, l.fill.crowded = time.Now(), true

@@ -1,4 +1,4 @@
-package mesh
+package ledger
 
 import (
 	"cmp"
@@ -44,7 +44,7 @@ func (l *Ledger) CloseDecision(ctx context.Context, d Decision) error {
 	if err != nil {
 		return fmt.Errorf("mesh: open failure records: %w", err)
 	}
-	if err := s.Purge(ctx, jetstream.WithPurgeSubject(l.decisionSubject(d.Subscription, cmp.Or(d.Batch, d.EventID)))); err != nil {
+	if err := s.Purge(ctx, jetstream.WithPurgeSubject(l.DecisionSubject(d.Subscription, cmp.Or(d.Batch, d.EventID)))); err != nil {
 		return fmt.Errorf("mesh: close decision about event %s: %w", d.EventID, err)
 	}
 	return nil
@@ -53,26 +53,21 @@ func (l *Ledger) CloseDecision(ctx context.Context, d Decision) error {
 // OpenDecisions lists the open decisions of all subscriptions.
 func (l *Ledger) OpenDecisions(ctx context.Context) ([]Decision, error) {
 	var list []Decision
-	err := l.each(ctx, l.decisionSubject("*", "*"), func(msg *streamread.Message) {
+	err := l.each(ctx, l.DecisionSubject("*", "*"), func(msg *streamread.Message) {
 		list = append(list, parseDecisions(msg.Data)...)
 	})
 	return list, err
 }
 
-func (l *Ledger) decisionSubject(subscription, eventID string) string {
+func (l *Ledger) DecisionSubject(subscription, eventID string) string {
 	return l.RecordSubject(subscription, eventID) + ".open"
 }
 
-// source is the part of the bucket that matches.
-func (l *Ledger) source(filter string) streamread.Source {
-	return streamread.Source{JS: l.JS, Stream: l.Stream, Subject: filter}
-}
-
-// each calls fn with the last message of every subject that matches.
-func (l *Ledger) each(ctx context.Context, filter string, fn func(*streamread.Message)) error {
-	err := l.source(filter).All(ctx, func(msg *streamread.Message) bool { fn(msg); return true })
-	if err != nil {
-		return fmt.Errorf("mesh: list failure records: %w", err)
+// DecideAt is [engine.Decide] before a replay to a destination. A queue reads the record before every delivery and needs no open decision.
+func (l *Ledger) DecideAt(ctx context.Context, s *meshtype.SubscriptionState, rec *meshtype.Record, revision uint64) error {
+	if s.Queue == nil {
+		return l.Decide(ctx, rec, revision)
 	}
-	return nil
+	_, err := l.Store(ctx, rec, revision)
+	return err
 }

@@ -1,4 +1,4 @@
-package mesh
+package ledger
 
 import (
 	"context"
@@ -9,9 +9,9 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// OpenDecisions are the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
+// A DecisionWatcher knows the open decisions about a mesh's subscriptions. One reader follows those of all subscriptions; open
 // decisions are read before the first delivery, and by a runner whose durable is bound again, its own.
-type OpenDecisions struct {
+type DecisionWatcher struct {
 	l *Ledger
 
 	beginning sync.Mutex
@@ -27,24 +27,24 @@ type OpenDecisions struct {
 // decidedSoon is the delay before a runner is reminded of a decision, whose record is stored only after it.
 const decidedSoon = time.Second
 
-func NewOpenDecisions(l *Ledger) *OpenDecisions {
-	return &OpenDecisions{l: l, open: map[string]map[string]bool{}, told: map[string]func(){}, look: make(chan struct{}, 1)}
+func NewDecisionWatcher(l *Ledger) *DecisionWatcher {
+	return &DecisionWatcher{l: l, open: map[string]map[string]bool{}, told: map[string]func(){}, look: make(chan struct{}, 1)}
 }
 
-func (d *OpenDecisions) has(subscription, eventID string) bool {
+func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.open[subscription][eventID]
 }
 
-// tell has fn called when a subscription gets decisions. It is called before any are read.
-func (d *OpenDecisions) tell(subscription string, fn func()) {
+// Tell has fn called when a subscription gets decisions. It is called before any are read.
+func (d *DecisionWatcher) Tell(subscription string, fn func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.told[subscription] = fn
 }
 
-func (d *OpenDecisions) add(msg *streamread.Message) {
+func (d *DecisionWatcher) add(msg *streamread.Message) {
 	var changed func()
 	d.mu.Lock()
 	for _, one := range parseDecisions(msg.Data) {
@@ -61,7 +61,7 @@ func (d *OpenDecisions) add(msg *streamread.Message) {
 }
 
 // lookSoon schedules a new listing of the open decisions.
-func (d *OpenDecisions) lookSoon() {
+func (d *DecisionWatcher) lookSoon() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.soon {
@@ -79,26 +79,26 @@ func (d *OpenDecisions) lookSoon() {
 	})
 }
 
-// begin reads the decisions about all subscriptions, once.
-func (d *OpenDecisions) begin(ctx context.Context) error {
+// Begin reads the decisions about all subscriptions, once.
+func (d *DecisionWatcher) Begin(ctx context.Context) error {
 	d.beginning.Lock()
 	defer d.beginning.Unlock()
 	if d.begun {
 		return nil
 	}
-	err := d.load(ctx, "*")
+	err := d.Load(ctx, "*")
 	d.begun = err == nil
 	return err
 }
 
-// load reads the decisions about one subscription.
-func (d *OpenDecisions) load(ctx context.Context, subscription string) error {
-	return d.l.each(ctx, d.l.decisionSubject(subscription, "*"), d.add)
+// Load reads the decisions about one subscription.
+func (d *DecisionWatcher) Load(ctx context.Context, subscription string) error {
+	return d.l.each(ctx, d.l.DecisionSubject(subscription, "*"), d.add)
 }
 
-// follow keeps the set up to date until ctx ends. notice is called with the subject of each message.
-func (d *OpenDecisions) follow(ctx context.Context, notice func(subject string)) {
-	d.l.source(d.l.decisionSubject("*", "*")).Follow(ctx, streamread.Follower{
+// Follow keeps the set up to date until ctx ends. notice is called with the subject of each message.
+func (d *DecisionWatcher) Follow(ctx context.Context, notice func(subject string)) {
+	d.l.source(d.l.DecisionSubject("*", "*")).Follow(ctx, streamread.Follower{
 		Take:   func(msg *streamread.Message) { d.add(msg); d.lookSoon(); notice(msg.Subject) },
 		Look:   d.look,
 		Failed: func(err error) { bus.LogRare(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying") },
@@ -111,7 +111,7 @@ func (d *OpenDecisions) follow(ctx context.Context, notice func(subject string))
 }
 
 // drop forgets closed decisions, which the server does not announce, and reminds runners of the open ones.
-func (d *OpenDecisions) drop(ctx context.Context) error {
+func (d *DecisionWatcher) drop(ctx context.Context) error {
 	known := map[Decision]bool{}
 	d.mu.Lock()
 	for subscription, ids := range d.open {
@@ -123,7 +123,7 @@ func (d *OpenDecisions) drop(ctx context.Context) error {
 	if len(known) == 0 {
 		return nil
 	}
-	err := d.l.each(ctx, d.l.decisionSubject("*", "*"), func(msg *streamread.Message) {
+	err := d.l.each(ctx, d.l.DecisionSubject("*", "*"), func(msg *streamread.Message) {
 		d.add(msg)
 		for _, one := range parseDecisions(msg.Data) {
 			delete(known, Decision{Subscription: one.Subscription, EventID: one.EventID})

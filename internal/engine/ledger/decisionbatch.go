@@ -1,4 +1,4 @@
-package mesh
+package ledger
 
 import (
 	"cmp"
@@ -73,7 +73,7 @@ func (l *Ledger) decide(ctx context.Context, d Decision, list ...Recorded) (open
 		if err != nil {
 			return false, slices.Repeat([]error{err}, len(list))
 		}
-		msgs[i] = l.Message(recordKey(r.Record), data, r.Revision)
+		msgs[i] = l.Message(RecordKey(r.Record), data, r.Revision)
 		if d.Batch != "" {
 			w.EventID, w.EventIDs, w.Generations = "", append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
 		}
@@ -83,7 +83,7 @@ func (l *Ledger) decide(ctx context.Context, d Decision, list ...Recorded) (open
 	}
 	_, errs = l.bus.JS.PublishAll(ctx, msgs...)
 	for i, r := range list {
-		errs[i] = l.Explain("write", recordKey(r.Record), errs[i])
+		errs[i] = l.Explain("write", RecordKey(r.Record), errs[i])
 	}
 	return true, errs
 }
@@ -93,7 +93,7 @@ func (l *Ledger) openDecision(ctx context.Context, w decisionsWire) error {
 	if err != nil {
 		return fmt.Errorf("mesh: encode decisions: %w", err)
 	}
-	return l.bus.JS.Store(ctx, &nats.Msg{Subject: l.decisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
+	return l.bus.JS.Store(ctx, &nats.Msg{Subject: l.DecisionSubject(w.Subscription, cmp.Or(w.Batch, w.EventID)), Data: data})
 }
 
 // decisionsWire is the stored form: one decision, or a batch of them.

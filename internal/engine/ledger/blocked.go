@@ -1,0 +1,66 @@
+package ledger
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
+)
+
+// Blocked lists the blocked aggregates of an ordered subscription, those that are blocked the longest first, from the
+// failure records; any process may ask. mesh.Mesh.Blocked has the full contract.
+func (l *Ledger) Blocked(ctx context.Context, subscription string) ([]meshtype.BlockedKey, error) {
+	lease, _, err := l.ReadLease(ctx, subscription)
+	if err != nil {
+		return nil, err
+	}
+	heads := BlockedHeads{}
+	err = l.each(ctx, l.RecordSubject(subscription, "*"), func(msg *streamread.Message) {
+		var rec meshtype.Record
+		if json.Unmarshal(msg.Data, &rec) == nil && Blocks(&rec) {
+			heads.Add(&rec)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return heads.List(lease), nil
+}
+
+// Blocks reports whether later events of the aggregate wait for this one, if the subscription is ordered.
+func Blocks(r *meshtype.Record) bool {
+	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.NextRetryAt.IsZero()
+}
+
+// BlockedHeads has the oldest retrying record of each aggregate.
+type BlockedHeads map[aggregate]*meshtype.Record
+
+type aggregate struct{ aggregateType, id string }
+
+func (h BlockedHeads) Add(rec *meshtype.Record) {
+	key := aggregate{rec.AggregateType, rec.AggregateID}
+	if other := h[key]; other == nil || rec.CreatedAt.Before(other.CreatedAt) {
+		h[key] = rec
+	}
+}
+
+// List takes the numbers of followers from the lease, which may be nil.
+func (h BlockedHeads) List(lease *LeaseDocument) []meshtype.BlockedKey {
+	list := make([]meshtype.BlockedKey, 0, len(h))
+	for _, rec := range h {
+		b := meshtype.BlockedKey{AggregateType: rec.AggregateType, AggregateID: rec.AggregateID, Head: *rec, Since: rec.CreatedAt, NextRetryAt: rec.NextRetryAt, Followers: -1}
+		if lease != nil && !lease.Released {
+			if n, known := lease.Waiting[rec.EventID]; known {
+				b.Followers = n
+			}
+		}
+		list = append(list, b)
+	}
+	slices.SortFunc(list, func(a, b meshtype.BlockedKey) int {
+		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.AggregateType, b.AggregateType), cmp.Compare(a.AggregateID, b.AggregateID))
+	})
+	return list
+}

@@ -1,0 +1,32 @@
+package ledger
+
+import (
+	"context"
+	"time"
+)
+
+// LeaseDocument is stored; all processes of a subscription read it.
+type LeaseDocument struct {
+	Holder   string         `json:"holder"` // a random id
+	Instance string         `json:"instance"`
+	Epoch    uint64         `json:"epoch"` // +1 with each holder
+	Released bool           `json:"released,omitempty"`
+	Since    time.Time      `json:"since"`
+	Waiting  map[string]int `json:"waiting,omitempty"` // followers, by the id of the event that blocks them
+	Needs    *Needed        `json:"needs,omitempty"`   // of a released lease
+}
+
+// A Needed names the handler that the next holder of a lease is to have.
+type Needed struct {
+	Consumer string `json:"consumer"`
+	Type     string `json:"type"`
+}
+
+func LeaseKey(subscription string) string { return subscription + ".order.lease" }
+
+// ReadLease returns nil and no error if the lease was never held.
+func (l *Ledger) ReadLease(ctx context.Context, subscription string) (*LeaseDocument, uint64, error) {
+	var doc *LeaseDocument
+	revision, _, err := l.Load(ctx, LeaseKey(subscription), &doc)
+	return doc, revision, err
+}

@@ -1,0 +1,53 @@
+package ledger
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/mesh/meshtype"
+)
+
+// MoveRecords copies records and open decisions to another name; those that were copied before stay. It leaves out the records of
+// consumers that the subscription keeps, and returns the keys that it needs no more.
+func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
+	var records, decisions []*streamread.Message
+	if err := l.each(ctx, l.RecordSubject(from, "*"), func(msg *streamread.Message) { records = append(records, msg) }); err != nil {
+		return nil, err
+	}
+	if err := l.each(ctx, l.DecisionSubject(from, "*"), func(msg *streamread.Message) { decisions = append(decisions, msg) }); err != nil {
+		return nil, err
+	}
+	for _, msg := range records {
+		var r meshtype.Record
+		readable := !msg.Deleted() && json.Unmarshal(msg.Data, &r) == nil
+		if slices.Contains(keeps, r.Consumer) {
+			continue
+		}
+		if copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq}); !readable {
+			continue
+		}
+		r.Subscription = to
+		if _, err := l.Store(ctx, &r, 0); err != nil && !errors.Is(err, meshtype.ErrConflict) {
+			return nil, err
+		}
+	}
+	for _, msg := range decisions {
+		if len(keeps) == 0 { // otherwise both have the decision, and a relay closes it where there is no record
+			copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq})
+		}
+		var d decisionsWire
+		if json.Unmarshal(msg.Data, &d) != nil || cmp.Or(d.Batch, d.EventID) == "" {
+			continue
+		}
+		d.Subscription = to
+		if err := l.openDecision(ctx, d); err != nil {
+			return nil, err
+		}
+	}
+	return copied, nil
+}

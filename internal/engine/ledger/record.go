@@ -1,0 +1,46 @@
+package ledger
+
+import (
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// LastAttempt is the number of the last attempt that was recorded.
+func LastAttempt(r *meshtype.Record) int {
+	if len(r.Attempts) == 0 {
+		return 0
+	}
+	return r.Attempts[len(r.Attempts)-1].Number
+}
+
+// Overtook reports whether the record holds an attempt of this instance, and a later one.
+func Overtook(r *meshtype.Record, attempt int, instance string) bool {
+	return r != nil && LastAttempt(r) > attempt &&
+		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Number == attempt && a.Instance == instance })
+}
+
+func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Record {
+	return &meshtype.Record{
+		Status: meshtype.RecordStarted, EventID: e.ID, Subscription: subscription, Source: e.Source, Consumer: e.Consumer, EventType: e.Type,
+		AggregateType: e.AggregateType, AggregateID: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceID: e.TraceID, CreatedAt: now,
+	}
+}
+
+// Conclude adds an attempt that has ended, at a durable or a queue. f is nil for a success.
+func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event.Backoff) {
+	r.Status, r.Starts, r.NextRetryAt = meshtype.RecordDispatched, 0, time.Time{}
+	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false
+	if f != nil {
+		r.FailWith(f, b)
+		a.ErrorCode, a.ErrorMessage = r.ErrorCode, r.ErrorMessage
+	}
+	r.Attempts = append(r.Attempts, a)
+	r.Attempts = r.Attempts[max(0, len(r.Attempts)-wire.KeptAttempts):]
+}
+
+func RecordKey(r *meshtype.Record) string { return r.Subscription + "." + r.EventID }

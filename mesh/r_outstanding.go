@@ -1,0 +1,45 @@
+package mesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/streamread"
+)
+
+// Outstanding is when the oldest message was published, of one consumer and type, that a subscription may not have
+// acked yet; the zero time if there is none. It errs on the side of too old.
+func (reg *Registry) Outstanding(ctx context.Context, subscription, consumer, eventType string) (oldest time.Time, err error) {
+	stream, err := reg.bus.JS.Stream(ctx, reg.bus.Names.EventsStream())
+	if err != nil {
+		return oldest, fmt.Errorf("mesh: open stream %s: %w", reg.bus.Names.EventsStream(), err)
+	}
+	floor := uint64(0) // without a durable, everything may come to one that is made anew
+	for _, name := range []string{reg.bus.Names.OwnerDurable(subscription), reg.bus.Names.TapDurable(subscription)} {
+		info, err := reg.durableInfo(ctx, name)
+		if errors.Is(err, jetstream.ErrConsumerNotFound) {
+			continue
+		}
+		if err != nil {
+			return oldest, err
+		}
+		if info.NumPending == 0 && info.NumAckPending == 0 {
+			return oldest, nil
+		}
+		floor = info.AckFloor.Stream
+	}
+	for _, subject := range []string{reg.bus.Names.EventSubject(consumer, eventType), reg.bus.Names.ReplaySubject(subscription, consumer, eventType)} {
+		msg, err := streamread.First(ctx, stream, subject, floor+1)
+		if err != nil {
+			return oldest, err
+		}
+		if msg != nil && (oldest.IsZero() || msg.Time.Before(oldest)) {
+			oldest = msg.Time
+		}
+	}
+	return oldest, nil
+}
