@@ -111,7 +111,7 @@ func (st *Store) deadFilters(ctx context.Context, f meshtype.DeadFilter) ([]stri
 		return []string{filter}, err
 	}
 	filters := []string{filter}
-	former, err := st.registry.formerNames(ctx, f.Subscription)
+	former, err := st.registry.FormerNames(ctx, f.Subscription)
 	for _, name := range former {
 		f.Subscription = name
 		filter, _ := st.deadFilter(f)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -18,7 +19,7 @@ func (m *Mesh) ClaimedBy(ctx context.Context, consumer string) (string, error) {
 // OutcomeReaders lists the outboxes that have had a relay on this mesh.
 //
 // Deprecated: use `jetmesh doctor`.
-func (m *Mesh) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
+func (m *Mesh) OutcomeReaders(ctx context.Context) ([]registry.OutcomeReader, error) {
 	return m.registry.OutcomeReaders(ctx)
 }
 

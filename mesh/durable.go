@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -30,10 +31,10 @@ func (r *runner) bind(ctx context.Context) error {
 	}
 	defer r.pool.binding.Release(share)
 	var stream jetstream.Stream
-	var assigned assignment
+	var assigned registry.Assignment
 	if err := bus.Together(
 		func() (err error) { stream, err = r.bus.Events(ctx); return err },
-		func() (err error) { assigned, err = r.registry.assignment(ctx, r.sub.Name); return err },
+		func() (err error) { assigned, err = r.registry.Assignment(ctx, r.sub.Name); return err },
 	); err != nil {
 		return err
 	}
@@ -83,10 +84,10 @@ func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream
 	case !found:
 		checkpoint = nil
 	}
-	if err := r.registry.restoreClaims(ctx); err != nil {
+	if err := r.registry.RestoreClaims(ctx); err != nil {
 		return nil, err
 	}
-	if err := r.registry.Checkpoints.claim(ctx, r.sub.kind(), r.sub.Name, r.sub.consumers()); err != nil {
+	if err := r.registry.Checkpoints.Claim(ctx, r.sub.kind(), r.sub.Name, r.sub.consumers()); err != nil {
 		return nil, err
 	}
 	return r.place(ctx, stream, want, checkpoint)
@@ -106,27 +107,27 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
 	}
 	if c != nil {
-		d, _ := durableOf(c.CachedInfo())
-		why, _, err := misplaced(ctx, stream, d, checkpoint)
+		d, _ := registry.DurableOf(c.CachedInfo())
+		why, _, err := registry.Misplaced(ctx, stream, d, checkpoint)
 		if err != nil || why == "" {
 			return c, err
 		}
 		r.log.Error().Str("durable", want.Durable).Str("reason", why).Msg("recreating the durable")
-		if err := r.registry.deleteDurable(ctx, want.Durable); err != nil {
+		if err := r.registry.DeleteDurable(ctx, want.Durable); err != nil {
 			return nil, err
 		}
 	}
 	switch {
 	case checkpoint == nil:
 		applyStart(r.sub.Start, &want)
-	case !covers(checkpoint, r.sub.consumers()):
+	case !registry.Covers(checkpoint, r.sub.consumers()):
 		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint covers only these consumers: the subscription starts at the oldest event")
 	default:
-		if err := startAtCheckpoint(ctx, checkpoint, stream, &want); err != nil {
+		if err := registry.StartAtCheckpoint(ctx, checkpoint, stream, &want); err != nil {
 			return nil, err
 		}
 	}
-	copyPause(checkpoint, &want, r.bus.Now())
+	registry.CopyPause(checkpoint, &want, r.bus.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {
 		c, err = stream.Consumer(ctx, want.Durable)
@@ -137,16 +138,16 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	if err := r.compare(want, c.CachedInfo().Config); err != nil {
 		return nil, err
 	}
-	d, _ := durableOf(c.CachedInfo())
+	d, _ := registry.DurableOf(c.CachedInfo())
 	_, err = kv.Change(ctx, r.registry.Checkpoints.Bucket, want.Durable, func(f *meshtype.Checkpoint, _ bool) bool {
-		setPosition(f, d, stream.CachedInfo())
+		registry.SetPosition(f, d, stream.CachedInfo())
 		return true
 	})
 	return c, err
 }
 
 func (r *runner) durable() jetstream.ConsumerConfig {
-	return durableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
+	return registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.consumers(), r.sub.AckWait, r.sub.Ordered)
 }
 
 // compare refuses a durable that was made for something else, and outdates a runner that is to follow the durable's settings.
@@ -154,8 +155,8 @@ func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
 	if !r.follows(got) {
 		return r.outdate()
 	}
-	if r.sub.Ordered && got.Metadata[metaOrdered] != "true" {
+	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
 		return fmt.Errorf("mesh: durable %s was made for an unordered subscription: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
 	}
-	return compareDurable(want, got)
+	return registry.CompareDurable(want, got)
 }

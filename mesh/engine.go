@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/engine/wire"
@@ -21,7 +22,7 @@ type engine struct {
 	*bus.Bus
 	*topology.Manager
 	*ledger.Ledger
-	*Registry
+	*registry.Registry
 	*Store
 
 	pool *Pool

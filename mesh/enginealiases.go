@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
 )
 
@@ -54,3 +55,6 @@ type Decision = ledger.Decision
 
 // A Recorded is a failure record and the revision at which it was read; nil and 0 where there is none.
 type Recorded = ledger.Recorded
+
+// An OutcomeReader is the durable through which one outbox reads the outcomes of its events.
+type OutcomeReader = registry.OutcomeReader

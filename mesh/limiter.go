@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -38,8 +39,6 @@ const (
 	minTurn      = 100 * time.Millisecond
 	maxTurn      = 5 * time.Second
 )
-
-func limitKey(subscription string) string { return "limit." + subscription }
 
 // limitState is the document that the processes share, by compare-and-set. Its times are the server's.
 type limitState struct {
@@ -189,7 +188,7 @@ func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
-	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, limitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, registry.LimitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.bus.Now()
 		if !l.justReturned() {
 			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > lease })

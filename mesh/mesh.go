@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -64,7 +65,7 @@ type Mesh struct {
 	bus      *bus.Bus
 	topology *topology.Manager
 	ledger   *ledger.Ledger
-	registry *Registry
+	registry *registry.Registry
 	dead     *Store
 	pool     *Pool
 
@@ -113,7 +114,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		return nil, err
 	}
 	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b)}
-	m.registry = NewRegistry(b, m.ledger)
+	m.registry = registry.New(b, m.ledger)
 	m.dead = NewStore(b, m.registry)
 	m.pool = NewPool(b, m.topology, m.ledger, m.registry, m.dead, poolConfig{
 		DrainTimeout: cfg.DrainTimeout, CheckpointInterval: cfg.CheckpointInterval, MetricEventTypes: cfg.MetricEventTypes,

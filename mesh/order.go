@@ -16,9 +16,6 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// metaOrdered marks the durable of an ordered subscription.
-const metaOrdered = "mesh.ordered"
-
 // order is what an ordered subscription needs beside its runner.
 //
 // # Why the order holds

@@ -143,7 +143,7 @@ func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	r, durable := g.r, g.r.durableName()
-	info, err := r.registry.durableInfo(ctx, durable)
+	info, err := r.registry.DurableInfo(ctx, durable)
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):
 		var checkpoint meshtype.Checkpoint

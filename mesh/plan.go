@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -29,7 +30,7 @@ type plan struct {
 	routes    map[route]callHandler
 	databases map[route]sibling.Database // of the handlers made with outbox.Once
 
-	assigned assignment // as its runner has read it
+	assigned registry.Assignment // as its runner has read it
 }
 
 // A route selects the events of one handler. Its type may be AnyType.

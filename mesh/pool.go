@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/obs/logging"
 )
@@ -19,7 +20,7 @@ type Pool struct {
 	bus      *bus.Bus
 	topology *topology.Manager
 	ledger   *ledger.Ledger
-	registry *Registry
+	registry *registry.Registry
 	dead     *Store
 	cfg      poolConfig
 
@@ -44,7 +45,7 @@ type poolConfig struct {
 }
 
 // NewPool makes a pool. It starts nothing.
-func NewPool(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *Registry, dead *Store, cfg poolConfig) *Pool {
+func NewPool(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.Registry, dead *Store, cfg poolConfig) *Pool {
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      ledger.NewDecisionWatcher(l),

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh/meshtype"
@@ -25,6 +26,6 @@ func newPool(t *testing.T) *Pool {
 	if err := streams.ApplyTopology(t.Context(), meshtype.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 64 << 20, MaxLedger: 64 << 20}); err != nil {
 		t.Fatal(err)
 	}
-	reg := NewRegistry(b, l)
+	reg := registry.New(b, l)
 	return NewPool(b, streams, l, reg, NewStore(b, reg), poolConfig{})
 }

@@ -11,10 +11,6 @@ import (
 	"jetmesh/mesh/event"
 )
 
-func (reg *Registry) processes(ctx context.Context) ([]roster.Process, error) {
-	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
-}
-
 func handles(s *roster.Subscribed, e *event.Event) bool {
 	types := s.Types
 	if s.Routes != nil {
@@ -56,7 +52,7 @@ func (pool *Pool) describe(ctx context.Context, subs []*plan, stopping <-chan st
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
 			p.SeenAt, p.Hung, p.Starved, written = pool.bus.Now().UTC(), hung, starved, time.Now()
 			err := errNotForProcesses
-			if shown = shown || !pool.registry.Checkpoints.halfFull(ctx); shown {
+			if shown = shown || !pool.registry.Checkpoints.HalfFull(ctx); shown {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
 			}
 			if err != nil && ctx.Err() == nil {
@@ -93,7 +89,7 @@ func (s *plan) types() []string {
 
 // warnOfClashes logs when other processes run one of these subscriptions with another program or MaxRetries.
 func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
-	processes, err := pool.registry.processes(ctx)
+	processes, err := pool.registry.Processes(ctx)
 	if err != nil {
 		pool.bus.Log.Debug().Err(err).Msg("cannot list the other processes of these subscriptions")
 		return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/jsx/streamread"
 )
@@ -27,7 +28,7 @@ func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bo
 	ctx, cancel := context.WithTimeout(ctx, o.r.sub.AckWait)
 	defer cancel()
 	next := map[string]uint64{}
-	for _, filter := range filtersOf(info.Config) {
+	for _, filter := range registry.FiltersOf(info.Config) {
 		next[filter] = 0
 	}
 	for from, last := info.AckFloor.Stream+1, info.Delivered.Stream; from <= last; from += recallChunk {

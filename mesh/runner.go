@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
@@ -27,7 +28,7 @@ type runner struct {
 	// The pool's, for short.
 	bus      *bus.Bus
 	ledger   *ledger.Ledger
-	registry *Registry
+	registry *registry.Registry
 	dead     *Store
 
 	sub       *plan

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,9 +12,9 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
-	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -60,7 +61,7 @@ func (r *runner) outdate() error {
 
 // follows reports whether the runner has the settings that a process takes from its durable.
 func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
-	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[metaOrdered] != "true")
+	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
 }
 
 // ackWaitOf is the durable's, unless no process could keep it: then the durable is refused.
@@ -94,9 +95,9 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 			return
 		case <-r.pool.notices[r.sub.Name]:
 		}
-		a, err := r.registry.assignment(ctx, r.sub.Name)
+		a, err := r.registry.Assignment(ctx, r.sub.Name)
 		if err == nil && a.Command != "" {
-			err = r.registry.report(ctx, r.sub.Name, stopReport{Assignment: a.ID})
+			err = r.registry.Report(ctx, r.sub.Name, registry.StopReport{Assignment: a.ID})
 		}
 		if err != nil || a.ID != r.sub.assigned.ID {
 			return // after an error, awaitTurn asks again
@@ -126,7 +127,7 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *plan) *plan {
 			}
 			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
-					Str("command", setCommand(meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
+					Str("command", registry.SetCommand(meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
 			}
 			return sub
@@ -140,16 +141,16 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *plan) *plan {
 // inForce is a subscription that has no runner, as the server wants it. A command that waits for it is told that it has stopped.
 func (pool *Pool) inForce(ctx context.Context, code *plan) (_ *plan, err error) {
 	sub := *code
-	if sub.assigned, err = pool.registry.assignment(ctx, sub.Name); err != nil {
+	if sub.assigned, err = pool.registry.Assignment(ctx, sub.Name); err != nil {
 		return nil, err
 	}
 	if sub.assigned.Command != "" {
-		return &sub, pool.registry.report(ctx, sub.Name, stopReport{Assignment: sub.assigned.ID, Stopped: true})
+		return &sub, pool.registry.Report(ctx, sub.Name, registry.StopReport{Assignment: sub.assigned.ID, Stopped: true})
 	}
-	switch info, err := pool.registry.durableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
+	switch info, err := pool.registry.DurableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
 	case err == nil:
 		cfg := info.Config
-		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[metaOrdered] == "true"
+		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, err
 	}
@@ -164,26 +165,10 @@ func (pool *Pool) awaitNotice(ctx context.Context, subscription string, most tim
 	}
 }
 
-// A stopReport is a process's answer to a command that stops its subscription.
-type stopReport struct {
-	Assignment string `json:"assignment"`
-	Instance   string `json:"instance"`
-	Stopped    bool   `json:"stopped"` // false: its handlers still run
-}
-
-func reportKey(subscription, instance string) string {
-	return "stopped." + subscription + "." + instance
-}
-
-func (reg *Registry) report(ctx context.Context, subscription string, r stopReport) error {
-	r.Instance = reg.bus.Instance
-	return reg.Checkpoints.Set(ctx, reportKey(subscription, event.KeyToken(r.Instance)), r)
-}
-
-// pauseFor sleeps. If ctx ends first, it returns the cause.
-func pauseFor(ctx context.Context, d time.Duration) error {
-	if retry.Sleep(ctx, d) != nil {
-		return context.Cause(ctx)
+// notice wakes a subscription of this process if the subject is that of its notices.
+func (pool *Pool) notice(subject string) {
+	name, _, _ := strings.Cut(pool.ledger.Key(subject), ".")
+	if subject == pool.ledger.DecisionSubject(name, registry.NoticeID) {
+		trySend(pool.notices[name], struct{}{})
 	}
-	return nil
 }

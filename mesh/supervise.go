@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
@@ -58,7 +59,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	before := removed(stream)
+	before := registry.RemovedMessages(stream)
 	c, err := stream.Consumer(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		r.bindAgain(fmt.Errorf("mesh: durable %s is gone: %w", name, err))
@@ -71,14 +72,14 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
 	}
 	info := c.CachedInfo()
-	d, ok := durableOf(info)
+	d, ok := registry.DurableOf(info)
 	if !ok || checkpoint.RenamedTo != "" {
 		return info, nil // another client changed it; bind reports that
 	}
 	if !r.follows(info.Config) {
 		_ = r.outdate()
 	}
-	why, holds, err := misplaced(ctx, stream, d, &checkpoint)
+	why, holds, err := registry.Misplaced(ctx, stream, d, &checkpoint)
 	if err != nil {
 		return info, err
 	}
@@ -89,11 +90,11 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	next := checkpoint
 	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
 	if moved {
-		setPosition(&next, d, stream.CachedInfo())
+		registry.SetPosition(&next, d, stream.CachedInfo())
 	}
 	var gap *meshtype.Gap
 	if r.sub.tap {
-		if gap, err = lookAhead(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
+		if gap, err = registry.LookAhead(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
 			return info, err
 		}
 	}
@@ -105,7 +106,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	case errors.Is(err, meshtype.ErrConflict): // another process has just done it
 		return info, nil
 	case err == nil && gap != nil:
-		logGap(r.bus, r.sub.Name, *gap)
+		registry.LogGap(r.bus, r.sub.Name, *gap)
 	}
 	return info, err
 }

@@ -63,7 +63,7 @@ func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly
 func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
-	info, err := o.r.registry.durableInfo(ctx, o.r.durableName())
+	info, err := o.r.registry.DurableInfo(ctx, o.r.durableName())
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return &jetstream.ConsumerInfo{}, nil
 	}

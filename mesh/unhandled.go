@@ -81,7 +81,7 @@ func (h *handlers) read(ctx context.Context, pool *Pool) error {
 	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
 	h.at = time.Now()
-	processes, err := pool.registry.processes(ctx)
+	processes, err := pool.registry.Processes(ctx)
 	if err != nil {
 		return err
 	}

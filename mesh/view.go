@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/jsx/streamread"
@@ -29,7 +30,7 @@ type View struct {
 
 	bus      *bus.Bus
 	ledger   *ledger.Ledger
-	registry *Registry
+	registry *registry.Registry
 	letters  *Store
 
 	mu    sync.Mutex
@@ -70,7 +71,7 @@ func newSeen() *seen {
 }
 
 // newView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func newView(b *bus.Bus, l *ledger.Ledger, reg *Registry, letters *Store) *View {
+func newView(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *Store) *View {
 	return &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
 		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
@@ -305,4 +306,34 @@ func (v *View) IsTap(subscription string) bool {
 func (v *View) isTapLocked(subscription string) bool {
 	tap, durable := v.taps[subscription]
 	return tap || !durable && strings.HasPrefix(subscription, hookstream.QueuePrefix)
+}
+
+// Subscriptions are the names of those that have failure records.
+func (v *View) Subscriptions() []string {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	var names []string
+	for from := range v.origins {
+		names = append(names, from.subscription)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Forget drops the view's entries for a subscription whose records were deleted. Otherwise the view notices the deletion
+// within a minute, or later where there are very many records: the server does not announce purges.
+func (v *View) Forget(subscription string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, s := range []*seen{v.seen, v.next} {
+		if s == nil {
+			continue
+		}
+		for key := range s.records {
+			if strings.HasPrefix(key, subscription+".") {
+				s.drop(key)
+			}
+		}
+		maps.DeleteFunc(s.others, func(key string, _ bool) bool { return strings.HasPrefix(key, subscription+".") })
+	}
 }

@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -116,8 +116,8 @@ func (reg *Registry) ReconcilePauses(ctx context.Context) error {
 	return nil
 }
 
-// copyPause sets a durable that is to be made as the checkpoint says.
-func copyPause(f *meshtype.Checkpoint, cfg *jetstream.ConsumerConfig, now time.Time) {
+// CopyPause sets a durable that is to be made as the checkpoint says.
+func CopyPause(f *meshtype.Checkpoint, cfg *jetstream.ConsumerConfig, now time.Time) {
 	if f != nil && f.PausedUntil.After(now) {
 		until := f.PausedUntil.UTC()
 		cfg.PauseUntil = &until

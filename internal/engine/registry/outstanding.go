@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -20,7 +20,7 @@ func (reg *Registry) Outstanding(ctx context.Context, subscription, consumer, ev
 	}
 	floor := uint64(0) // without a durable, everything may come to one that is made anew
 	for _, name := range []string{reg.bus.Names.OwnerDurable(subscription), reg.bus.Names.TapDurable(subscription)} {
-		info, err := reg.durableInfo(ctx, name)
+		info, err := reg.DurableInfo(ctx, name)
 		if errors.Is(err, jetstream.ErrConsumerNotFound) {
 			continue
 		}

@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -42,7 +42,7 @@ func (reg *Registry) RepeatedAfterSnapshot(ctx context.Context, d *jetstream.Con
 	if stream.CachedInfo().Config.Retention == jetstream.WorkQueuePolicy {
 		return 0, nil // it has deleted them
 	}
-	delivered, err := countBetween(ctx, stream, "", filtersOf(d.Config), d.AckFloor.Stream+1, d.Delivered.Stream)
+	delivered, err := countBetween(ctx, stream, "", FiltersOf(d.Config), d.AckFloor.Stream+1, d.Delivered.Stream)
 	return delivered - min(delivered, uint64(d.NumAckPending)), err
 }
 

@@ -1,6 +1,8 @@
-package mesh
+package registry
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,8 +17,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// durableConfig is the configuration of a subscription's durable; where it begins is not set.
-func durableConfig(n meshtype.Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
+// DurableConfig is the configuration of a subscription's durable; where it begins is not set.
+func DurableConfig(n meshtype.Names, kind, subscription string, consumers []string, ackWait time.Duration, ordered bool) jetstream.ConsumerConfig {
 	filters := []string{n.ReplayFilter(subscription)}
 	for _, c := range consumers {
 		filters = append(filters, n.ConsumerFilter(c))
@@ -35,14 +37,14 @@ func durableConfig(n meshtype.Names, kind, subscription string, consumers []stri
 		Metadata:      map[string]string{metaKind: kind, metaConsumers: strings.Join(consumers, ",")},
 	}
 	if ordered {
-		cfg.Metadata[metaOrdered] = "true"
+		cfg.Metadata[MetaOrdered] = "true"
 	}
 	return cfg
 }
 
-func compareDurable(want, got jetstream.ConsumerConfig) error {
+func CompareDurable(want, got jetstream.ConsumerConfig) error {
 	var diff topology.Differences
-	got.FilterSubjects = filtersOf(got)
+	got.FilterSubjects = FiltersOf(got)
 	slices.Sort(want.FilterSubjects)
 	slices.Sort(got.FilterSubjects)
 	diff.Check("filter_subjects", got.FilterSubjects, want.FilterSubjects)
@@ -68,3 +70,28 @@ func compareDurable(want, got jetstream.ConsumerConfig) error {
 
 // maxDescription leaves room for an ellipsis within the 4,096 bytes that a server allows a consumer's description.
 const maxDescription = 4093
+
+// makeDurable makes the durable of a subscription behind its checkpoint.
+func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ackWait time.Duration) error {
+	stream, err := reg.bus.Events(ctx)
+	if err != nil {
+		return err
+	}
+	cfg := DurableConfig(reg.bus.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
+	if err := StartAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
+		return err
+	}
+	CopyPause(&f, &cfg, reg.bus.Now())
+	if _, err := stream.CreateConsumer(ctx, cfg); err != nil {
+		return fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
+	}
+	return nil
+}
+
+func (reg *Registry) DeleteDurable(ctx context.Context, name string) error {
+	err := reg.bus.JS.DeleteConsumer(ctx, reg.bus.Names.EventsStream(), name)
+	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return fmt.Errorf("mesh: delete durable %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"cmp"
@@ -8,9 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/taptypes"
@@ -124,7 +121,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		if _, err := reg.checkpointNow(ctx, s.Durable.Name); err != nil {
 			return done, err
 		}
-		if err := reg.deleteDurable(ctx, s.Durable.Name); err != nil {
+		if err := reg.DeleteDurable(ctx, s.Durable.Name); err != nil {
 			return done, err
 		}
 	}
@@ -135,7 +132,7 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 		}
 	}
 	if renamed || (s.Floor != nil || s.Durable != nil) && o.Forget {
-		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), limitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
+		if err := reg.Checkpoints.Delete(ctx, wire.DurableName(reg.bus.Names, s.Kind, name), LimitKey(name), kv.RetriesKey(name), assignmentKey(name), taptypes.Key(name)); err != nil {
 			return done, err
 		}
 	}
@@ -179,34 +176,9 @@ func (reg *Registry) checkpointNow(ctx context.Context, durable string) (meshtyp
 		return meshtype.Checkpoint{}, err
 	}
 	return kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, _ bool) bool {
-		if found && (!sameStream(f, stream.CachedInfo()) || !covers(f, d.Consumers) || d.AckFloor > f.Seq) {
-			setPosition(f, d, stream.CachedInfo())
+		if found && (!sameStream(f, stream.CachedInfo()) || !Covers(f, d.Consumers) || d.AckFloor > f.Seq) {
+			SetPosition(f, d, stream.CachedInfo())
 		}
 		return found
 	})
-}
-
-func (reg *Registry) deleteDurable(ctx context.Context, name string) error {
-	err := reg.bus.JS.DeleteConsumer(ctx, reg.bus.Names.EventsStream(), name)
-	if err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
-		return fmt.Errorf("mesh: delete durable %s: %w", name, err)
-	}
-	return nil
-}
-
-// makeDurable makes the durable of a subscription behind its checkpoint.
-func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ackWait time.Duration) error {
-	stream, err := reg.bus.Events(ctx)
-	if err != nil {
-		return err
-	}
-	cfg := durableConfig(reg.bus.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
-	if err := startAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
-		return err
-	}
-	copyPause(&f, &cfg, reg.bus.Now())
-	if _, err := stream.CreateConsumer(ctx, cfg); err != nil {
-		return fmt.Errorf("mesh: create durable %s: %w", cfg.Durable, err)
-	}
-	return nil
 }

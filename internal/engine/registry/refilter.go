@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -50,7 +50,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 			return 0, err
 		}
 	}
-	if err := reg.Checkpoints.claim(ctx, s.Kind, name, consumers); err != nil {
+	if err := reg.Checkpoints.Claim(ctx, s.Kind, name, consumers); err != nil {
 		return 0, err
 	}
 
@@ -61,7 +61,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 	}
 	var old *jetstream.ConsumerInfo
 	if s.Durable != nil {
-		if old, err = reg.durableInfo(ctx, durable); err != nil {
+		if old, err = reg.DurableInfo(ctx, durable); err != nil {
 			return 0, err
 		}
 		if checkpoint, err = reg.checkpointNow(ctx, durable); err != nil {
@@ -84,7 +84,7 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 		return 0, err
 	}
 	if old != nil {
-		if err := reg.deleteDurable(ctx, durable); err != nil {
+		if err := reg.DeleteDurable(ctx, durable); err != nil {
 			return 0, err
 		}
 		if err := reg.makeDurable(ctx, checkpoint, old.Config.AckWait); err != nil {

@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -30,7 +30,7 @@ func (reg *Registry) checkPlanSize(p *movePlan, from string) error {
 // applyMove replaces the durables by paused ones. Every step may be repeated.
 func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	from, to := p.From.Checkpoint.Subscription, p.To.Checkpoint.Subscription
-	if err := reg.Checkpoints.claim(ctx, meshtype.KindOwner, to, nil); err != nil {
+	if err := reg.Checkpoints.Claim(ctx, meshtype.KindOwner, to, nil); err != nil {
 		return err
 	}
 	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint it would
@@ -44,7 +44,7 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 		return err
 	}
 	for _, name := range []string{from, to} {
-		if err := reg.deleteDurable(ctx, reg.bus.Names.OwnerDurable(name)); err != nil {
+		if err := reg.DeleteDurable(ctx, reg.bus.Names.OwnerDurable(name)); err != nil {
 			return err
 		}
 	}
@@ -72,7 +72,7 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 // placeOwner gives a subscription its assignment, checkpoint and durable.
 func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
 	name, checkpoint := o.Checkpoint.Subscription, o.Checkpoint
-	_, err := reg.assign(ctx, name, func(a *assignment) {
+	_, err := reg.assign(ctx, name, func(a *Assignment) {
 		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
 		a.Handled = map[string]handled{}
 		for _, consumer := range checkpoint.Consumers {
@@ -87,7 +87,7 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 	}
 	durable := reg.bus.Names.OwnerDurable(name)
 	for try := 1; ; try++ { // a process of an older release may make the durable meanwhile, with the consumers of its code
-		if err := reg.deleteDurable(ctx, durable); err != nil {
+		if err := reg.DeleteDurable(ctx, durable); err != nil {
 			return err
 		}
 		if err := reg.Checkpoints.Set(ctx, durable, checkpoint); err != nil {
@@ -114,7 +114,7 @@ func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer str
 		next = h.Except[0]
 	}
 	err = eachReplay(ctx, stream, filter, next, math.MaxUint64, func(msg *jetstream.RawStreamMsg, e event.Event) error {
-		if h.has(msg.Sequence, msg.Time) {
+		if h.Has(msg.Sequence, msg.Time) {
 			return nil
 		}
 		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)

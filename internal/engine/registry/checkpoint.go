@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
@@ -16,8 +15,8 @@ import (
 // clockSkew is the allowed clock difference between the servers of a cluster.
 const clockSkew = 5 * time.Second
 
-// setPosition copies a durable's position; messages that it counts as acked stay acked.
-func setPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
+// SetPosition copies a durable's position; messages that it counts as acked stay acked.
+func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
 	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
 	if !sameStream(f, stream) {
 		f.Counted = nil
@@ -30,8 +29,8 @@ func sameStream(f *meshtype.Checkpoint, stream *jetstream.StreamInfo) bool {
 	return !f.StreamCreated.IsZero() && natsconn.Continues(stream, f.StreamCreated)
 }
 
-// covers reports whether everything of these consumers was answered up to the checkpoint.
-func covers(f *meshtype.Checkpoint, consumers []string) bool {
+// Covers reports whether everything of these consumers was answered up to the checkpoint.
+func Covers(f *meshtype.Checkpoint, consumers []string) bool {
 	return len(except(consumers, f.Consumers)) == 0
 }
 
@@ -54,8 +53,8 @@ func streamLostEnd(ctx context.Context, f *meshtype.Checkpoint, stream jetstream
 	return msg.Time.After(f.At.Add(clockSkew)), nil
 }
 
-// startAtCheckpoint sets a durable that is to be made behind the checkpoint.
-func startAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
+// StartAtCheckpoint sets a durable that is to be made behind the checkpoint.
+func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
 	cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverAllPolicy, 0, nil
 	if !sameStream(f, stream.CachedInfo()) {
 		return nil
@@ -74,12 +73,12 @@ func startAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetst
 	return nil
 }
 
-// misplaced says what is wrong with the place of a durable, "" if nothing is, and whether the
+// Misplaced says what is wrong with the place of a durable, "" if nothing is, and whether the
 // checkpoint is still true. The checkpoint must have been read before the durable's state, and that
 // before the stream's.
-func misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, checkpoint *meshtype.Checkpoint) (why string, holds bool, err error) {
+func Misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable, checkpoint *meshtype.Checkpoint) (why string, holds bool, err error) {
 	info := stream.CachedInfo()
-	holds = checkpoint != nil && sameStream(checkpoint, info) && covers(checkpoint, d.Consumers)
+	holds = checkpoint != nil && sameStream(checkpoint, info) && Covers(checkpoint, d.Consumers)
 	if holds {
 		cut, err := streamLostEnd(ctx, checkpoint, stream)
 		if err != nil {
@@ -98,26 +97,4 @@ func misplaced(ctx context.Context, stream jetstream.Stream, d meshtype.Durable,
 		why = fmt.Sprintf("the server reset the durable to message %d, before its checkpoint at %d", d.Delivered, checkpoint.Seq)
 	}
 	return why, holds, nil
-}
-
-// checkpointTimeout bounds the last checkpoint of a process that ends.
-const checkpointTimeout = 2 * time.Second
-
-// checkpoint stores where the durables stand at the end of Run.
-func (pool *Pool) checkpoint(runners []*runner) {
-	if !pool.bus.Conn.IsConnected() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
-	defer cancel()
-	_ = bus.EachTogether(len(runners), func(i int) error {
-		r := runners[i]
-		if r.streamOf().IsZero() {
-			return nil // it never began
-		}
-		if _, err := r.inspect(ctx); err != nil {
-			r.log.Debug().Err(err).Msg("cannot store the final checkpoint")
-		}
-		return nil
-	})
 }

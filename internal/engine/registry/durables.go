@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -28,7 +28,7 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 	}
 	var list []meshtype.Durable
 	for _, info := range infos {
-		if d, ok := durableOf(info); ok {
+		if d, ok := DurableOf(info); ok {
 			list = append(list, d)
 		}
 	}
@@ -42,8 +42,8 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 	return list, nil
 }
 
-// durableOf reports false for a consumer that is no subscription's.
-func durableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
+// DurableOf reports false for a consumer that is no subscription's.
+func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	cfg := info.Config
 	prefix, ok := map[string]string{meshtype.KindOwner: meshtype.Names{}.OwnerDurable(""), meshtype.KindTap: meshtype.Names{}.TapDurable("")}[cfg.Metadata[metaKind]]
 	subscription, named := strings.CutPrefix(cfg.Durable, prefix)
@@ -51,7 +51,7 @@ func durableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		return meshtype.Durable{}, false
 	}
 	d := meshtype.Durable{
-		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[metaOrdered] == "true", Filters: filtersOf(cfg),
+		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[MetaOrdered] == "true", Filters: FiltersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
 	}
@@ -64,8 +64,8 @@ func durableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 	return d, true
 }
 
-// filtersOf are the subjects a consumer filters, however it was configured.
-func filtersOf(cfg jetstream.ConsumerConfig) []string {
+// FiltersOf are the subjects a consumer filters, however it was configured.
+func FiltersOf(cfg jetstream.ConsumerConfig) []string {
 	if len(cfg.FilterSubjects) == 0 && cfg.FilterSubject != "" {
 		return []string{cfg.FilterSubject}
 	}
@@ -120,21 +120,24 @@ func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error
 
 // Durable looks up the durable of a name. mesh.Mesh.Durable has the full contract.
 func (reg *Registry) Durable(ctx context.Context, name string) (d meshtype.Durable, found bool, err error) {
-	info, err := reg.durableInfo(ctx, name)
+	info, err := reg.DurableInfo(ctx, name)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return d, false, nil
 	}
 	if err != nil {
 		return d, false, err
 	}
-	d, found = durableOf(info)
+	d, found = DurableOf(info)
 	return d, found, nil
 }
 
-func (reg *Registry) durableInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
+func (reg *Registry) DurableInfo(ctx context.Context, name string) (*jetstream.ConsumerInfo, error) {
 	c, err := reg.bus.JS.Consumer(ctx, reg.bus.Names.EventsStream(), name)
 	if err != nil {
 		return nil, fmt.Errorf("mesh: look up durable %s: %w", name, err)
 	}
 	return c.CachedInfo(), nil
 }
+
+// MetaOrdered marks the durable of an ordered subscription.
+const MetaOrdered = "mesh.ordered"

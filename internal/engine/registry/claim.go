@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -42,8 +42,8 @@ func (f Checkpoints) release(ctx context.Context, key, subscription string) erro
 	return kv.DeleteUnless(ctx, f.Bucket, key, func(c claim) bool { return c.Subscription != subscription })
 }
 
-// claim makes a name, and the consumers of an owner, the subscription's, or says who has them.
-func (f Checkpoints) claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
+// Claim makes a name, and the consumers of an owner, the subscription's, or says who has them.
+func (f Checkpoints) Claim(ctx context.Context, kind, subscription string, consumers []string) (err error) {
 	want := claim{Subscription: subscription, Kind: kind, At: time.Now()}
 	keys := []string{nameKey(subscription)}
 	if kind == meshtype.KindOwner {
@@ -100,9 +100,9 @@ func secondOwner(consumer, owner, second string) error {
 // claimsKey stands in the bucket while every durable has its claim there.
 const claimsKey = "claims.whole"
 
-// restoreClaims claims, once, for durables that have lost their claims with the
+// RestoreClaims claims, once, for durables that have lost their claims with the
 // bucket, or a new subscription might take their names and consumers.
-func (reg *Registry) restoreClaims(ctx context.Context) error {
+func (reg *Registry) RestoreClaims(ctx context.Context) error {
 	reg.restoring.Lock()
 	defer reg.restoring.Unlock()
 	if reg.restored {
@@ -118,7 +118,7 @@ func (reg *Registry) restoreClaims(ctx context.Context) error {
 			return err
 		}
 		for _, d := range list {
-			err := reg.Checkpoints.claim(ctx, d.Kind, d.Subscription, d.Consumers)
+			err := reg.Checkpoints.Claim(ctx, d.Kind, d.Subscription, d.Consumers)
 			if err != nil && !errors.As(err, new(*claimedError)) {
 				return err
 			}

@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err := reg.checkIdle(ctx, old, force); err != nil {
 		return err
 	}
-	if err := reg.Checkpoints.claim(ctx, old.Kind, to, nil); err != nil {
+	if err := reg.Checkpoints.Claim(ctx, old.Kind, to, nil); err != nil {
 		return err
 	}
 
@@ -54,7 +54,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	oldDurable := wire.DurableName(reg.bus.Names, old.Kind, from)
 	var ackWait time.Duration
 	if old.Durable != nil {
-		info, err := reg.durableInfo(ctx, oldDurable)
+		info, err := reg.DurableInfo(ctx, oldDurable)
 		if err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err != nil {
 		return err
 	}
-	if err := reg.deleteDurable(ctx, oldDurable); err != nil {
+	if err := reg.DeleteDurable(ctx, oldDurable); err != nil {
 		return err
 	}
 	copied, err := reg.ledger.MoveRecords(ctx, from, to, nil)
@@ -77,10 +77,10 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 	if err := reg.moveReplays(ctx, checkpoint, from, to); err != nil {
 		return err
 	}
-	if a, err := reg.assignment(ctx, from); err != nil {
+	if a, err := reg.Assignment(ctx, from); err != nil {
 		return err
 	} else if a.ID != "" {
-		if _, err := reg.assign(ctx, to, func(next *assignment) { *next = a }); err != nil {
+		if _, err := reg.assign(ctx, to, func(next *Assignment) { *next = a }); err != nil {
 			return err
 		}
 	}
@@ -156,8 +156,8 @@ func eachReplay(ctx context.Context, stream jetstream.Stream, filter string, nex
 	}
 }
 
-// formerNames are the names that a subscription had before.
-func (reg *Registry) formerNames(ctx context.Context, subscription string) ([]string, error) {
+// FormerNames are the names that a subscription had before.
+func (reg *Registry) FormerNames(ctx context.Context, subscription string) ([]string, error) {
 	var names []string
 	for _, kind := range []string{meshtype.KindOwner, meshtype.KindTap} {
 		var f meshtype.Checkpoint

@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -187,13 +188,13 @@ func (reg *Registry) halt(ctx context.Context, j *journal, s meshtype.Subscripti
 			return err
 		}
 	}
-	_, err := reg.assign(ctx, s.Name, func(a *assignment) { a.Command = j.Command })
+	_, err := reg.assign(ctx, s.Name, func(a *Assignment) { a.Command = j.Command })
 	return err
 }
 
 func (reg *Registry) resume(ctx context.Context, j *journal) error {
 	for name, until := range j.Pauses {
-		if _, err := reg.assign(ctx, name, func(a *assignment) { a.Command = "" }); err != nil {
+		if _, err := reg.assign(ctx, name, func(a *Assignment) { a.Command = "" }); err != nil {
 			return err
 		}
 		if _, err := reg.setPause(ctx, name, until); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
@@ -212,7 +213,7 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 	const calmLooks = 5 // between two pulls nobody seems to wait
 	calm, unacked := 0, 0
 	for began := time.Now(); ; {
-		info, err := reg.durableInfo(ctx, d.Name)
+		info, err := reg.DurableInfo(ctx, d.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -247,11 +248,11 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 
 // stillRunning lists the processes of a halted subscription whose handlers run, and on request those that have not answered.
 func (reg *Registry) stillRunning(ctx context.Context, subscription string, silentToo bool) ([]string, error) {
-	a, err := reg.assignment(ctx, subscription)
+	a, err := reg.Assignment(ctx, subscription)
 	if err != nil {
 		return nil, err
 	}
-	processes, err := reg.processes(ctx)
+	processes, err := reg.Processes(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -262,7 +263,7 @@ func (reg *Registry) stillRunning(ctx context.Context, subscription string, sile
 		}
 	}
 	err = reg.Checkpoints.All(ctx, reportKey(subscription, "*"), func(_ string, data []byte, _ uint64) {
-		var r stopReport
+		var r StopReport
 		if json.Unmarshal(data, &r) == nil && r.Assignment == a.ID {
 			_, listed := running[r.Instance]
 			running[r.Instance] = listed && !r.Stopped
@@ -270,4 +271,12 @@ func (reg *Registry) stillRunning(ctx context.Context, subscription string, sile
 	})
 	maps.DeleteFunc(running, func(_ string, runs bool) bool { return !runs })
 	return slices.Sorted(maps.Keys(running)), err
+}
+
+// pauseFor sleeps. If ctx ends first, it returns the cause.
+func pauseFor(ctx context.Context, d time.Duration) error {
+	if retry.Sleep(ctx, d) != nil {
+		return context.Cause(ctx)
+	}
+	return nil
 }

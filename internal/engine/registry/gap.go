@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"context"
@@ -93,7 +93,7 @@ func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d 
 	var fault error
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, d.Name, func(f *meshtype.Checkpoint, _ bool) bool {
 		if !sameStream(f, stream.CachedInfo()) {
-			setPosition(f, d, stream.CachedInfo())
+			SetPosition(f, d, stream.CachedInfo())
 		}
 		if g, fault = reg.willMiss(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
 			return false
@@ -107,7 +107,7 @@ func (reg *Registry) noteMissed(ctx context.Context, stream jetstream.Stream, d 
 		return true
 	})
 	if err = errors.Join(err, fault); err == nil && g.Count > 0 {
-		logGap(reg.bus, d.Subscription, g)
+		LogGap(reg.bus, d.Subscription, g)
 	}
 	return err
 }
@@ -140,27 +140,27 @@ func (reg *Registry) willMiss(ctx context.Context, stream jetstream.Stream, d me
 	}, nil
 }
 
-func logGap(b *bus.Bus, subscription string, g meshtype.Gap) {
+func LogGap(b *bus.Bus, subscription string, g meshtype.Gap) {
 	b.Log.Error().Str("subscription", subscription).Strs("consumer", g.Consumers).Uint64("from", g.From).Uint64("to", g.To).Uint64("count", g.Count).
 		Msg("events were removed from the stream before the tap had handled them: refill it from the outbox with `jetmesh subs refill`")
 }
 
-// removed counts the messages that the stream has lost.
-func removed(stream jetstream.Stream) uint64 {
+// RemovedMessages counts the messages that the stream has lost.
+func RemovedMessages(stream jetstream.Stream) uint64 {
 	state := stream.CachedInfo().State
 	return state.LastSeq - min(state.LastSeq, state.Msgs)
 }
 
-// lookAhead compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
+// LookAhead compares a tap's last known pending messages with the stream, updates f.Ahead, and returns the gap, if any.
 // before is the stream's count of removed messages when the durable was looked up: the next call checks for later purges.
-func lookAhead(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *meshtype.Checkpoint, holds bool) (*meshtype.Gap, error) {
+func LookAhead(ctx context.Context, stream jetstream.Stream, tap string, before uint64, info *jetstream.ConsumerInfo, f *meshtype.Checkpoint, holds bool) (*meshtype.Gap, error) {
 	now := meshtype.Ahead{
 		Durable: info.Created, Deliveries: info.Delivered.Consumer, Delivered: info.Delivered.Stream, Pending: info.NumPending,
 		Last: stream.CachedInfo().State.LastSeq, Removed: before,
 	}
 	var found *meshtype.Gap
-	if old := f.Ahead; holds && old != nil && old.Pending > 0 && old.Durable.Equal(now.Durable) && removed(stream) > old.Removed {
-		lost, err := lostOf(ctx, stream, filtersOf(info.Config), *old, now)
+	if old := f.Ahead; holds && old != nil && old.Pending > 0 && old.Durable.Equal(now.Durable) && RemovedMessages(stream) > old.Removed {
+		lost, err := lostOf(ctx, stream, FiltersOf(info.Config), *old, now)
 		if err != nil {
 			return nil, err
 		}

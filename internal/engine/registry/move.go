@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"cmp"
@@ -182,8 +182,8 @@ func (reg *Registry) planMove(ctx context.Context, j *journal, mv meshtype.Move,
 
 // findHandled notes, for each consumer of a stopped durable, which messages it has answered.
 func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerInfo, store MoveStore, into map[string]handled) error {
-	d, _ := durableOf(info)
-	a, err := reg.assignment(ctx, d.Subscription)
+	d, _ := DurableOf(info)
+	a, err := reg.Assignment(ctx, d.Subscription)
 	if err != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState
 	}
 	info := stream.CachedInfo()
 	f := meshtype.Checkpoint{
-		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[metaOrdered] == "true",
+		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[MetaOrdered] == "true",
 		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(meshtype.MaxPause).UTC(),
 	}
 	if s.Floor != nil {

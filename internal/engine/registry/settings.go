@@ -1,4 +1,4 @@
-package mesh
+package registry
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-func setCommand(s meshtype.Settings, subscription string) string {
+func SetCommand(s meshtype.Settings, subscription string) string {
 	command := "jetmesh subs set " + subscription
 	if s.AckWait != 0 {
 		command += " --ack-wait " + s.AckWait.String()
@@ -35,7 +35,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 	case wait < 0:
 		return check.Errorf("wait", "must be positive, not %s", wait)
 	}
-	return reg.changing(ctx, setCommand(to, name), func(ctx context.Context, j *journal) error {
+	return reg.changing(ctx, SetCommand(to, name), func(ctx context.Context, j *journal) error {
 		s, err := reg.Subscription(ctx, name)
 		if err != nil {
 			return err
@@ -57,8 +57,8 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 		}
 		cfg, ordered := info.Config, *cmp.Or(to.Ordered, &s.Durable.Ordered)
 		cfg.AckWait = cmp.Or(to.AckWait, cfg.AckWait)
-		if delete(cfg.Metadata, metaOrdered); ordered {
-			cfg.Metadata[metaOrdered] = "true"
+		if delete(cfg.Metadata, MetaOrdered); ordered {
+			cfg.Metadata[MetaOrdered] = "true"
 		}
 		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
@@ -69,7 +69,7 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 }
 
 func (reg *Registry) checkNobodyNeedsOrder(ctx context.Context, subscription string) error {
-	processes, err := reg.processes(ctx)
+	processes, err := reg.Processes(ctx)
 	for _, p := range processes {
 		if s := p.Subscription(subscription); s != nil && s.Ordered {
 			return refuseChange("the code of process %s sets Ordered for subscription %s: deploy it without Ordered first (a killed process counts for %s)",

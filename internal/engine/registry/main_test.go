@@ -1,0 +1,12 @@
+package registry
+
+import (
+	"os"
+	"testing"
+
+	"jetmesh/internal/testkit/leaktest"
+)
+
+func TestMain(m *testing.M) {
+	os.Exit(leaktest.Run(m.Run))
+}

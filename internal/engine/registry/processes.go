@@ -1,0 +1,46 @@
+package registry
+
+import (
+	"context"
+
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/event"
+)
+
+func (reg *Registry) Processes(ctx context.Context) ([]roster.Process, error) {
+	return roster.List(ctx, reg.Checkpoints.Bucket, reg.bus.Now())
+}
+
+// SkipsUnowned reports whether a subscription has running processes, and all of them skip the messages that were published for
+// taps alone. Processes of older releases handle those messages.
+func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (skips bool, err error) {
+	processes, err := reg.Processes(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, p := range processes {
+		if p.Subscription(subscription) == nil {
+			continue
+		}
+		if skips = p.SkipsUnowned; !skips {
+			break
+		}
+	}
+	return skips, nil
+}
+
+// A StopReport is a process's answer to a command that stops its subscription.
+type StopReport struct {
+	Assignment string `json:"assignment"`
+	Instance   string `json:"instance"`
+	Stopped    bool   `json:"stopped"` // false: its handlers still run
+}
+
+func reportKey(subscription, instance string) string {
+	return "stopped." + subscription + "." + instance
+}
+
+func (reg *Registry) Report(ctx context.Context, subscription string, r StopReport) error {
+	r.Instance = reg.bus.Instance
+	return reg.Checkpoints.Set(ctx, reportKey(subscription, event.KeyToken(r.Instance)), r)
+}

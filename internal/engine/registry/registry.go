@@ -1,0 +1,41 @@
+package registry
+
+import (
+	"context"
+	"sync"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/jsx/kv"
+)
+
+// A Registry reads and changes the subscriptions that the server knows. It is safe for concurrent use.
+type Registry struct {
+	Checkpoints Checkpoints
+
+	bus    *bus.Bus
+	ledger *ledger.Ledger
+
+	restoring sync.Mutex
+	restored  bool // the claims of all durables are there
+}
+
+// New opens the bucket of checkpoints.
+func New(b *bus.Bus, l *ledger.Ledger) *Registry {
+	return &Registry{Checkpoints: Checkpoints{kv.Open(b.JS, b.Names.FloorsBucket())}, bus: b, ledger: l}
+}
+
+// Checkpoints is the bucket mesh-floors: checkpoints under the durable's name, claims under owner.<consumer> and name.<subscription>.
+type Checkpoints struct{ *kv.Bucket }
+
+// HalfFull reports whether the bucket is known to have less room left than it holds.
+func (f Checkpoints) HalfFull(ctx context.Context) bool {
+	s, err := f.JS.Stream(ctx, f.Stream)
+	if err != nil {
+		return false
+	}
+	info := s.CachedInfo()
+	return info.Config.MaxBytes > 0 && info.State.Bytes > uint64(info.Config.MaxBytes)/2
+}
+
+func LimitKey(subscription string) string { return "limit." + subscription }
