@@ -102,7 +102,7 @@ func (d *delivery) reject(ctx context.Context, why error) {
 // bury stores a dead letter and then ends the message. While the dead letter cannot be stored
 // the message comes back, without its handler, and holds up no others.
 func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settled) {
-	if err := d.r.dead.bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
+	if err := d.r.dead.Bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
 		bus.LogFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
 		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
 		d.finish(ctx, settled{answer: nakAfter(delay)})

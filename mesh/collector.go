@@ -187,7 +187,7 @@ func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runne
 		}
 		return fmt.Errorf("mesh: open stream %s: %w", pool.bus.Names.DeadStream(), err)
 	}
-	depths, err := pool.dead.deadDepths(ctx, stream)
+	depths, err := pool.dead.DeadDepths(ctx, stream)
 	if err != nil {
 		return err
 	}

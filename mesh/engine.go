@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
@@ -23,7 +24,7 @@ type engine struct {
 	*topology.Manager
 	*ledger.Ledger
 	*registry.Registry
-	*Store
+	*deadletter.Store
 
 	pool *Pool
 }

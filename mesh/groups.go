@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh/meshtype"
 )
@@ -111,7 +112,7 @@ func (v *View) failureOf(d *meshtype.DeadLetter) *viewed {
 		return r
 	}
 	r = &viewed{Record: meshtype.Record{Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
-	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadText {
+	if r.group(map[string]cause{}); len(d.ErrorMessage) >= deadletter.DeadText {
 		r.variant = "" // a code may have been cut off, so the letter belongs to no variant
 	}
 	return r

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
@@ -66,7 +67,7 @@ type Mesh struct {
 	topology *topology.Manager
 	ledger   *ledger.Ledger
 	registry *registry.Registry
-	dead     *Store
+	dead     *deadletter.Store
 	pool     *Pool
 
 	buckets sync.Map // of [Documents]: *kv.Bucket by name
@@ -115,7 +116,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b)}
 	m.registry = registry.New(b, m.ledger)
-	m.dead = NewStore(b, m.registry)
+	m.dead = deadletter.New(b, m.registry)
 	m.pool = NewPool(b, m.topology, m.ledger, m.registry, m.dead, poolConfig{
 		DrainTimeout: cfg.DrainTimeout, CheckpointInterval: cfg.CheckpointInterval, MetricEventTypes: cfg.MetricEventTypes,
 	})

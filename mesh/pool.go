@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
@@ -21,7 +22,7 @@ type Pool struct {
 	topology *topology.Manager
 	ledger   *ledger.Ledger
 	registry *registry.Registry
-	dead     *Store
+	dead     *deadletter.Store
 	cfg      poolConfig
 
 	flood        logging.Flood
@@ -45,7 +46,7 @@ type poolConfig struct {
 }
 
 // NewPool makes a pool. It starts nothing.
-func NewPool(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.Registry, dead *Store, cfg poolConfig) *Pool {
+func NewPool(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.Registry, dead *deadletter.Store, cfg poolConfig) *Pool {
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      ledger.NewDecisionWatcher(l),

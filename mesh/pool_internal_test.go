@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
@@ -27,5 +28,5 @@ func newPool(t *testing.T) *Pool {
 		t.Fatal(err)
 	}
 	reg := registry.New(b, l)
-	return NewPool(b, streams, l, reg, NewStore(b, reg), poolConfig{})
+	return NewPool(b, streams, l, reg, deadletter.New(b, reg), poolConfig{})
 }

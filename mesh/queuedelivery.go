@@ -137,7 +137,7 @@ func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Reco
 }
 
 func (pool *Pool) buryQueued(ctx context.Context, d queued, rec *meshtype.Record) (sibling.QueueResult, error) {
-	if err := pool.dead.bury(ctx, d.event, rec, 0); err != nil {
+	if err := pool.dead.Bury(ctx, d.event, rec, 0); err != nil {
 		return sibling.QueueResult{}, err
 	}
 	d.Log.Error().Str("subscription", d.Queue).Str("event_id", d.event.ID).Str("type", d.event.Type).Str("error", rec.ErrorMessage).

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
@@ -29,7 +30,7 @@ type runner struct {
 	bus      *bus.Bus
 	ledger   *ledger.Ledger
 	registry *registry.Registry
-	dead     *Store
+	dead     *deadletter.Store
 
 	sub       *plan
 	log       zerolog.Logger

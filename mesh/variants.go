@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/mesh/meshtype"
 )
@@ -61,9 +62,9 @@ func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorF
 		return v.letters.DeadLetters(ctx, f, limit, cursor)
 	}
 	candidates, indexed := v.candidates(by)
-	return v.letters.deadLetters(ctx, f, limit, cursor, deadSearch{
-		keep: func(d *meshtype.DeadLetter) bool { return v.Matches(d, by) },
-		skip: func(below uint64) uint64 {
+	return v.letters.Search(ctx, f, limit, cursor, deadletter.Narrowing{
+		Keep: func(d *meshtype.DeadLetter) bool { return v.Matches(d, by) },
+		Skip: func(below uint64) uint64 {
 			if below > indexed+1 {
 				return below
 			}

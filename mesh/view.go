@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
@@ -31,7 +32,7 @@ type View struct {
 	bus      *bus.Bus
 	ledger   *ledger.Ledger
 	registry *registry.Registry
-	letters  *Store
+	letters  *deadletter.Store
 
 	mu    sync.Mutex
 	*seen                     // what is shown
@@ -71,7 +72,7 @@ func newSeen() *seen {
 }
 
 // newView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func newView(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *Store) *View {
+func newView(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadletter.Store) *View {
 	return &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
 		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},

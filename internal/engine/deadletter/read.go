@@ -1,4 +1,4 @@
-package mesh
+package deadletter
 
 import (
 	"cmp"
@@ -23,16 +23,16 @@ import (
 
 // DeadLetters lists dead letters, newest first, without their payloads. mesh.Mesh.DeadLetters has the full contract.
 func (st *Store) DeadLetters(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
-	return st.deadLetters(ctx, f, limit, cursor, deadSearch{func(*meshtype.DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
+	return st.Search(ctx, f, limit, cursor, Narrowing{func(*meshtype.DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
 }
 
-// A deadSearch narrows a list of dead letters.
-type deadSearch struct {
-	keep func(*meshtype.DeadLetter) bool
-	skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
+// A Narrowing narrows a list of dead letters.
+type Narrowing struct {
+	Keep func(*meshtype.DeadLetter) bool
+	Skip func(below uint64) uint64 // lowers a bound past letters that keep would drop
 }
 
-func (st *Store) deadLetters(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string, search deadSearch) (page []meshtype.DeadLetter, next string, err error) {
+func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string, by Narrowing) (page []meshtype.DeadLetter, next string, err error) {
 	if limit < 1 || limit > 200 {
 		return nil, "", check.Errorf("limit", "must be 1 to 200, not %d", limit)
 	}
@@ -53,7 +53,7 @@ func (st *Store) deadLetters(ctx context.Context, f meshtype.DeadFilter, limit i
 	}
 	// Backwards in windows that grow while they hold too little.
 	for window := uint64(256); below > state.FirstSeq && len(page) <= limit; window *= 2 {
-		if lower := search.skip(below); lower <= state.FirstSeq {
+		if lower := by.Skip(below); lower <= state.FirstSeq {
 			break
 		} else if lower < below {
 			below, window = lower, 4
@@ -66,7 +66,7 @@ func (st *Store) deadLetters(ctx context.Context, f meshtype.DeadFilter, limit i
 		if err != nil {
 			return nil, "", err
 		}
-		found = slices.DeleteFunc(found, func(d meshtype.DeadLetter) bool { return !search.keep(&d) })
+		found = slices.DeleteFunc(found, func(d meshtype.DeadLetter) bool { return !by.Keep(&d) })
 		slices.Reverse(found)
 		page = append(page, found...)
 		below = from
@@ -173,10 +173,10 @@ func (st *Store) DeadLetterDepths(ctx context.Context) (map[string]uint64, error
 	if err != nil {
 		return nil, fmt.Errorf("mesh: open stream %s: %w", st.bus.Names.DeadStream(), err)
 	}
-	return st.deadDepths(ctx, stream)
+	return st.DeadDepths(ctx, stream)
 }
 
-func (st *Store) deadDepths(ctx context.Context, stream jetstream.Stream) (map[string]uint64, error) {
+func (st *Store) DeadDepths(ctx context.Context, stream jetstream.Stream) (map[string]uint64, error) {
 	depths := map[string]uint64{}
 	if stream.CachedInfo().State.Msgs == 0 {
 		return depths, nil

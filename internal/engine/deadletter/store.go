@@ -1,4 +1,4 @@
-package mesh
+package deadletter
 
 import (
 	"jetmesh/internal/engine/bus"
@@ -11,5 +11,5 @@ type Store struct {
 	registry *registry.Registry // knows the former names of a subscription
 }
 
-// NewStore makes the store of a mesh's dead letters.
-func NewStore(b *bus.Bus, reg *registry.Registry) *Store { return &Store{bus: b, registry: reg} }
+// New makes the store of a mesh's dead letters.
+func New(b *bus.Bus, reg *registry.Registry) *Store { return &Store{bus: b, registry: reg} }

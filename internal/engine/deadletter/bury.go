@@ -1,4 +1,4 @@
-package mesh
+package deadletter
 
 import (
 	"context"
@@ -29,24 +29,24 @@ const (
 const (
 	deadAttempts      = 5
 	deadAttemptsBytes = 2560 // as encoded
-	deadText          = 256
+	DeadText          = 256
 )
 
-// bury publishes the dead letter of an exhausted event. It is idempotent: its message id
+// Bury publishes the dead letter of an exhausted event. It is idempotent: its message id
 // names event, subscription and generation.
-func (st *Store) bury(ctx context.Context, e *event.Event, r *meshtype.Record, streamSeq uint64) error {
+func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, streamSeq uint64) error {
 	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type),
 		fmt.Sprintf("%s#%s#%d", e.ID, r.Subscription, r.Generation))
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
 	set(hdrDeadCode, r.ErrorCode)
-	set(hdrDeadMessage, cloudevent.PercentEncode(bounds.Clip(r.ErrorMessage, deadText)))
+	set(hdrDeadMessage, cloudevent.PercentEncode(bounds.Clip(r.ErrorMessage, DeadText)))
 	set(cloudevent.HdrRetryCount, strconv.Itoa(r.RetryCount))
 	set(hdrDeadAt, r.UpdatedAt.UTC().Format(time.RFC3339Nano))
 	set(hdrDeadSeq, strconv.FormatUint(streamSeq, 10))
 	short := []meshtype.Attempt{}
 	for _, a := range r.Attempts[max(0, len(r.Attempts)-deadAttempts):] {
-		a.ErrorMessage = bounds.Clip(a.ErrorMessage, deadText/2)
+		a.ErrorMessage = bounds.Clip(a.ErrorMessage, DeadText/2)
 		short = append(short, a)
 	}
 	for {
