@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 
+	"jetmesh/internal/engine/view"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -49,4 +50,4 @@ func (m *Mesh) DiscardDeadLetter(ctx context.Context, seq uint64) error {
 }
 
 // NewView makes a view; it is empty and stale until its Run has read the bucket.
-func NewView(m *Mesh) *View { return newView(m.bus, m.ledger, m.registry, m.dead) }
+func NewView(m *Mesh) *view.View { return view.New(m.bus, m.ledger, m.registry, m.dead) }

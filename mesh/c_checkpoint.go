@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/event"
 )
 
 // checkpointTimeout bounds the last checkpoint of a process that ends.
@@ -27,4 +29,17 @@ func (pool *Pool) checkpoint(runners []*runner) {
 		}
 		return nil
 	})
+}
+
+// noteRetries stores the subscription's retry limit if it has changed.
+func (r *runner) noteRetries(ctx context.Context) {
+	want := r.sub.retries(new(event.Event))
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
+		same := found && *n == want
+		*n = want
+		return !same
+	})
+	if err != nil {
+		r.log.Debug().Err(err).Msg("cannot store the subscription's retry limit; operators will not see it")
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -55,12 +56,12 @@ func (engine) Until(s Subscription, t time.Time) Subscription {
 func (engine) PassesOver(s Subscription) bool { return passesOver(s.tap, s.AwaitHandler) }
 
 // BlockedIn is the view's Blocked.
-func (engine) BlockedIn(ctx context.Context, v *View, ordered map[string]bool) (map[string][]meshtype.BlockedKey, error) {
+func (engine) BlockedIn(ctx context.Context, v *view.View, ordered map[string]bool) (map[string][]meshtype.BlockedKey, error) {
 	return v.Blocked(ctx, ordered)
 }
 
 // Handled is the view's Handled.
-func (engine) Handled(v *View, durables []*meshtype.Durable) map[string]int64 {
+func (engine) Handled(v *view.View, durables []*meshtype.Durable) map[string]int64 {
 	return v.Handled(durables)
 }
 

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/engine/wire"
 )
 
@@ -58,3 +59,26 @@ type Recorded = ledger.Recorded
 
 // An OutcomeReader is the durable through which one outbox reads the outcomes of its events.
 type OutcomeReader = registry.OutcomeReader
+
+// A FailureGroup is how many records a subscription has that failed for the same reason, or were skipped after it.
+type FailureGroup = view.FailureGroup
+
+// A Tally counts failed and skipped events, or commands, in groups as they come and go, so that a summary does not look at
+// each. It is not safe for concurrent use.
+type Tally = view.Tally
+
+// A TallyKey identifies a group.
+type TallyKey = view.TallyKey
+
+// A Counted is an event or command in a [Tally]. It is ignored unless it is failed or skipped.
+type Counted = view.Counted
+
+// A FailureVariant is the failures of a group whose errors have the same HTTP, SMTP, SQLSTATE and gRPC codes.
+type FailureVariant = view.FailureVariant
+
+// An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
+type ErrorFilter = view.ErrorFilter
+
+// A View keeps the failure records in memory, for lists and summaries. [View.Run] follows the
+// bucket; every method may be called at any time and says how fresh its answer is.
+type View = view.View

@@ -1,4 +1,4 @@
-package mesh
+package view
 
 import (
 	"cmp"
@@ -71,8 +71,8 @@ func newSeen() *seen {
 	return &seen{records: map[string]*viewed{}, origins: map[origin]int{}, names: map[string]bool{}, others: map[string]bool{}, again: map[string]int{}}
 }
 
-// newView makes a view; it is empty and stale until [View.Run] has read the bucket.
-func newView(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadletter.Store) *View {
+// New makes a view; it is empty and stale until [View.Run] has read the bucket.
+func New(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadletter.Store) *View {
 	return &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
 		seen: newSeen(), dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},

@@ -1,4 +1,4 @@
-package mesh
+package view
 
 import (
 	"context"
@@ -9,19 +9,6 @@ import (
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh/event"
 )
-
-// noteRetries stores the subscription's retry limit if it has changed.
-func (r *runner) noteRetries(ctx context.Context) {
-	want := r.sub.retries(new(event.Event))
-	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
-		same := found && *n == want
-		*n = want
-		return !same
-	})
-	if err != nil {
-		r.log.Debug().Err(err).Msg("cannot store the subscription's retry limit; operators will not see it")
-	}
-}
 
 // followRetries keeps the retry limits of all subscriptions up to date until ctx ends.
 func (v *View) followRetries(ctx context.Context) {
