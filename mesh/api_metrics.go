@@ -1,6 +1,10 @@
 package mesh
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/engine/consume"
+)
 
 // Collector tells Prometheus about the mesh's subscriptions. Register it once:
 //
@@ -16,7 +20,7 @@ func (m *Mesh) Collector() prometheus.Collector {
 // CollectorOf is [Mesh.Collector] of all meshes of a process, which may come and go. They are of one prefix and on one server, which is
 // asked on the connection of the first; no two run a subscription of the same name. Without any mesh it tells the program's version alone.
 func CollectorOf(meshes func() []*Mesh) prometheus.Collector {
-	return NewCollector(func() (pools []*Pool) {
+	return consume.NewCollector(func() (pools []*consume.Pool) {
 		for _, m := range meshes() {
 			pools = append(pools, m.pool)
 		}

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
@@ -27,7 +28,7 @@ type engine struct {
 	*registry.Registry
 	*deadletter.Store
 
-	pool *Pool
+	pool *consume.Pool
 }
 
 // Engine is for the other packages of this module: no program can name its argument.

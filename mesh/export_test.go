@@ -1,4 +1,6 @@
 package mesh
 
+import "jetmesh/internal/engine/consume"
+
 // Probe shows the state of the mesh's runners.
-func (m *Mesh) Probe() Probe { return Probe{Pool: m.pool} }
+func (m *Mesh) Probe() consume.Probe { return consume.Probe{Pool: m.pool} }

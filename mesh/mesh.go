@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
@@ -68,7 +69,7 @@ type Mesh struct {
 	ledger   *ledger.Ledger
 	registry *registry.Registry
 	dead     *deadletter.Store
-	pool     *Pool
+	pool     *consume.Pool
 
 	buckets sync.Map // of [Documents]: *kv.Bucket by name
 
@@ -117,7 +118,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b)}
 	m.registry = registry.New(b, m.ledger)
 	m.dead = deadletter.New(b, m.registry)
-	m.pool = NewPool(b, m.topology, m.ledger, m.registry, m.dead, poolConfig{
+	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
 		DrainTimeout: cfg.DrainTimeout, CheckpointInterval: cfg.CheckpointInterval, MetricEventTypes: cfg.MetricEventTypes,
 	})
 	return m, nil

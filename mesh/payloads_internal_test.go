@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
@@ -70,8 +71,8 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 				t.Fatal(err)
 			}
 			e := event.Event{Consumer: "orders", Type: "order.placed", Headers: map[string]string{"x-version": c.version}, Payload: []byte(c.data)}
-			handler, _ := subs[0].handler(&e)
-			err = handler(t.Context(), Call{Event: &e})
+			handler, _ := subs[0].Handler(&e)
+			err = handler(t.Context(), consume.Call{Event: &e})
 			if c.want == "" && (err != nil || got.Total != c.total) {
 				t.Errorf("error %v, total %d", err, got.Total)
 			}

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
@@ -63,7 +64,7 @@ func serviceMain(text string) error {
 	}
 	if s.Point != "" {
 		var hits atomic.Int64
-		mesh.SetFaultPoint(func(name string) {
+		consume.SetFaultPoint(func(name string) {
 			if name == s.Point && hits.Add(1) == int64(s.Hit) {
 				killMyself()
 			}

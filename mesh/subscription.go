@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh/event"
@@ -52,12 +53,12 @@ func (d Delivery[T]) Note(text string) {
 type Handler func(ctx context.Context, d Delivery[[]byte]) error
 
 // adapt returns the handler as the engine calls it. If it is typed, it decodes by the given rules.
-func (h Handler) adapt(rules Payloads) callHandler {
+func (h Handler) adapt(rules Payloads) consume.Handler {
 	var payloads *Payloads
 	if !rules.isZero() {
 		payloads = new(rules)
 	}
-	return func(ctx context.Context, c Call) error {
+	return func(ctx context.Context, c consume.Call) error {
 		return h(ctx, Delivery[[]byte]{
 			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, Redelivered: c.Redelivered,
 			note: c.Note, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt,
@@ -108,11 +109,11 @@ type Subscription struct {
 	until  time.Time
 	budget *sibling.Budget // nil: only counts bound the messages that it holds
 	typed  bool            // its handler decodes by Payloads
-	routes map[route]Handler
+	routes map[consume.Route]Handler
 	errs   []error
 	atEnd  []func()
 
-	databases map[route]sibling.Database // of the handlers made with outbox.Once
+	databases map[consume.Route]sibling.Database // of the handlers made with outbox.Once
 
 }
 
@@ -137,7 +138,7 @@ func On[T any](consumer, eventType string, fn func(context.Context, Delivery[T])
 // OnRaw is the untyped form of [On]: the handler gets the payload's bytes, whatever their
 // content type. The event type may be [AnyType].
 func OnRaw(consumer, eventType string, fn Handler) Subscription {
-	s := Subscription{Name: consumer, routes: map[route]Handler{{consumer: consumer, eventType: eventType}: fn}}
+	s := Subscription{Name: consumer, routes: map[consume.Route]Handler{{Consumer: consumer, EventType: eventType}: fn}}
 	s.errs = append(s.errs, check.Consumer(consumer))
 	if eventType != event.AnyType {
 		s.errs = append(s.errs, check.Type("eventType", eventType))
@@ -164,7 +165,7 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 
 // merge joins the subscriptions by name and fills in defaults; it reports everything
 // that is wrong at once.
-func merge(subs []Subscription) ([]*plan, error) {
+func merge(subs []Subscription) ([]*consume.Subscription, error) {
 	var errs []error
 	byName := map[string]*merged{}
 	owner := map[string]string{}
@@ -175,23 +176,23 @@ func merge(subs []Subscription) ([]*plan, error) {
 		}
 		into := byName[s.Name]
 		if into == nil {
-			into = &merged{plan{Name: s.Name, tap: s.tap, routes: map[route]callHandler{}}}
+			into = &merged{consume.Subscription{Name: s.Name, Tap: s.tap, Routes: map[consume.Route]consume.Handler{}}}
 			byName[s.Name] = into
 		}
-		if into.tap != s.tap {
+		if into.Tap != s.tap {
 			errs = append(errs, check.Errorf("name", "%s is used for an owner and a tap: give the tap another one", s.Name))
 		}
 		errs = append(errs, into.take(s))
 	}
-	var list []*plan
+	var list []*consume.Subscription
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name]
-		list = append(list, &s.plan)
+		list = append(list, &s.Subscription)
 		errs = append(errs, s.complete())
-		if s.tap {
+		if s.Tap {
 			continue
 		}
-		for _, c := range s.consumers() {
+		for _, c := range s.Consumers() {
 			if other, taken := owner[c]; taken {
 				errs = append(errs, check.Errorf("consumer", "%s is owned by two subscriptions, %s and %s", c, other, name))
 			}
@@ -205,28 +206,28 @@ func merge(subs []Subscription) ([]*plan, error) {
 }
 
 // merged is the engine's form of the subscriptions of one name, while merge builds it.
-type merged struct{ plan }
+type merged struct{ consume.Subscription }
 
 // take adds other's handlers and settings to s.
 func (s *merged) take(other Subscription) error {
 	var errs []error
 	for r, h := range other.routes {
-		if _, taken := s.routes[r]; taken {
-			errs = append(errs, check.Errorf("handler", "for %s %s is registered twice", r.consumer, r.eventType))
+		if _, taken := s.Routes[r]; taken {
+			errs = append(errs, check.Errorf("handler", "for %s %s is registered twice", r.Consumer, r.EventType))
 		}
-		s.routes[r] = h.adapt(other.Payloads)
+		s.Routes[r] = h.adapt(other.Payloads)
 	}
-	if s.databases == nil && other.databases != nil {
-		s.databases = map[route]sibling.Database{}
+	if s.Databases == nil && other.databases != nil {
+		s.Databases = map[consume.Route]sibling.Database{}
 	}
-	maps.Copy(s.databases, other.databases)
+	maps.Copy(s.Databases, other.databases)
 	if !other.typed && !other.Payloads.isZero() {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s are for handlers made with On or Once: a raw handler decodes by itself", s.Name))
 	}
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
 		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
-	s.Title, s.until, s.budget = cmp.Or(s.Title, other.Title), cmp.Or(s.until, other.until), cmp.Or(s.budget, other.budget)
+	s.Title, s.Until, s.Budget = cmp.Or(s.Title, other.Title), cmp.Or(s.Until, other.until), cmp.Or(s.Budget, other.budget)
 	agree(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
 	agree(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
 	agree(&errs, s.Name, "limit", &s.Limit, other.Limit)
@@ -264,8 +265,8 @@ func (s *merged) complete() error {
 	s.Timeout = cmp.Or(s.Timeout, 10*time.Minute)
 	s.AckWait = cmp.Or(s.AckWait, 30*time.Second)
 
-	if passesOver(s.tap, s.AwaitHandler) {
-		s.passer = new(passer)
+	if passesOver(s.Tap, s.AwaitHandler) {
+		s.PassOver()
 	}
 	s.AwaitHandler = cmp.Or(s.AwaitHandler, 10*time.Minute)
 	s.Backoff = event.Backoff{Base: cmp.Or(s.Backoff.Base, bounds.DefaultBackoffBase), Cap: cmp.Or(s.Backoff.Cap, bounds.DefaultBackoffCap)}
@@ -273,12 +274,12 @@ func (s *merged) complete() error {
 	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	require(s.MaxRetries >= event.NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	require(s.Concurrency >= 1 && s.Concurrency <= 10_000, "concurrency", "between 1 and 10,000", s.Concurrency)
-	require(validLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
+	require(consume.ValidLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
 	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
-	require(s.tap || s.Start == meshtype.Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
+	require(s.Tap || s.Start == meshtype.Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
 }
@@ -312,7 +313,7 @@ func (d Delivery[T]) PublishedAt() time.Time { return d.publishedAt }
 
 // InDatabase is for package outbox: no program can name its arguments.
 func (s Subscription) InDatabase(_ sibling.Key, db sibling.Database) Subscription {
-	s.databases = map[route]sibling.Database{}
+	s.databases = map[consume.Route]sibling.Database{}
 	for r := range s.routes {
 		s.databases[r] = db
 	}

@@ -1,0 +1,66 @@
+package consume
+
+import "context"
+
+// admit is the only way to a handler. The event must be due, its subscription's [Limit] must allow the start, a Once handler must
+// have its connection, and the subscription must not be paused. Every wait belongs before the check of the pause. If admit reports false,
+// the message was dealt with.
+func (d *delivery) admit(ctx context.Context) bool {
+	if !d.due(ctx) || d.passOver(ctx) {
+		return false
+	}
+	admit := d.awaitLimit
+	if d.meta.NumDelivered > 1 {
+		admit = d.begin
+	}
+	if !admit(ctx) {
+		return false
+	}
+	if !d.connect(ctx) || d.r.gate.closed(ctx) {
+		d.connection.release()
+		d.takeBack(ctx)
+		d.putBack(ctx)
+		return false
+	}
+	return true
+}
+
+// due reports whether the event's next attempt is due. An earlier attempt may have come to something, or an operator may have decided.
+func (d *delivery) due(ctx context.Context) bool {
+	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.again() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.signs) {
+		return true
+	}
+	return d.loadRecord(ctx) && !d.decided(ctx)
+}
+
+// awaitLimit waits for a permit if the subscription has a [Limit] and a handler for the event.
+func (d *delivery) awaitLimit(ctx context.Context) bool {
+	if d.r.limiter == nil {
+		return true
+	}
+	if _, handled := d.r.sub.Handler(&d.event); !handled {
+		return true
+	}
+	if d.permit = d.r.limiter.acquire(ctx, d.startedAt); d.permit == nil {
+		d.putBack(ctx)
+		return false
+	}
+	// The record may have changed during the wait. A redelivery notices that when it stores its start.
+	if d.meta.NumDelivered > 1 && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) {
+		return true
+	}
+	return d.due(ctx)
+}
+
+// releasePermit ends the delivery's share of the [Limit], if it has one.
+func (d *delivery) releasePermit() {
+	if d.permit != nil {
+		d.r.limiter.release(d.permit)
+		d.permit = nil
+	}
+}
+
+// putBack returns a message whose handler did not start. In an ordered subscription it keeps its place.
+func (d *delivery) putBack(ctx context.Context) {
+	d.finish(ctx, settled{answer: nakAfter(0)})
+}

@@ -1,0 +1,116 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// finish hands the delivery to the outcome writer, which answers the message after the
+// outcome is stored. When ctx ends before the writer has room, the event is delivered again.
+func (d *delivery) finish(ctx context.Context, s settled) {
+	if s.of, s.inbox = d, d.inbox(); !d.r.pool.tell(ctx, s) {
+		d.r.forget(d)
+	}
+}
+
+// A pendingAnswer is the ack, nak or termination of a delivery's message.
+type pendingAnswer struct {
+	d      *delivery
+	answer func(message) error
+}
+
+// send answers the message and forgets the delivery.
+func (a pendingAnswer) send() error {
+	// In a recreated stream, the answer would apply to another message with the same number.
+	if a.d.stream.Equal(a.d.r.streamOf()) {
+		if err := a.answer(a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
+			return err
+		}
+	}
+	a.d.r.forget(a.d)
+	return nil
+}
+
+func nakAfter(delay time.Duration) func(message) error {
+	return func(msg message) error { return msg.NakWithDelay(delay) }
+}
+
+// handBack returns a message to the server that was not started.
+func (d *delivery) handBack() {
+	if err := d.msg.Nak(); err != nil {
+		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
+	}
+	d.r.forget(d)
+}
+
+// retry stores the failed outcome and asks for the message again when the record says.
+func (d *delivery) retry(ctx context.Context) {
+	at := d.record.NextRetryAt
+	d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
+		return msg.NakWithDelay(max(at.Sub(d.r.bus.Now()), 0))
+	}})
+}
+
+// postpone has the event delivered later, without an attempt.
+func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
+	o := d.outcome()
+	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
+	o.RetryCount, o.RetryIn = d.base().RetryCount, f.Delay
+	d.waitInRow(ctx, o)
+}
+
+// waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming.
+// If the event has no row, or must keep its place in an order, the message waits instead.
+func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
+	source := d.source()
+	if source == "" || d.held != nil {
+		d.finish(ctx, settled{answer: nakAfter(o.RetryIn)})
+		return
+	}
+	o.Postponed = true
+	d.finish(ctx, settled{source: source, outcome: o, answer: message.Ack})
+}
+
+// dead buries the exhausted event, stores its outcome and ends the message.
+func (d *delivery) dead(ctx context.Context) {
+	d.bury(ctx, &d.event, d.record, settled{source: d.source(), outcome: d.outcomeOf(d.record)})
+}
+
+// reject buries a message that is no event of the mesh; there is no row to settle.
+func (d *delivery) reject(ctx context.Context, why error) {
+	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
+		Msg("message is not a jetmesh event, dead-lettered")
+	// Its publisher left no room for a dead letter's headers.
+	payload := d.msg.Data()[:min(len(d.msg.Data()), int(d.r.bus.Conn.MaxPayload())-bounds.WireReserve)]
+	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}
+	e.Consumer, e.Type = wire.ParseEventSubject(d.r.bus.Names, d.msg.Subject())
+	rec := &meshtype.Record{Subscription: d.r.sub.Name, ErrorCode: event.CodeMalformed, ErrorMessage: why.Error(), UpdatedAt: d.r.bus.Now()}
+	d.bury(ctx, &e, rec, settled{})
+}
+
+// bury stores a dead letter and then ends the message. While the dead letter cannot be stored
+// the message comes back, without its handler, and holds up no others.
+func (d *delivery) bury(ctx context.Context, e *event.Event, rec *meshtype.Record, s settled) {
+	if err := d.r.dead.Bury(ctx, e, rec, d.meta.Sequence.Stream); err != nil {
+		bus.LogFault(d.r.log, err).Str("event_id", e.ID).Msg("dead letter not stored, trying again later")
+		delay := d.r.sub.Backoff.Delay(int(d.meta.NumDelivered))
+		d.finish(ctx, settled{answer: nakAfter(delay)})
+		return
+	}
+	fault("buried")
+	d.r.meters.dead.Inc()
+	d.logDeadLetter(rec)
+	s.answer = func(msg message) error { return msg.TermWithReason(rec.ErrorCode) }
+	d.finish(ctx, s)
+}

@@ -1,0 +1,171 @@
+package consume
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/meshtype"
+)
+
+// settle turns the handler's result into record, dead letter, outcome and answer.
+func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
+	took := time.Since(d.startedAt)
+	alone := d.signs == d.r.signs()
+	switch {
+	case f == nil && d.record == nil && alone:
+		o := d.outcome()
+		o.Duration, o.Message = took, bounds.Clip(d.note, bounds.MaxErrorText)
+		d.count(attemptSucceeded)
+		d.finish(handlers, settled{source: d.source(), outcome: o, answer: message.Ack})
+		return
+	case handlers.Err() != nil:
+		// Cut off at shutdown: no attempt, no start, and the next one may begin at once.
+		d.takeBack(handlers)
+		d.count(attemptUncounted)
+		d.finish(handlers, settled{answer: message.Nak})
+		return
+	case f != nil && f.Postponed:
+		d.takeBack(handlers)
+		d.count(attemptUncounted)
+		d.postpone(handlers, f, took)
+		return
+	case f != nil && d.record == nil && !alone:
+		// Another run may have succeeded meanwhile, without a trace: no attempt either.
+		delay := d.r.sub.Backoff.Delay(1)
+		d.count(attemptUncounted)
+		d.finish(handlers, settled{answer: nakAfter(delay)})
+		return
+	}
+	for {
+		tried := d.next(f, took)
+		result := d.put(handlers, tried)
+		if result == putNever {
+			d.r.forget(d)
+			return
+		}
+		if result == putNoRoom {
+			if f != nil && !tried.Exhausted {
+				d.count(attemptFailed)
+				d.logFailure(tried)
+				o := d.outcomeOf(tried)
+				o.Earlier = wire.EarlierFailures(tried.Attempts) // the log of attempts has it from here
+				d.waitInRow(handlers, o)
+				return
+			}
+			d.record, result = tried, putStored // its end stands in the row and in the dead letter
+		}
+		if result == putStored {
+			break
+		}
+		// Another run of the same event was faster. If it settled this attempt too, the
+		// attempt counts once.
+		mine := d.attempt
+		if !d.loadRecord(handlers) {
+			return
+		}
+		if f != nil && ledger.Overtook(d.record, mine, d.r.bus.Instance) {
+			// The record was stored, and its answer came after a later attempt had ended: the log needs this one too.
+			d.r.pool.tell(handlers, settled{source: d.source(), outcome: d.outcomeOf(tried)})
+		}
+		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
+			d.attempt = ledger.LastAttempt(d.record) + 1 // it failed there, but it succeeded here
+			continue
+		}
+		if d.decided(handlers) {
+			d.count(attemptUncounted)
+			return
+		}
+		if d.record != nil && ledger.LastAttempt(d.record) >= mine && f != nil {
+			d.count(attemptUncounted)
+			d.retry(handlers)
+			return
+		}
+	}
+	fault("recorded")
+	d.count(attemptOutcome(f, d.record))
+	switch {
+	case f == nil:
+		d.finish(handlers, settled{source: d.source(), outcome: d.outcomeOf(d.record), answer: message.Ack})
+	case d.record.Exhausted:
+		d.dead(handlers)
+	default:
+		d.logFailure(d.record)
+		d.retry(handlers)
+	}
+}
+
+// takeBack removes a recorded start that does not count as an attempt.
+func (d *delivery) takeBack(handlers context.Context) {
+	if d.record == nil || d.record.Starts == 0 {
+		return
+	}
+	rec := d.base()
+	rec.Starts--
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
+	defer cancel()
+	if _, err := d.r.ledger.Store(ctx, rec, d.revision); err != nil {
+		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot remove the handler's start from the failure record")
+	}
+}
+
+// base is a copy of the record, or a new one.
+func (d *delivery) base() *meshtype.Record {
+	now := d.r.bus.Now()
+	rec := ledger.NewRecord(&d.event, d.r.sub.Name, now)
+	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
+	if d.record != nil {
+		*rec = *d.record
+		rec.MaxRetries = d.r.sub.retries(&d.event) // an operator may not have known it
+		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
+		if rec.Generation == d.event.Generation {
+			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record made anew after a loss knows fewer
+		}
+		if rec.Generation < d.event.Generation && rec.Closed() {
+			rec.Status = meshtype.RecordStarted // the earlier result must not answer for this generation
+		}
+	}
+	rec.Generation = d.event.Generation
+	rec.UpdatedAt = now
+	return rec
+}
+
+// next is the record after this attempt.
+func (d *delivery) next(f *invoke.Failure, took time.Duration) *meshtype.Record {
+	rec := d.base()
+	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
+	if f == nil {
+		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
+	}
+	ledger.Conclude(rec, attempt, f, d.r.sub.Backoff)
+	return rec
+}
+
+func (d *delivery) outcome() wire.Outcome {
+	return wire.Outcome{
+		EventID: d.event.ID, Generation: d.event.Generation, Attempt: d.attempt,
+		StartedAt: d.startedAt, StreamSeq: d.meta.Sequence.Stream, PublishedAt: d.meta.Timestamp,
+	}
+}
+
+// outcomeOf is the outcome of the record's last attempt.
+func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
+	o := d.outcome()
+	o.RetryCount = rec.RetryCount
+	o.Code, o.Message, o.Exhausted = rec.ErrorCode, rec.ErrorMessage, rec.Exhausted
+	if n := len(rec.Attempts); n > 0 {
+		last := rec.Attempts[n-1]
+		o.Attempt, o.StartedAt, o.Duration = last.Number, last.StartedAt, last.Duration
+		if o.Succeeded() {
+			o.Message = last.ErrorMessage
+		}
+		o.Earlier = wire.EarlierFailures(rec.Attempts[:n-1])
+	}
+	if !rec.NextRetryAt.IsZero() {
+		o.RetryIn = max(rec.NextRetryAt.Sub(d.r.bus.Now()), 0)
+	}
+	return o
+}

@@ -1,0 +1,191 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// A process that starts binds bindMost subscriptions at once. Later it binds only rebindMost: each takes a dozen requests, and
+// after a restart of the server hundreds of processes may come with theirs.
+const (
+	bindMost   = 32
+	rebindMost = 4
+)
+
+// bind looks up the subscription's durable or makes it, and reads the open decisions about its events.
+func (r *runner) bind(ctx context.Context) error {
+	share := int64(1)
+	if r.binds++; r.binds > 1 {
+		share = bindMost / rebindMost
+	}
+	if err := r.pool.binding.Acquire(ctx, share); err != nil {
+		return err
+	}
+	defer r.pool.binding.Release(share)
+	var stream jetstream.Stream
+	var assigned registry.Assignment
+	if err := bus.Together(
+		func() (err error) { stream, err = r.bus.Events(ctx); return err },
+		func() (err error) { assigned, err = r.registry.Assignment(ctx, r.sub.Name); return err },
+	); err != nil {
+		return err
+	}
+	if assigned.ID != r.sub.assigned.ID {
+		return r.outdate()
+	}
+	c, err := r.settle(ctx, stream)
+	if err != nil {
+		return err
+	}
+	if err := bus.Together(
+		func() error {
+			if err := r.pool.decided.Begin(ctx); err != nil || r.streamOf().IsZero() {
+				return err
+			}
+			return r.pool.decided.Load(ctx, r.sub.Name)
+		},
+		func() error { return r.failedIDs.load(ctx, r.ledger, r.sub.Name, r.signs()) },
+		func() (err error) {
+			if r.sub.Tap { // notes the events that were trimmed while it did not run
+				_, err = r.inspect(ctx)
+			}
+			return err
+		},
+		func() error { r.noteRetries(ctx); return nil },
+		func() error { return r.noteTypes(ctx) },
+	); err != nil {
+		return err
+	}
+	r.consumer = c
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stream = stream.CachedInfo().Created
+	return nil
+}
+
+// settle claims name and consumers and returns the durable. It refuses a durable that was made for something else.
+func (r *runner) settle(ctx context.Context, stream jetstream.Stream) (jetstream.Consumer, error) {
+	want := r.durable()
+	checkpoint := new(meshtype.Checkpoint)
+	switch _, found, err := r.registry.Checkpoints.Load(ctx, want.Durable, checkpoint); {
+	case err != nil:
+		return nil, err
+	case checkpoint.RenamedTo != "":
+		return nil, fmt.Errorf("mesh: subscription %s was renamed to %s: use that name, or forget the old one with `jetmesh subs rm %s`",
+			r.sub.Name, checkpoint.RenamedTo, r.sub.Name)
+	case !found:
+		checkpoint = nil
+	}
+	if err := r.registry.RestoreClaims(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.registry.Checkpoints.Claim(ctx, r.sub.kind(), r.sub.Name, r.sub.Consumers()); err != nil {
+		return nil, err
+	}
+	return r.place(ctx, stream, want, checkpoint)
+}
+
+// place returns the durable, made or put right where that is needed.
+func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *meshtype.Checkpoint) (jetstream.Consumer, error) {
+	c, err := stream.Consumer(ctx, want.Durable)
+	if err == nil {
+		if err := r.compare(want, c.CachedInfo().Config); err != nil {
+			return nil, err
+		}
+	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return nil, fmt.Errorf("mesh: bind durable %s: %w", want.Durable, err)
+	}
+	if _, err := stream.Info(ctx); err != nil { // after the durable's state
+		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
+	}
+	if c != nil {
+		d, _ := registry.DurableOf(c.CachedInfo())
+		why, _, err := registry.Misplaced(ctx, stream, d, checkpoint)
+		if err != nil || why == "" {
+			return c, err
+		}
+		r.log.Error().Str("durable", want.Durable).Str("reason", why).Msg("recreating the durable")
+		if err := r.registry.DeleteDurable(ctx, want.Durable); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case checkpoint == nil:
+		applyStart(r.sub.Start, &want)
+	case !registry.Covers(checkpoint, r.sub.Consumers()):
+		r.log.Warn().Strs("consumers", checkpoint.Consumers).Msg("the checkpoint covers only these consumers: the subscription starts at the oldest event")
+	default:
+		if err := registry.StartAtCheckpoint(ctx, checkpoint, stream, &want); err != nil {
+			return nil, err
+		}
+	}
+	registry.CopyPause(checkpoint, &want, r.bus.Now())
+	c, err = stream.CreateConsumer(ctx, want)
+	if errors.Is(err, jetstream.ErrConsumerExists) {
+		c, err = stream.Consumer(ctx, want.Durable)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mesh: create durable %s: %w", want.Durable, err)
+	}
+	if err := r.compare(want, c.CachedInfo().Config); err != nil {
+		return nil, err
+	}
+	d, _ := registry.DurableOf(c.CachedInfo())
+	_, err = kv.Change(ctx, r.registry.Checkpoints.Bucket, want.Durable, func(f *meshtype.Checkpoint, _ bool) bool {
+		registry.SetPosition(f, d, stream.CachedInfo())
+		return true
+	})
+	return c, err
+}
+
+func (r *runner) durable() jetstream.ConsumerConfig {
+	return registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
+}
+
+// compare refuses a durable that was made for something else, and outdates a runner that is to follow the durable's settings.
+func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
+	if !r.follows(got) {
+		return r.outdate()
+	}
+	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {
+		return fmt.Errorf("mesh: durable %s was made for an unordered subscription: run `jetmesh subs set %s --ordered` first, or unset Ordered", got.Durable, r.sub.Name)
+	}
+	return registry.CompareDurable(want, got)
+}
+
+// Place claims the names and consumers of subscriptions and makes their durables, without running a handler.
+// mesh.Mesh.Place has the full contract.
+func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
+	stream, err := pool.bus.Events(ctx)
+	if err != nil {
+		return err
+	}
+	for _, s := range subs {
+		if _, err := pool.runnerOf(s, pool.bus.Log).settle(ctx, stream); err != nil && !errors.Is(err, errOutdated) {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteRetries stores the subscription's retry limit if it has changed.
+func (r *runner) noteRetries(ctx context.Context) {
+	want := r.sub.retries(new(event.Event))
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, kv.RetriesKey(r.sub.Name), func(n *int, found bool) bool {
+		same := found && *n == want
+		*n = want
+		return !same
+	})
+	if err != nil {
+		r.log.Debug().Err(err).Msg("cannot store the subscription's retry limit; operators will not see it")
+	}
+}

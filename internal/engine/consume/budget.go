@@ -1,0 +1,65 @@
+package consume
+
+// joinBudget returns the function that ends the runner's part in the budget, also for messages that were never answered.
+func (r *runner) joinBudget() (leave func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.charging = true
+	r.sub.Budget.Join()
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.sub.Budget.Leave(r.charged)
+		r.charging, r.charged = false, 0
+	}
+}
+
+// chargeLocked counts the message of a delivery that is being watched, or takes it off the count if sign is -1.
+func (r *runner) chargeLocked(d *delivery, sign int) {
+	if !r.charging {
+		return
+	}
+	var size int
+	if d.held != nil {
+		size = d.held.size
+	} else {
+		size = memoryOf(d.pulled.msg)
+	}
+	r.charged += sign * size
+	r.sub.Budget.Add(sign * size)
+	if sign < 0 {
+		r.tellFreed()
+	}
+}
+
+func (r *runner) withinBudgetLocked() bool {
+	return r.sub.Budget == nil || r.sub.Budget.Allows(r.charged)
+}
+
+// mayPullLocked reports whether the budget allows another request. An ordered subscription must fetch on to find other aggregates:
+// it puts their content down instead, see [order.crowdedLocked].
+func (r *runner) mayPullLocked() bool {
+	return r.order != nil || r.gate.paused.Load() || r.withinBudgetLocked()
+}
+
+// mayLoadLocked reports whether the budget allows another handler, which in an ordered subscription may have to read its message again.
+func (r *runner) mayLoadLocked() bool { return r.order == nil || r.busy == 0 || r.withinBudgetLocked() }
+
+// crowdedLocked reports whether the budget has no room for the content of another message that waits.
+func (o *order) crowdedLocked(more int) bool {
+	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.charged > o.r.sub.Budget.Portion()
+}
+
+// withinBudget fits a pull request to the budget. maxBytes is 0 for no limit.
+func (p *puller) withinBudget(batch, maxBytes int) (int, int) {
+	budget := p.r.sub.Budget
+	switch {
+	case budget == nil:
+		return batch, maxBytes
+	case p.oversized:
+		return 1, 0
+	case maxBytes == 0:
+		return batch, budget.Portion()
+	}
+	return batch, min(maxBytes, budget.Portion())
+}

@@ -1,0 +1,276 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/obs/version"
+	"jetmesh/mesh/meshtype"
+)
+
+// A scrape queries the server on demand, with this minimum interval and this timeout. A scrape that meets
+// a server which does not answer goes without.
+const (
+	sampleEvery = 5 * time.Second
+	sampleTime  = 2 * time.Second
+	// Dead letters change seldom, and are counted by the server subject by subject.
+	deadEvery = 30 * time.Second
+	deadTime  = time.Second
+	// A handler's user may be allowed to count dead letters and not to read them, which the server tells by no answer.
+	refusedEvery = 5 * time.Minute
+)
+
+func desc(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc(name, help, labels, nil)
+}
+
+var (
+	buildDesc = desc("jetmesh_build_info", "Always 1. The labels give the jetmesh version of this process.", version.LabelNames...)
+	upDesc    = desc("jetmesh_mesh_up",
+		"1 if the latest NATS query for the subscriptions' durables succeeded (at most 5 seconds ago). If 0, the metrics read from NATS are missing.")
+	runningDesc = desc("jetmesh_handlers_running",
+		"Running handlers, including those that were abandoned at their timeout and have not returned.", "subscription")
+	slotsDesc   = desc("jetmesh_handler_slots", "Handlers that may run at once in this process: the subscription's Concurrency.", "subscription")
+	activeDesc  = desc("jetmesh_ordered_lease_held", "1 if this process is the active one of an ordered subscription, 0 if it stands by.", "subscription")
+	lagDesc     = desc("jetmesh_subscription_pending_messages", "Messages in the stream that were not delivered yet to any process of the subscription.", "subscription")
+	ackDesc     = desc("jetmesh_subscription_ack_pending_messages", "Delivered but unacked messages: being handled, or waiting for a retry.", "subscription")
+	depthDesc   = desc("jetmesh_dead_letter_depth", "Dead letters of the subscription that are stored.", "subscription")
+	deadAgeDesc = desc("jetmesh_dead_letter_oldest_age_seconds", "Age of the subscription's oldest dead letter, in seconds; 0 if there is none.", "subscription")
+	serverDescs = []*prometheus.Desc{buildDesc, upDesc, runningDesc, slotsDesc, activeDesc, lagDesc, ackDesc, depthDesc, deadAgeDesc}
+)
+
+// NewCollector exports the metrics of a process's pools, see mesh.CollectorOf.
+func NewCollector(pools func() []*Pool) prometheus.Collector { return &collector{of: pools} }
+
+type collector struct {
+	of func() []*Pool
+
+	mu     sync.Mutex // a scrape that comes while another one asks waits for its answer
+	sample sample
+	dead   deadSample
+}
+
+// A sample is the server's report on the durables; it is valid if err is nil.
+type sample struct {
+	at       time.Time
+	durables []meshtype.Durable
+	err      error
+}
+
+type deadSample struct {
+	next    time.Time
+	by      map[string]deadLetters // by subscription
+	refused time.Time              // until then none is read
+}
+
+type deadLetters struct {
+	depth  uint64
+	oldest time.Time // zero: not known
+}
+
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	meters := newMeters()
+	for _, v := range meters.all() {
+		v.Describe(ch)
+	}
+	for _, d := range serverDescs {
+		ch <- d
+	}
+}
+
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+	}
+	gauge(buildDesc, 1, version.Read().Labels()...)
+	pools := c.of()
+	if len(pools) == 0 {
+		return
+	}
+	pool := pools[0]
+	var runners []*runner
+	for _, one := range pools {
+		for _, v := range one.meters.all() {
+			v.Collect(ch)
+		}
+		one.mu.Lock()
+		runners = append(runners, one.runners...)
+		one.mu.Unlock()
+	}
+	for _, r := range runners {
+		running, active := r.atWork()
+		gauge(runningDesc, float64(running), r.sub.Name)
+		gauge(slotsDesc, float64(r.sub.Concurrency), r.sub.Name)
+		if r.order != nil {
+			gauge(activeDesc, oneIf(active), r.sub.Name)
+		}
+	}
+	s, dead := c.look(pool, runners)
+	gauge(upDesc, oneIf(s.err == nil))
+	if s.err != nil {
+		return
+	}
+	own := make(map[string]*runner, len(runners))
+	for _, r := range runners {
+		own[r.durableName()] = r
+	}
+	for _, d := range s.durables {
+		if own[d.Name] != nil {
+			gauge(lagDesc, float64(d.Pending), d.Subscription)
+			gauge(ackDesc, float64(d.AckPending), d.Subscription)
+		}
+	}
+	for subscription, d := range dead {
+		gauge(depthDesc, float64(d.depth), subscription)
+		switch {
+		case d.depth == 0:
+			gauge(deadAgeDesc, 0, subscription)
+		case !d.oldest.IsZero():
+			gauge(deadAgeDesc, max(pool.bus.Now().Sub(d.oldest).Seconds(), 0), subscription)
+		}
+	}
+}
+
+// atWork counts the handlers that run, and tells whether an ordered subscription's lease is this process's.
+func (r *runner) atWork() (running int, active bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.busy + r.abandoned, r.order != nil && r.order.term != nil && r.order.term.Err() == nil
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// look asks the server, unless it was asked a moment ago.
+func (c *collector) look(pool *Pool, runners []*runner) (sample, map[string]deadLetters) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	if now.Sub(c.sample.at) >= sampleEvery {
+		ctx, cancel := context.WithTimeout(context.Background(), sampleTime)
+		c.sample.durables, c.sample.err = pool.sampleDurables(ctx)
+		cancel()
+		c.sample.at = time.Now()
+	}
+	if c.sample.err == nil && !now.Before(c.dead.next) {
+		c.dead.next = now.Add(deadEvery)
+		ctx, cancel := context.WithTimeout(context.Background(), deadTime)
+		defer cancel()
+		if err := c.lookAtDead(ctx, pool, runners, now); err != nil && pool.bus.Conn.IsConnected() {
+			pool.bus.Log.Warn().Err(err).Msg("cannot read dead letters for metrics: check the NATS user's permissions")
+		}
+	}
+	return c.sample, c.dead.by
+}
+
+// lookAtDead counts the dead letters of each subscription, by the server's index of subjects, and finds out how old they are.
+func (c *collector) lookAtDead(ctx context.Context, pool *Pool, runners []*runner, now time.Time) error {
+	before := c.dead.by
+	c.dead.by = nil
+	stream, err := pool.bus.JS.Stream(ctx, pool.bus.Names.DeadStream())
+	if err != nil {
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			c.dead.next = now.Add(refusedEvery)
+		}
+		return fmt.Errorf("mesh: open stream %s: %w", pool.bus.Names.DeadStream(), err)
+	}
+	depths, err := pool.dead.DeadDepths(ctx, stream)
+	if err != nil {
+		return err
+	}
+	by := make(map[string]deadLetters, len(runners))
+	for _, r := range runners {
+		d := deadLetters{depth: depths[r.sub.Name]}
+		if d.depth > 0 {
+			d.oldest = before[r.sub.Name].oldest // unless it is found again
+		}
+		by[r.sub.Name] = d
+	}
+	c.dead.by = by
+	if len(depths) == 0 || now.Before(c.dead.refused) {
+		return nil
+	}
+	// The handler user may count dead letters but not read them. Trying would put an error in the logs of client and server.
+	if !pool.bus.JS.Rights(ctx, pool.bus.Log).All("$JS.API.STREAM.MSG.GET." + pool.bus.Names.DeadStream()) {
+		c.dead.refused = now.Add(refusedEvery)
+		return nil
+	}
+	if ctx.Err() != nil {
+		return nil // the rights are unknown; the next look asks again
+	}
+	if err := pool.datesOfDead(ctx, stream, by); err != nil {
+		c.dead.refused = now.Add(refusedEvery)
+		return fmt.Errorf("mesh: read dead letters: %w", err)
+	}
+	return nil
+}
+
+const (
+	deadRead  = 10_000 // the oldest dead letters, in which most subscriptions have their first one
+	deadAsked = 16     // subscriptions whose first one is younger, and is asked for by itself
+)
+
+// datesOfDead finds the oldest dead letter of each subscription that has some, by a number of questions that does not grow with them.
+func (pool *Pool) datesOfDead(ctx context.Context, stream jetstream.Stream, by map[string]deadLetters) error {
+	missing := map[string]bool{}
+	for name, d := range by {
+		if d.depth > 0 {
+			missing[name] = true
+		}
+	}
+	if len(missing) > deadAsked {
+		letters := streamread.Source{JS: pool.bus.JS, Stream: pool.bus.Names.DeadStream(), Subject: pool.bus.Names.DeadSubject("*", "*", ">"), HeadersOnly: true}
+		looked := 0
+		err := letters.All(ctx, func(msg *streamread.Message) bool {
+			if name := wire.SubscriptionOf(pool.bus.Names, msg.Subject); missing[name] {
+				by[name] = deadLetters{by[name].depth, msg.Time}
+				delete(missing, name)
+			}
+			looked++
+			return len(missing) > 0 && looked < deadRead
+		})
+		if err != nil {
+			return err
+		}
+	}
+	asked := 0
+	for name := range missing {
+		if asked++; asked > deadAsked {
+			break // others come next time
+		}
+		first, err := stream.GetMsg(ctx, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))
+		if errors.Is(err, jetstream.ErrMsgNotFound) {
+			by[name] = deadLetters{} // since discarded
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		by[name] = deadLetters{by[name].depth, first.Time}
+	}
+	return nil
+}
+
+func (pool *Pool) sampleDurables(ctx context.Context) ([]meshtype.Durable, error) {
+	if !pool.bus.Conn.IsConnected() {
+		return nil, errors.New("mesh: not connected")
+	}
+	list, err := pool.registry.Durables(ctx)
+	if errors.As(err, new(*meshtype.UnansweredError)) {
+		err = nil // those are missing until they have a leader
+	}
+	return list, err
+}

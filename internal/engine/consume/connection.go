@@ -1,0 +1,130 @@
+package consume
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"jetmesh/internal/engine/sibling"
+)
+
+const (
+	connectionCheck       = 100 * time.Millisecond // between checks whether a waiting event should still wait
+	connectionMinPatience = 30 * time.Second       // before a waiting event is put back, if AckWait is shorter
+)
+
+func (r *runner) warnOfSharedConnection() {
+	for _, db := range r.sub.Databases {
+		if db.Shared() {
+			r.log.Warn().Msg("Once handlers share a single connection and take turns: give Once a pool")
+			return
+		}
+	}
+}
+
+// A connection is the one that a delivery holds; the zero value is none.
+type connection struct {
+	conn   sibling.Connection
+	cancel context.CancelFunc
+}
+
+func (c *connection) attach(ctx context.Context) context.Context {
+	if c.conn == nil {
+		return ctx
+	}
+	return c.conn.Attach(ctx)
+}
+
+func (c *connection) release() {
+	if c.conn != nil {
+		c.conn.Release()
+		c.cancel()
+		*c = connection{}
+	}
+}
+
+// connect waits for the connection that the handler needs, if any. The attempt and its Timeout begin afterwards; heartbeats keep
+// the message alive meanwhile. It reports false if the event is to be put back.
+func (d *delivery) connect(handlers context.Context) bool {
+	db := d.r.sub.database(&d.event)
+	if db == nil {
+		return true
+	}
+	ctx, cancel := context.WithCancel(d.event.TraceContext(handlers))
+	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
+	w.checkSoon()
+	d.connection = connection{db.Acquire(ctx), cancel}
+	slow := w.end()
+	got := ctx.Err() == nil
+	if slow && got {
+		d.r.starvation.fed()
+	}
+	return got
+}
+
+// A connectionWait watches one wait for a connection. A timer does it, since most waits end before the first check.
+type connectionWait struct {
+	d       *delivery
+	began   time.Time
+	decided bool // an operator had decided about the event before
+	cancel  context.CancelFunc
+
+	mu    sync.Mutex
+	timer *time.Timer // nil once the wait has ended
+	slow  bool        // it lasted until the first check
+}
+
+func (w *connectionWait) checkSoon() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer = time.AfterFunc(connectionCheck, w.check)
+}
+
+func (w *connectionWait) end() (slow bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.timer.Stop()
+	w.timer = nil
+	return w.slow
+}
+
+func (w *connectionWait) check() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.timer == nil {
+		return
+	}
+	if !w.slow && w.d.permit != nil {
+		w.d.r.limiter.suspendRate(w.d.permit)
+	}
+	w.slow = true
+	w.d.r.starve(w.began)
+	if w.pointless() {
+		w.cancel()
+		return
+	}
+	w.timer.Reset(connectionCheck)
+}
+
+// pointless reports whether the event is better put back.
+func (w *connectionWait) pointless() bool {
+	d, r := w.d, w.d.r
+	select {
+	case <-r.stopping:
+		return true
+	default:
+	}
+	if !w.decided && r.pool.decided.Has(r.sub.Name, d.event.ID) {
+		return true
+	}
+	// Another process may have a free connection, or the one that this wait has picked may never answer.
+	return time.Since(w.began) >= max(r.sub.AckWait, connectionMinPatience)
+}
+
+// inbox tells the relay where it can verify the delivery's success.
+func (d *delivery) inbox() string {
+	if db := d.r.sub.database(&d.event); db != nil {
+		return db.Inbox()
+	}
+	return ""
+}

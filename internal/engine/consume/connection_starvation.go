@@ -1,0 +1,58 @@
+package consume
+
+import (
+	"sync"
+	"time"
+
+	"jetmesh/internal/jsx/roster"
+)
+
+const (
+	starvedAfter     = 5 * time.Second // of waiting for a connection, until operators are told
+	starvedWarnEvery = time.Minute
+	starvedGap       = 2 * time.Second // without a waiting event ends a starvation; an event that was put back returns sooner
+)
+
+// A starvation is the time in which a runner's handlers have waited for a connection and got none.
+type starvation struct {
+	mu                  sync.Mutex
+	since, seen, warned time.Time
+}
+
+// starve notes that a delivery has been waiting for a connection since began.
+func (r *runner) starve(began time.Time) {
+	s, now := &r.starvation, time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now.Sub(s.seen) > starvedGap {
+		s.since = began
+	}
+	s.seen = now
+	if waited := now.Sub(began); waited >= starvedAfter && now.Sub(s.warned) >= starvedWarnEvery {
+		s.warned = now
+		r.log.Warn().Dur("waited", waited).Int("concurrency", r.sub.Concurrency).
+			Msg("Once handlers are waiting for a database connection: enlarge the pool, or find what holds its connections")
+	}
+}
+
+// fed notes that a waiting delivery got its connection.
+func (s *starvation) fed() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.since = time.Now()
+}
+
+// starved lists the subscriptions whose handlers have got no connection for a while.
+func (pool *Pool) starved() (list []roster.Starved) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for _, r := range pool.runners {
+		s := &r.starvation
+		s.mu.Lock()
+		if time.Since(s.seen) <= starvedGap && s.seen.Sub(s.since) >= starvedAfter {
+			list = append(list, roster.Starved{Subscription: r.sub.Name, Since: s.since.UTC()})
+		}
+		s.mu.Unlock()
+	}
+	return list
+}

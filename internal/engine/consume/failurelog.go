@@ -1,0 +1,32 @@
+package consume
+
+import (
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh/meshtype"
+)
+
+// logFailure logs an attempt that failed and will be retried. Repeats of a kind are logged at debug level, and summarised.
+func (d *delivery) logFailure(rec *meshtype.Record) {
+	level := zerolog.DebugLevel
+	if d.r.pool.flood.First(logging.Failure{
+		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID, Code: rec.ErrorCode, Text: rec.ErrorMessage,
+	}) {
+		level = zerolog.WarnLevel
+	}
+	d.withFailure(d.r.log.WithLevel(level), rec).Time("next_try", rec.NextRetryAt).Msg("handler failed, the event will be retried")
+}
+
+// logDeadLetter logs every dead letter, even in a flood: each one needs an operator.
+func (d *delivery) logDeadLetter(rec *meshtype.Record) {
+	if rec.EventID != "" { // reject has logged a message that is no event
+		d.withFailure(d.r.log.Error(), rec).Msg("handler failed permanently, the event is a dead letter")
+	}
+}
+
+func (d *delivery) withFailure(entry *zerolog.Event, rec *meshtype.Record) *zerolog.Event {
+	return entry.Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).
+		Int("attempt", ledger.LastAttempt(rec)).Str("error_code", rec.ErrorCode).Str(zerolog.ErrorFieldName, rec.ErrorMessage)
+}

@@ -1,0 +1,237 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/meshtype"
+)
+
+func ValidLimit(l meshtype.Limit) bool {
+	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
+}
+
+// startInterval is the time between two starts, 0 without a rate.
+func startInterval(l meshtype.Limit) time.Duration {
+	if l.Rate == 0 {
+		return 0
+	}
+	return cmp.Or(l.Per, time.Second) / time.Duration(l.Rate)
+}
+
+const (
+	limitHorizon = 100 * time.Millisecond // how far ahead a process reserves starts
+	limitRenewal = time.Second            // at most, between the writes of a process that runs or waits
+	limitReturn  = 5 * time.Second        // after an outage, for the other processes to reconnect and renew their slots
+
+	// A turn lasts turnRequests times as long as the exchange with NATS that began it, so that passing slots on costs a small share.
+	turnRequests = 10
+	minTurn      = 100 * time.Millisecond
+	maxTurn      = 5 * time.Second
+)
+
+// limitState is the document that the processes share, by compare-and-set. Its times are the server's.
+type limitState struct {
+	Queue     []limitUser `json:"queue"` // a process that was served goes to the end
+	LastStart time.Time   `json:"lastStart,omitzero"`
+}
+
+type limitUser struct {
+	ID      string    `json:"id"`
+	Running int       `json:"running"`
+	Waiting int       `json:"waiting"`
+	Seen    time.Time `json:"seen"`
+}
+
+// present reports whether a process keeps its place in the queue. A killed one soon loses it.
+func (u limitUser) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewal }
+
+// refund takes back a start that no handler used, unless a later one is reserved.
+func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
+	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
+		return false
+	}
+	s.LastStart = start.Add(-startInterval(l))
+	return true
+}
+
+// uncontested reports whether a process may go on using its slots: no other waits, and the limit is kept.
+func (s *limitState) uncontested(l meshtype.Limit, me limitUser) bool {
+	running := 0
+	for _, u := range s.Queue {
+		if running += u.Running; u.ID != me.ID && u.Waiting > 0 && u.present(me.Seen) {
+			return false
+		}
+	}
+	return running <= l.Concurrency
+}
+
+// reserve enters a process and gives it n starts, the first at the time returned. changed says whether the state must be stored.
+func (s *limitState) reserve(l meshtype.Limit, me limitUser, lease time.Duration) (n int, first time.Time, changed bool) {
+	now, interval := me.Seen, startInterval(l)
+	before, place := limitUser{Seen: now}, slices.IndexFunc(s.Queue, func(u limitUser) bool { return u.ID == me.ID })
+	if place >= 0 {
+		before = s.Queue[place]
+		s.Queue = slices.Delete(s.Queue, place, place+1)
+	}
+	if before.Waiting == 0 {
+		place = len(s.Queue)
+	}
+	running, ahead := me.Running, 0
+	for i, u := range s.Queue {
+		if running += u.Running; i < place && u.present(now) {
+			ahead += u.Waiting
+		}
+	}
+	n, first = me.Waiting, now
+	if l.Concurrency > 0 {
+		n = min(n, l.Concurrency-running-ahead)
+	}
+	if interval > 0 {
+		if s.LastStart.Sub(now) > lease { // the server's clock was set back
+			s.LastStart = now
+		}
+		if next := s.LastStart.Add(interval); next.After(now) {
+			first = next
+		}
+		n = min(n, int((limitHorizon-first.Sub(now)+interval)/interval)-ahead)
+	}
+	if n = max(n, 0); n > 0 {
+		me.Running, me.Waiting, place = me.Running+n, me.Waiting-n, len(s.Queue)
+		s.LastStart = first.Add(time.Duration(n-1) * interval)
+	}
+	if me.Running+me.Waiting > 0 {
+		s.Queue = slices.Insert(s.Queue, place, me)
+	}
+	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewal, lease/4)
+}
+
+// A limiter reserves slots and starts in the shared state, for the deliveries of a runner whose subscription has a [Limit].
+type limiter struct {
+	r  *runner
+	id string
+	permits
+
+	failed     bool      // the last request to NATS
+	reconnects uint64    // of the connection, at the last answer
+	returned   time.Time // when NATS first answered after an outage
+}
+
+// A reservation is the result of one exchange with the shared state.
+type reservation struct {
+	n           int       // starts
+	first       time.Time // of those, by the server's clock
+	asked       time.Time
+	uncontested bool
+}
+
+func newLimiter(r *runner) *limiter {
+	l := &limiter{r: r, id: uuid.NewString()}
+	l.wake = make(chan struct{}, 1)
+	l.linger = time.AfterFunc(bounds.MaxWait, func() { trySend(l.wake, struct{}{}) })
+	l.linger.Stop()
+	return l
+}
+
+// run polls while events wait, since a handler's NATS user may not watch the bucket. An idle runner asks nothing.
+func (l *limiter) run(ctx context.Context) {
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		l.mu.Lock()
+		l.turn = time.Time{}
+		l.mu.Unlock()
+		me, unused := l.demand()
+		l.reserve(ctx, me, unused) // if this fails, the slots are free after AckWait
+	}()
+	var again <-chan time.Time
+	for served := time.Now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.wake:
+		case <-again:
+		}
+		me, unused := l.demand()
+		got, err := l.reserve(ctx, me, unused)
+		if err == nil {
+			l.start(got)
+		}
+		switch {
+		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:
+			bus.LogFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
+			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
+		case err == nil && got.n > 0:
+			served, again = time.Now(), time.After(0)
+		case err != nil || me.Waiting > 0:
+			again = time.After(min(5*time.Millisecond+time.Since(served)/8, limitHorizon))
+		case me.Running > 0:
+			again = time.After(min(limitRenewal, l.r.sub.AckWait/4))
+		default:
+			again = nil
+		}
+	}
+}
+
+// reserve may be repeated after a write of unknown outcome: a process states its totals.
+func (l *limiter) reserve(ctx context.Context, me limitUser, unused time.Time) (reservation, error) {
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
+	defer cancel()
+	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
+	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, registry.LimitKey(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
+		me.Seen = l.r.bus.Now()
+		if !l.justReturned() {
+			s.Queue = slices.DeleteFunc(s.Queue, func(u limitUser) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
+		}
+		refunded := s.refund(limit, unused)
+		got.n, got.first, changed = s.reserve(limit, me, lease)
+		got.uncontested = s.uncontested(limit, me)
+		return changed || refunded
+	})
+	l.failed = err != nil && !errors.Is(err, meshtype.ErrConflict)
+	return got, err
+}
+
+// justReturned is called when NATS has answered, and reports whether an outage has only just ended. No process could renew its slots
+// during the outage, so a silent process may still run its handlers.
+func (l *limiter) justReturned() bool {
+	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
+		l.reconnects, l.returned = reconnects, time.Now()
+	}
+	return time.Since(l.returned) < limitReturn
+}
+
+// start grants the reserved starts, each at its time, and begins or extends the process's turn. It drops a reservation that may be
+// about to expire. Under a rate there are no turns, since every start needs a reservation.
+func (l *limiter) start(got reservation) {
+	interval, expires := startInterval(l.r.sub.Limit), got.asked.Add(l.r.sub.AckWait/2)
+	if interval == 0 && (got.n > 0 || got.uncontested) {
+		turn := min(max(turnRequests*time.Since(got.asked), minTurn), maxTurn)
+		l.mu.Lock()
+		l.turn = minTime(time.Now().Add(turn), expires)
+		l.reuseLocked()
+		l.mu.Unlock()
+	}
+	for i := range got.n {
+		at := got.first.Add(time.Duration(i) * interval)
+		time.Sleep(min(at.Sub(l.r.bus.Now()), limitHorizon))
+		l.mu.Lock()
+		if len(l.waiting) > 0 && time.Now().Before(expires) {
+			l.slots++
+			l.grantLocked(at)
+		} else {
+			l.unused = at
+		}
+		l.mu.Unlock()
+	}
+}

@@ -1,0 +1,160 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// limitLinger is how long a process keeps a slot that no delivery waits for: the next one may be on its way.
+const limitLinger = 5 * time.Millisecond
+
+// A permit lets one handler start under a [Limit].
+type permit struct {
+	since   time.Time // when its delivery was taken
+	granted chan struct{}
+	start   time.Time // that it reserved of the rate, by the server's clock
+	used    bool      // its handler has started
+	late    bool      // it has suspended the rate
+}
+
+// permits hands the slots and starts that a [limiter] has reserved to the deliveries of its runner. During the process's turn a slot
+// passes from one handler to the next without a request to NATS.
+type permits struct {
+	wake   chan struct{} // tells the limiter that the demand has changed
+	linger *time.Timer   // of wake
+
+	mu      sync.Mutex
+	waiting []*permit // the oldest first
+	running int       // granted and not released
+	slots   int       // running and spare ones; the shared state counts at least as many
+	turn    time.Time // its end
+	served  time.Time // when the last permit was granted
+	freed   time.Time // when the last permit was released
+	unused  time.Time // the latest reserved start that no handler used
+	late    int       // permits whose handler is late for its start, see [limiter.suspendRate]
+}
+
+// acquire waits for a permit. It returns nil if ctx ends, the runner stops, or the event is better off with another process.
+func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
+	p := &permit{since: since, granted: make(chan struct{})}
+	l.mu.Lock()
+	place := len(l.waiting)
+	for place > 0 && l.waiting[place-1].since.After(since) {
+		place--
+	}
+	l.waiting = slices.Insert(l.waiting, place, p)
+	if l.reuseLocked(); len(l.waiting) == 1 { // for further ones the limiter polls already
+		trySend(l.wake, struct{}{})
+	}
+	l.mu.Unlock()
+
+	if l.await(ctx, p) {
+		return p
+	}
+	l.mu.Lock()
+	i := slices.Index(l.waiting, p)
+	if i >= 0 {
+		l.waiting = slices.Delete(l.waiting, i, i+1)
+	}
+	l.mu.Unlock()
+	if i < 0 {
+		l.release(p)
+	}
+	return nil
+}
+
+// await gives up when the process was granted nothing for AckWait: one that is far from NATS may lose every compare-and-set.
+func (l *limiter) await(ctx context.Context, p *permit) bool {
+	for starved := false; !starved; {
+		select {
+		case <-p.granted:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-l.r.stopping:
+			return false
+		case <-time.After(l.r.sub.AckWait):
+		}
+		l.mu.Lock()
+		starved = l.r.order == nil && time.Since(l.served) > l.r.sub.AckWait
+		l.mu.Unlock()
+	}
+	return false
+}
+
+// release frees a permit's slot, and its start if no handler used it.
+func (l *limiter) release(p *permit) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.running, l.freed = l.running-1, time.Now()
+	if !p.used && p.start.After(l.unused) {
+		l.unused = p.start
+	}
+	if !p.used && p.late {
+		l.late--
+		trySend(l.wake, struct{}{})
+	}
+	switch l.reuseLocked(); {
+	case !l.inTurnLocked():
+		trySend(l.wake, struct{}{})
+	case l.running < l.slots:
+		l.linger.Reset(limitLinger)
+	}
+}
+
+func (l *limiter) inTurnLocked() bool { return time.Now().Before(l.turn) && l.r.bus.Conn.IsConnected() }
+
+// reuseLocked gives spare slots to waiting deliveries.
+func (l *limiter) reuseLocked() {
+	for len(l.waiting) > 0 && l.running < l.slots && l.inTurnLocked() {
+		l.grantLocked(time.Time{})
+	}
+}
+
+func (l *limiter) grantLocked(start time.Time) {
+	p := shift(&l.waiting)
+	p.start = start
+	l.running, l.served = l.running+1, time.Now()
+	close(p.granted)
+}
+
+// suspendRate stops reserving starts while a permit's handler waits for its connection. Otherwise the starts would pile up there.
+func (l *limiter) suspendRate(p *permit) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p.late = true
+	l.late++
+}
+
+// use notes that a permit's handler starts. After a late start the rate resumes one interval later.
+func (l *limiter) use(p *permit) {
+	if p.used = true; !p.late {
+		return
+	}
+	time.AfterFunc(startInterval(l.r.sub.Limit), func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.late--
+		trySend(l.wake, struct{}{})
+	})
+}
+
+// demand gives up the spare slots, and returns what the shared state is to say of this process and the start to be refunded.
+func (l *limiter) demand() (me limitUser, unused time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.inTurnLocked() || time.Since(l.freed) >= limitLinger {
+		l.slots = l.running
+	}
+	me = limitUser{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
+	if most := l.r.sub.Limit.Concurrency; most > 0 {
+		me.Waiting = min(me.Waiting, most) // a number that stays the same needs no write
+	}
+	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
+		me.Waiting = 0
+	}
+	unused, l.unused = l.unused, time.Time{}
+	return me, unused
+}

@@ -1,0 +1,74 @@
+package consume
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"jetmesh/mesh/meshtype"
+)
+
+// One process asks ten times as often as the others.
+func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
+	t.Parallel()
+	var state limitState
+	var last time.Time
+	served := make([]int, 3)
+	for ms := range 10_000 {
+		for p := range served {
+			if p > 0 && ms%10 != p {
+				continue
+			}
+			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, limitUser{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
+			if n == 0 {
+				continue
+			}
+			if gap := first.Sub(last); gap < 10*time.Millisecond {
+				t.Fatalf("two starts are %s apart", gap)
+			}
+			last = first.Add(time.Duration(n-1) * 10 * time.Millisecond)
+			served[p] += n
+		}
+	}
+	if slices.Min(served) < 320 || slices.Max(served) > 350 {
+		t.Errorf("starts in 10 s at 100 a second: %v", served)
+	}
+}
+
+func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
+	t.Parallel()
+	var state limitState
+	limit, now := meshtype.Limit{Rate: 1, Per: time.Hour}, time.Now()
+	reserve := func(at time.Time) (int, time.Time) {
+		n, first, _ := state.reserve(limit, limitUser{ID: "a", Waiting: 1, Seen: at}, time.Minute)
+		return n, first
+	}
+	_, first := reserve(now)
+	state.refund(limit, first)
+	if n, _ := reserve(now.Add(time.Second)); n != 1 {
+		t.Error("the refunded start was not given out again")
+	}
+	state.refund(limit, first)
+	if n, _ := reserve(now.Add(2 * time.Second)); n != 0 {
+		t.Error("a start was refunded twice")
+	}
+}
+
+// A process that was taken for dead returns with its handlers, while another has its slots.
+func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	me := limitUser{ID: "a", Running: 2, Waiting: 3, Seen: now}
+	for other, want := range map[limitUser]bool{
+		{Running: 1, Seen: now}:                   true,
+		{Running: 2, Seen: now}:                   false,
+		{Waiting: 1, Seen: now}:                   false,
+		{Waiting: 1, Seen: now.Add(-time.Minute)}: true,
+	} {
+		state := limitState{Queue: []limitUser{me, other}}
+		if got := state.uncontested(meshtype.Limit{Concurrency: 3}, me); got != want {
+			t.Errorf("beside %+v: %t", other, got)
+		}
+	}
+}

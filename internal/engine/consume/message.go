@@ -1,0 +1,103 @@
+package consume
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A message is the part of [jetstream.Msg] that a delivery uses: a [pulled] or, in an ordered subscription, a [held].
+type message interface {
+	Metadata() (metadata, error)
+	Subject() string
+	Headers() nats.Header
+	Data() []byte
+	Ack() error
+	Nak() error
+	NakWithDelay(time.Duration) error
+	InProgress() error
+	TermWithReason(string) error
+}
+
+// A pulled is a message that a [puller] received.
+type pulled struct {
+	nc  *nats.Conn
+	msg *nats.Msg
+
+	mu       sync.Mutex
+	answered bool
+}
+
+// messageOverhead is about the memory that a message's parsed headers and its delivery take.
+const messageOverhead = 1500
+
+// memoryOf estimates the bytes that a message takes until it is answered.
+func memoryOf(msg *nats.Msg) int { return msg.Size() + messageOverhead }
+
+// metadata is what the server tells about a delivery in its reply subject.
+type metadata struct {
+	Sequence     jetstream.SequencePair
+	NumDelivered uint64
+	Timestamp    time.Time // when the stream stored the message
+}
+
+// parseMetadata reads $JS.ACK.[domain.account.]stream.durable.deliveries.sequence.delivery.time.pending. Unlike the client's
+// parser, it allocates nothing.
+func parseMetadata(reply string) (metadata, error) {
+	rest, ok := strings.CutPrefix(reply, "$JS.ACK.")
+	names := 2
+	if strings.Count(rest, ".") > 6 {
+		names = 4
+	}
+	for range names {
+		_, rest, _ = strings.Cut(rest, ".")
+	}
+	var numbers [4]uint64
+	for i := range numbers {
+		token, after, more := strings.Cut(rest, ".")
+		n, err := strconv.ParseUint(token, 10, 64)
+		if !ok || !more || err != nil {
+			return metadata{}, fmt.Errorf("mesh: reply subject %.100q: %w", reply, jetstream.ErrNotJSMessage)
+		}
+		numbers[i], rest = n, after
+	}
+	return metadata{jetstream.SequencePair{Stream: numbers[1], Consumer: numbers[2]}, numbers[0], time.Unix(0, int64(numbers[3]))}, nil
+}
+
+func (p *pulled) Metadata() (metadata, error) { return parseMetadata(p.msg.Reply) }
+
+func (p *pulled) Subject() string      { return p.msg.Subject }
+func (p *pulled) Headers() nats.Header { return p.msg.Header }
+func (p *pulled) Data() []byte         { return p.msg.Data }
+
+var ackBody, nakBody, progressBody = []byte("+ACK"), []byte("-NAK"), []byte("+WPI")
+
+func (p *pulled) Ack() error        { return p.send(ackBody, true) }
+func (p *pulled) Nak() error        { return p.send(nakBody, true) }
+func (p *pulled) InProgress() error { return p.send(progressBody, false) }
+
+func (p *pulled) NakWithDelay(delay time.Duration) error {
+	if delay <= 0 {
+		return p.Nak()
+	}
+	return p.send(fmt.Appendf(nil, `-NAK {"delay":%d}`, delay.Nanoseconds()), true)
+}
+
+func (p *pulled) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
+
+// send sends nothing after the final answer: "in progress" after a nak would replace the nak's delay by AckWait.
+func (p *pulled) send(body []byte, final bool) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.answered {
+		return jetstream.ErrMsgAlreadyAckd
+	}
+	err := p.nc.Publish(p.msg.Reply, body)
+	p.answered = final && err == nil
+	return err
+}

@@ -1,0 +1,170 @@
+package consume
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// How an attempt ended, as a label. Dashboards and alerts know these names.
+const (
+	attemptSucceeded = iota // the handler returned nil
+	attemptFailed           // another attempt follows
+	attemptDead             // the event is exhausted: a dead letter
+	attemptUncounted        // cut off at a shutdown, or another delivery of the event was faster
+)
+
+var attemptOutcomes = [...]string{"succeeded", "failed", "dead", "uncounted"}
+
+// noRoute labels attempts at events for whose type no handler is registered. No event type has parentheses.
+const noRoute = "(none)"
+
+// allTypes labels the event types of a subscription that has too many for a series each.
+const allTypes = "(all)"
+
+// meters are a mesh's metrics. A counter that an event moves is found when its subscription starts, not
+// by the event, and labels come from the registered handlers, never from events.
+type meters struct {
+	duration                       *prometheus.HistogramVec
+	outcomes                       *prometheus.CounterVec
+	deliveries, redeliveries, dead *prometheus.CounterVec
+	passed                         *prometheus.CounterVec
+
+	folded map[string]bool // subscriptions that report their types as allTypes
+}
+
+func newMeters() meters {
+	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
+		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+	}
+	return meters{
+		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "jetmesh_handler_duration_seconds",
+			Help: "Handler duration in seconds, for successes and failures.",
+			// From a query's time to the default timeout of 10 minutes.
+			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
+		}, []string{"subscription", "event_type"}),
+		outcomes: counter("jetmesh_handler_outcomes_total",
+			"Attempts by result: succeeded, failed (will be retried), dead (exhausted, dead-lettered), uncounted (cancelled at shutdown, or another delivery finished first).",
+			"subscription", "event_type", "outcome"),
+		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
+		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
+		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
+		passed:       counter("jetmesh_passed_over_total", "Events that a tap passed over, because it has never handled their type.", "subscription"),
+	}
+}
+
+func (m *meters) all() []prometheus.Collector {
+	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed}
+}
+
+// limit folds the subscriptions with the most event types until at most so many types have their own label. The choice
+// depends on the code alone, so all processes of a service export the same series.
+func (m *meters) limit(subs []*Subscription, most int) {
+	types, total := map[string]int{}, 0
+	for _, sub := range subs {
+		distinct := map[string]bool{}
+		for r := range sub.Routes {
+			distinct[r.EventType] = true
+		}
+		types[sub.Name] = len(distinct)
+		total += len(distinct)
+	}
+	largestFirst := func(a, b string) int { return cmp.Or(types[b]-types[a], cmp.Compare(a, b)) }
+	m.folded = map[string]bool{}
+	for _, name := range slices.SortedFunc(maps.Keys(types), largestFirst) {
+		if total <= most || types[name] == 1 {
+			return
+		}
+		m.folded[name] = true
+		total -= types[name]
+	}
+}
+
+// subscriptionMeters are those of one subscription.
+type subscriptionMeters struct {
+	routes                         map[Route]*routeMeters
+	other                          *routeMeters // of events that no handler is registered for
+	deliveries, redeliveries, dead prometheus.Counter
+	passed                         prometheus.Counter // nil unless it passes over events
+}
+
+type routeMeters struct {
+	duration prometheus.Observer // nil where no handler can run
+	outcomes [len(attemptOutcomes)]prometheus.Counter
+}
+
+func (m *meters) of(sub *Subscription) subscriptionMeters {
+	s := subscriptionMeters{
+		routes:     map[Route]*routeMeters{},
+		other:      m.route(sub.Name, noRoute),
+		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
+	}
+	if sub.passer != nil {
+		s.passed = m.passed.WithLabelValues(sub.Name)
+	}
+	for r := range sub.Routes {
+		label := r.EventType
+		if m.folded[sub.Name] {
+			label = allTypes
+		}
+		rm := m.route(sub.Name, label)
+		rm.duration = m.duration.WithLabelValues(sub.Name, label)
+		s.routes[r] = rm
+	}
+	return s
+}
+
+func (m *meters) route(subscription, eventType string) *routeMeters {
+	rm := new(routeMeters)
+	for i, outcome := range attemptOutcomes {
+		rm.outcomes[i] = m.outcomes.WithLabelValues(subscription, eventType, outcome)
+	}
+	return rm
+}
+
+// delivery counts a message that came for the nth time.
+func (s *subscriptionMeters) delivery(n uint64) {
+	s.deliveries.Inc()
+	if n > 1 {
+		s.redeliveries.Inc()
+	}
+}
+
+// route finds an event's meters as [Subscription.handler] finds its handler.
+func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
+	if rm, ok := s.routes[Route{e.Consumer, e.Type}]; ok {
+		return rm
+	}
+	if rm, ok := s.routes[Route{e.Consumer, event.AnyType}]; ok {
+		return rm
+	}
+	return s.other
+}
+
+// meterRun notes how long the handler ran.
+func (d *delivery) meterRun() {
+	if rm := d.r.meters.route(&d.event); rm.duration != nil {
+		rm.duration.Observe(time.Since(d.startedAt).Seconds())
+	}
+}
+
+// count notes how an attempt ended.
+func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outcome].Inc() }
+
+func attemptOutcome(f *invoke.Failure, r *meshtype.Record) int {
+	switch {
+	case f == nil:
+		return attemptSucceeded
+	case r.Exhausted:
+		return attemptDead
+	}
+	return attemptFailed
+}

@@ -1,0 +1,243 @@
+package consume
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/mesh/event"
+)
+
+// Message handling in the active process of an ordered subscription.
+
+// liveLocked reports whether this process may start a handler now. If it no longer may, its term ends.
+func (o *order) liveLocked() bool {
+	if o.term == nil || o.term.Err() != nil {
+		return false
+	}
+	if o.ends.Passed() {
+		o.end()
+		return false
+	}
+	return true
+}
+
+// take holds a message that was delivered.
+func (o *order) take(handlers context.Context, msg *nats.Msg) {
+	signs := o.r.signs()
+	meta, err := parseMetadata(msg.Reply)
+	if err != nil {
+		o.r.log.Error().Err(err).Msg("message without JetStream metadata")
+		return
+	}
+	h := &held{
+		stream: o.r.streamOf(),
+		o:      o, seq: meta.Sequence.Stream, cseq: meta.Sequence.Consumer, signs: signs,
+		subject: msg.Subject, header: msg.Header, data: msg.Data, size: memoryOf(msg), loaded: true,
+	}
+	h.at.Store(&arrival{reply: msg.Reply, meta: meta})
+	if e, err := event.ParseMessage(h.header, h.data); err == nil {
+		h.id, h.key = e.ID, laneKey{e.AggregateType, e.AggregateID}
+	} else {
+		h.key = laneKey{"", fmt.Sprintf("message %d", h.seq)}
+	}
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	o.r.prefetch.arrived(h.size, time.Now())
+	switch {
+	case o.r.stopped:
+		if err := h.Nak(); err != nil {
+			o.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
+		}
+		return
+	case o.term == nil || o.term.Err() != nil:
+		return // the server redelivers it to the next active process
+	}
+	if h.cseq != o.last+1 {
+		o.r.log.Info().Uint64("delivery", h.cseq).Uint64("after", o.last).Msg("deliveries are missing, asking for them again")
+		switch t := o.takeover; {
+		case t == nil || !t.foreign:
+			o.takeover = &takeover{since: time.Now()}
+			o.r.tellFreed()
+		case h.cseq != t.from+1: // the count covers what was lost before it began
+			t.since, t.pending = time.Now(), math.MaxInt
+		}
+	}
+	if o.last = h.cseq; meta.NumDelivered > 1 {
+		o.again = time.Now()
+	}
+	if known := o.lanes.bySeq[h.seq]; known != nil {
+		known.at.Store(h.at.Load()) // it is still here, and is answered under its latest delivery
+		return
+	}
+	o.promoteLocked(o.admitLocked(h))
+	o.r.startLocked(handlers)
+}
+
+// promoteLocked lets the head of a lane wait for a slot, or for its time.
+func (o *order) promoteLocked(ln *lane) {
+	if ln == nil || o.term == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
+		return
+	}
+	if len(ln.queue) == 0 {
+		o.lanes.tidy(ln)
+		return
+	}
+	if h := ln.queue[0]; h.due.After(time.Now()) {
+		o.lanes.wait(h)
+		o.tellPace()
+		return
+	}
+	ln.ready = true
+	o.r.waiting = append(o.r.waiting, &delivery{r: o.r, lane: ln})
+}
+
+// readyLocked completes a delivery that waited for a slot with the head that its lane has now, and
+// returns the context of its handler; nil if there is nothing to start.
+func (o *order) readyLocked(d *delivery) context.Context {
+	h := o.lanes.next(d.lane, time.Now())
+	if h == nil {
+		o.promoteLocked(d.lane)
+		return nil
+	}
+	d.msg, d.held, d.startedAt, d.signs, d.stream = h, h, time.Now(), h.signs, h.stream
+	h.by = d
+	o.r.watchLocked(d)
+	o.running[h.key]++
+	return o.term
+}
+
+// mayCall checks, just before a handler starts, that this process still holds the message and the lease.
+func (o *order) mayCall(d *delivery) bool {
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	return d.held.by == d && o.lanes.bySeq[d.held.seq] == d.held && o.liveLocked()
+}
+
+// endedLocked notes that a handler's goroutine ends. If the handler succeeded, the next event of its lane may start.
+func (o *order) endedLocked(d *delivery, passed bool) {
+	if o.running[d.held.key]--; o.running[d.held.key] <= 0 {
+		delete(o.running, d.held.key)
+	}
+	if passed && d.held.by == d && o.lanes.bySeq[d.held.seq] == d.held {
+		d.held.passed = true
+		o.lanes.putDown(d.held)
+		o.lanes.pass(d.held)
+	}
+	o.promoteLocked(o.lanes.byKey[d.held.key])
+}
+
+// putOff keeps a message for another attempt; false: it is not held any more.
+func (o *order) putOff(h *held, delay time.Duration) bool {
+	signs := o.r.signs()
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	if o.lanes.bySeq[h.seq] != h {
+		return false
+	}
+	o.lanes.putDown(h)
+	h.signs, h.by, h.passed = signs, nil, false
+	h.tries++
+	h.due = time.Now().Add(delay)
+	o.lanes.pass(h)
+	o.promoteLocked(o.lanes.enqueue(h))
+	o.tellPace()
+	return true
+}
+
+// forgetLocked ends the hold on a message, unless it waits for another attempt.
+func (o *order) forgetLocked(d *delivery) {
+	if d.held == nil || d.held.by != d {
+		return
+	}
+	o.promoteLocked(o.lanes.remove(d.held))
+	if o.term != nil {
+		o.r.startLocked(o.term)
+	}
+}
+
+func (o *order) tellPace() {
+	trySend(o.wake, struct{}{})
+}
+
+// pace starts waiting events when they are due.
+func (o *order) pace(ctx context.Context) {
+	for ctx.Err() == nil {
+		o.r.mu.Lock()
+		next := time.Hour
+		for len(o.lanes.waiting) > 0 {
+			h := o.lanes.waiting[0]
+			if next = time.Until(h.due); next > 0 {
+				break
+			}
+			o.lanes.stopWaiting(h)
+			o.promoteLocked(o.lanes.byKey[h.key])
+			next = time.Hour
+		}
+		if o.term != nil {
+			o.r.startLocked(o.term)
+		}
+		o.r.mu.Unlock()
+		select {
+		case <-ctx.Done():
+		case <-o.wake:
+		case <-time.After(next):
+		}
+	}
+}
+
+// decided lets heads about which an operator has decided look at the record now.
+func (o *order) decided() {
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	var now []*held
+	for _, h := range o.lanes.waiting {
+		if o.r.pool.decided.Has(o.r.sub.Name, h.id) {
+			now = append(now, h)
+		}
+	}
+	for _, h := range now {
+		o.lanes.stopWaiting(h)
+		h.due = time.Time{}
+		o.promoteLocked(o.lanes.byKey[h.key])
+	}
+	o.tellPace()
+}
+
+// beat sends heartbeats for the held messages, while this process is the active one.
+func (o *order) beat() {
+	o.r.mu.Lock()
+	var list []*held
+	if o.liveLocked() {
+		list = o.lanes.inOrder()
+	}
+	o.r.mu.Unlock()
+	for _, h := range list {
+		if err := h.InProgress(); err != nil {
+			o.r.log.Debug().Err(err).Msg("cannot send a heartbeat")
+			return
+		}
+	}
+}
+
+// followersLocked counts the events that wait behind each failed head, by the head's event id.
+func (o *order) followersLocked() map[string]int {
+	waiting := map[string]int{}
+	for _, d := range o.r.active { // their next attempt runs
+		if h := d.held; h != nil && h.by == d && h.tries > 0 && h.id != "" && o.lanes.byKey[h.key] != nil {
+			waiting[h.id] = len(o.lanes.byKey[h.key].queue)
+		}
+	}
+	for _, h := range o.lanes.waiting {
+		if len(waiting) == waitingMost {
+			break
+		}
+		if ln := o.lanes.byKey[h.key]; ln != nil && h.id != "" {
+			waiting[h.id] = len(ln.queue) - 1
+		}
+	}
+	return waiting
+}

@@ -1,0 +1,95 @@
+package consume
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"jetmesh/internal/retry"
+)
+
+// An ordered subscription must fetch past the followers of a slow or blocked aggregate to reach the other aggregates. It keeps
+// their content within prefetchBytes, and reads the rest from the stream again, in batches, when its turn comes.
+const (
+	readAheadMost  = 256     // requests under way in a process
+	readAheadBytes = 2 << 20 // of one batch
+
+	// A lane is long from longLane bytes on, and fast if it gets through fastLane messages in laneLook.
+	longLane      = prefetchBytes / 4
+	fastLane      = 40
+	laneLook      = 20 * time.Millisecond
+	laneLookAgain = 10 * laneLook // after a lane was found slow
+)
+
+// admitLocked adds a message to its lane, with its content if there is room.
+func (o *order) admitLocked(h *held) *lane {
+	ln := o.lanes.byKey[h.key]
+	if ln != nil || o.takeover != nil { // else it waits only for a slot, and the prefetch bounds those
+		o.r.prefetch.handled++ // it takes no room there, so requests may grow
+		ahead, blocked := 0, false
+		if ln != nil && len(ln.queue) > 0 {
+			ahead, blocked = len(ln.queue), ln.queue[0].waits > 0
+		}
+		// The lane's own messages count twice, so it leaves half of the room to other lanes.
+		if blocked || ahead >= (prefetchBytes-o.lanes.loaded)/h.size {
+			h.putDown()
+		}
+	}
+	if h.loaded && o.crowdedLocked(h.size) {
+		h.putDown()
+	}
+	ln = o.lanes.add(h)
+	if longest := o.lanes.longest; longest == nil || len(ln.queue) > len(longest.queue) {
+		o.lanes.longest = ln
+	}
+	return ln
+}
+
+// awaitFastLane delays the next pull request while a long lane shrinks fast. Its further messages would be put down, and reading
+// them again would take longer than handling them.
+func (o *order) awaitFastLane(ctx context.Context) {
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	ln := o.lanes.longest
+	o.lanes.longest = nil
+	for ln != nil && ln.current != nil && len(ln.queue) > longLane/ln.current.size && time.Since(o.slowLane) > laneLookAgain {
+		before := len(ln.queue)
+		o.r.mu.Unlock()
+		err := retry.Sleep(ctx, laneLook)
+		o.r.mu.Lock()
+		if err != nil || before-len(ln.queue) < fastLane {
+			o.slowLane = time.Now()
+		}
+	}
+}
+
+// readAhead reads the next followers of a head from the stream, in the same round trip as the head. Errors are ignored: a follower
+// without content reads it at its turn.
+func (o *order) readAhead(ctx context.Context, head *held) (wait func()) {
+	var reading sync.WaitGroup
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	ln := o.lanes.byKey[head.key]
+	failed := !head.due.IsZero() // it may fail again
+	if ln == nil || failed || o.stream == nil || o.lanes.loaded > 2*prefetchBytes {
+		return reading.Wait
+	}
+	bytes := 0
+	for _, h := range ln.queue[:min(len(ln.queue), readAheadMost)] {
+		if h.loaded {
+			continue
+		}
+		if bytes += h.size; bytes > readAheadBytes || o.crowdedLocked(bytes) || !o.r.pool.readingAhead.TryAcquire(1) {
+			break
+		}
+		reading.Go(func() {
+			defer o.r.pool.readingAhead.Release(1)
+			if msg, _ := h.read(ctx); msg != nil {
+				o.r.mu.Lock()
+				defer o.r.mu.Unlock()
+				h.pickUpLocked(msg) // it has not started: the head's delivery keeps the lane until it has waited
+			}
+		})
+	}
+	return reading.Wait
+}

@@ -1,0 +1,138 @@
+package consume
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+// A lease makes one process the active one of an ordered subscription. It is a document beside
+// the failure records, under <subscription>.order.lease, that its holder replaces by compare-and-set
+// every leaseRenew, and again after leaseRetry where that fails. The holder goes by its own clock: what it has begun to store leaseTTL ago at
+// the latest makes it the holder. The others go by theirs: a document that did not change for
+// leaseTTL and leaseMargin is nobody's. leaseTTL is longer than a pull lives on the server, so
+// nothing is delivered to a process that was stopped after another one took over.
+const (
+	leaseTTL    = 7 * time.Second
+	leaseMargin = time.Second
+	leaseRenew  = 2 * time.Second
+	leaseRetry  = 100 * time.Millisecond
+	leaseLook   = time.Second
+)
+
+// waitingMost bounds the heads that a lease names.
+const waitingMost = 1000
+
+type lease struct {
+	ledger       *ledger.Ledger
+	subscription string
+	doc          ledger.LeaseDocument // as this process stored it last
+	revision     uint64
+	succession   *succession
+}
+
+func newLease(r *runner) lease {
+	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, succession: &succession{r: r}}
+}
+
+// errLeaseOlder: the document is this process's own, but of an earlier time: try again.
+var errLeaseOlder = errors.New("mesh: an earlier renewal of the lease had been stored")
+
+// store replaces the document of the given revision by this process's own, else
+// [ErrConflict].
+func (l *lease) store(ctx context.Context, revision uint64) error {
+	data, err := json.Marshal(l.doc)
+	if err != nil {
+		return fmt.Errorf("mesh: encode the lease of subscription %s: %w", l.subscription, err)
+	}
+	revision, err = l.ledger.Put(ctx, ledger.LeaseKey(l.subscription), data, revision)
+	if errors.Is(err, meshtype.ErrConflict) {
+		doc, stored, err := l.ledger.ReadLease(ctx, l.subscription)
+		if err != nil {
+			return err
+		}
+		if doc == nil || doc.Holder != l.doc.Holder || doc.Epoch != l.doc.Epoch {
+			return meshtype.ErrConflict
+		}
+		l.revision = stored
+		return errLeaseOlder
+	}
+	if err != nil {
+		return err
+	}
+	l.revision = revision
+	return nil
+}
+
+// acquire waits for the lease. It returns when the lease ends unless it is renewed, and whether
+// its last holder handed it over in good order; ok is false if ctx ended. Faults are waited out; denied is called with permission errors.
+func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.Deadline, orderly, ok bool) {
+	var seen uint64
+	var seenAt time.Time
+	for ctx.Err() == nil {
+		looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
+		doc, revision, err := l.ledger.ReadLease(looking, l.subscription)
+		if err == nil && (revision != seen || seenAt.IsZero()) {
+			seen, seenAt = revision, time.Now()
+		}
+		// A lease that still names this process was taken by no other: there is nobody to wait for.
+		if err == nil && (doc == nil || doc.Released && l.succession.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
+			l.succession.taking(doc) // before the write, whose answer may be lost
+			began := time.Now()
+			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
+			if doc != nil {
+				l.doc.Epoch = doc.Epoch + 1
+			}
+			if err = l.store(looking, revision); err == nil {
+				cancel()
+				return expiry.After(began, leaseTTL), doc != nil && doc.Released, true
+			}
+		}
+		cancel()
+		look := leaseLook
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			denied(err)
+			look = 5 * leaseLook
+		} else if err == nil {
+			look = min(look, max(time.Until(seenAt.Add(leaseTTL+leaseMargin)), time.Millisecond))
+		}
+		retry.Sleep(ctx, look)
+	}
+	return expiry.Deadline{}, false, false
+}
+
+// renew tries once, for no longer than the lease lasts, and returns when it ends now.
+func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[string]int) (expiry.Deadline, error) {
+	began := time.Now()
+	ctx, cancel := context.WithDeadline(ctx, minTime(ends.Monotonic, began.Add(natsconn.PublishTimeout)))
+	defer cancel()
+	l.doc.Waiting = waiting
+	if err := l.store(ctx, l.revision); err != nil {
+		return ends, err
+	}
+	return expiry.After(began, leaseTTL), nil
+}
+
+// release lets the next process go on at once.
+func (l *lease) release(ctx context.Context) error {
+	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.succession.offered()
+	return l.store(ctx, l.revision)
+}
+
+func minTime(a, b time.Time) time.Time {
+	if a.Before(b) {
+		return a
+	}
+	return b
+}

@@ -1,0 +1,37 @@
+package consume
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/expiry"
+)
+
+func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
+	o := &order{ends: expiry.After(time.Now(), time.Hour)}
+	o.term, o.end = context.WithCancel(t.Context())
+	if !o.liveLocked() {
+		t.Fatal("a fresh lease is over")
+	}
+	o.ends.Wall = o.ends.Wall.Add(-2 * time.Hour) // only the wall clock went on
+	if o.liveLocked() || o.term.Err() == nil {
+		t.Error("the term goes on")
+	}
+}
+
+func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
+	t.Parallel()
+	pool := newPool(t)
+	l := newLease(pool.runnerOf(&Subscription{Name: "orders"}, zerolog.Nop()))
+	for epoch := range uint64(2) {
+		ctx, cancel := context.WithTimeout(t.Context(), leaseTTL+leaseMargin)
+		_, orderly, ok := l.acquire(ctx, func(err error) { t.Error(err) })
+		cancel()
+		if !ok || orderly || l.doc.Epoch <= epoch {
+			t.Fatalf("acquired %v, orderly %v, epoch %d", ok, orderly, l.doc.Epoch)
+		}
+	}
+}

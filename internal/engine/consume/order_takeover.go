@@ -1,0 +1,174 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/retry"
+)
+
+// A takeover is the time in which unanswered messages may exist that are not here.
+type takeover struct {
+	since   time.Time
+	foreign bool   // another process's, which may still answer some
+	pending int    // unanswered when it began,
+	upTo    uint64 // in the stream, up to here
+	from    uint64 // number of the last delivery then
+	asked   *jetstream.ConsumerInfo
+
+	grace    time.Duration // before the first recall
+	recalls  int
+	recalled time.Time // when the last recall ended
+}
+
+// takeoverMargin is added to AckWait: the server looks for overdue messages a moment late.
+const takeoverMargin = 2 * time.Second
+
+const takeoverLook = 100 * time.Millisecond
+
+// handOverGrace lets a process that handed the lease over send its last acks. Recalled sooner, those events would run twice.
+const handOverGrace = 5 * time.Second
+
+// recountAfter is the time without a redelivery after which a recall is repeated. It doubles with each repetition.
+const recountAfter = time.Second
+
+// begin opens the term with the takeover of the messages that earlier holders left.
+func (o *order) begin(ctx, term context.Context, end context.CancelFunc, orderly bool) bool {
+	var info *jetstream.ConsumerInfo
+	if !o.r.pool.persist(ctx, "look up the durable of an ordered subscription", func() (err error) {
+		info, err = o.info(ctx)
+		return err
+	}) {
+		return false
+	}
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	if ctx.Err() != nil {
+		return false
+	}
+	o.term, o.end, o.lanes = term, end, newLanes()
+	o.last, o.again = info.Delivered.Consumer, time.Now()
+	o.takeover = &takeover{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.last}
+	if orderly {
+		o.takeover.grace = handOverGrace
+	}
+	return true
+}
+
+// info asks for the durable's state; a missing durable has delivered nothing.
+func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
+	defer cancel()
+	info, err := o.r.registry.DurableInfo(ctx, o.r.durableName())
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return &jetstream.ConsumerInfo{}, nil
+	}
+	return info, err
+}
+
+// resolve ends takeovers.
+func (o *order) resolve(ctx context.Context) {
+	reconnects := o.r.bus.Conn.Stats().Reconnects
+	for retry.Sleep(ctx, takeoverLook) == nil {
+		o.r.mu.Lock()
+		t := o.takeover
+		o.r.mu.Unlock()
+		if t == nil && reconnects == o.r.bus.Conn.Stats().Reconnects {
+			continue
+		}
+		now := o.r.bus.Conn.Stats().Reconnects
+		info, err := o.info(ctx)
+		if t == nil {
+			if err == nil {
+				reconnects = now
+				o.takeOverLostDeliveries(info)
+			}
+			continue
+		}
+		o.r.mu.Lock()
+		if err != nil || info.Paused || now != reconnects {
+			reconnects = now
+			t.since = time.Now() // nothing was delivered meanwhile
+		}
+		if err == nil && t == o.takeover && o.resolvedLocked(t, info) {
+			o.takeover = nil
+			o.r.log.Debug().Dur("after", time.Since(t.since)).Int("held", len(o.lanes.bySeq)).Msg("takeover complete: no other process holds an unacked message")
+			for _, ln := range o.lanes.byKey {
+				o.promoteLocked(ln)
+			}
+			o.r.startLocked(o.term)
+		}
+		o.r.mu.Unlock()
+		if err == nil && !info.Paused {
+			o.shorten(ctx, t, info)
+		}
+	}
+}
+
+// takeOverLostDeliveries begins a takeover if the last deliveries were lost with a connection. No later delivery may come to show the gap.
+func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
+	o.r.mu.Lock()
+	defer o.r.mu.Unlock()
+	if o.takeover == nil && o.last < info.Delivered.Consumer {
+		o.takeover = &takeover{since: time.Now()}
+		o.r.tellFreed()
+	}
+}
+
+// shorten recalls the missing messages of a takeover. If that did not end it, it recalls all unacked messages and counts them anew.
+func (o *order) shorten(ctx context.Context, t *takeover, info *jetstream.ConsumerInfo) {
+	o.r.mu.Lock()
+	recount := t.recalls > 0
+	due := t == o.takeover && time.Since(t.since) >= t.grace
+	if recount {
+		// Not while a handler runs: its ack could cross the redelivery, and the event would run twice.
+		due = due && len(o.r.active) == 0 && min(time.Since(t.recalled), time.Since(o.again)) > retry.Delay(t.recalls, recountAfter, 32*recountAfter)
+	}
+	if due && recount {
+		t.foreign, t.pending, t.upTo, t.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
+	}
+	o.r.mu.Unlock()
+	if !due {
+		return
+	}
+	if !recount {
+		retry.Sleep(ctx, takeoverLook) // deliveries that are still on their way need no recall
+	}
+	o.recall(ctx, info, recount)
+	t.recalls++
+	t.recalled = time.Now()
+}
+
+// resolvedLocked reports whether everything unanswered is here.
+func (o *order) resolvedLocked(t *takeover, info *jetstream.ConsumerInfo) bool {
+	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(t.since) > quiet && time.Since(o.again) > takeoverMargin/2 {
+		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed: messages that were not redelivered count as acked")
+		return true
+	}
+	if t.foreign {
+		// Other processes may ack messages held here: only messages that were seen count.
+		return t.pending <= o.countLocked(func(h *held) bool { return h.at.Load().meta.Sequence.Consumer > t.from && h.seq <= t.upTo })
+	}
+	if t.asked == nil {
+		t.asked = info
+	}
+	if o.last < t.asked.Delivered.Consumer {
+		return false // on its way
+	}
+	all := o.countLocked(func(h *held) bool { return h.cseq <= t.asked.Delivered.Consumer }) >= t.asked.NumAckPending
+	t.asked = nil
+	return all
+}
+
+func (o *order) countLocked(counts func(*held) bool) (n int) {
+	for _, h := range o.lanes.bySeq {
+		if counts(h) {
+			n++
+		}
+	}
+	return n
+}

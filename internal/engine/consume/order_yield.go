@@ -1,0 +1,59 @@
+package consume
+
+import (
+	"sync"
+	"time"
+
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/mesh/event"
+)
+
+// A succession passes the lease of an ordered subscription to a process that handles an event which this one does not.
+type succession struct {
+	r *runner
+
+	mu    sync.Mutex
+	needs *ledger.Needed
+}
+
+// offer ends the runner if another process has announced a handler for the event.
+func (s *succession) offer(e *event.Event) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := &s.r.pool.handlers
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if s.needs == nil && h.announced(s.r.sub.Name, e, h.unclaimed[s.r.sub.Name]) {
+		s.r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("handing the ordered subscription over to a process that handles this event type")
+		s.needs = &ledger.Needed{Consumer: e.Consumer, Type: e.Type}
+		_ = s.r.outdate()
+	}
+}
+
+func (s *succession) offered() *ledger.Needed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.needs
+}
+
+// mayTake reports whether this process may take a released lease at once. Otherwise it waits until the lease has run out.
+func (s *succession) mayTake(n *ledger.Needed) bool {
+	if n == nil {
+		return true
+	}
+	_, handles := s.r.sub.Handler(&event.Event{Consumer: n.Consumer, Type: n.Type})
+	return handles
+}
+
+// taking notes that this process is about to follow the given holder.
+func (s *succession) taking(before *ledger.LeaseDocument) {
+	if before != nil && !s.mayTake(before.Needs) {
+		h := &s.r.pool.handlers
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.unclaimed == nil {
+			h.unclaimed = map[string]time.Time{}
+		}
+		h.unclaimed[s.r.sub.Name] = s.r.bus.Now()
+	}
+}

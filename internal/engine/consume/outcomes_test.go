@@ -1,0 +1,52 @@
+package consume
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A batch costs a message of the outcomes stream and a share of a transaction, whatever it holds; an event that comes alone
+// is not to wait for others.
+func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
+	for name, c := range map[string]struct {
+		every time.Duration // an outcome comes
+		most  int           // outcomes that come
+		room  int           // bytes
+		want  int           // outcomes in the first batch
+		waits time.Duration // until it is complete
+	}{
+		"alone":         {0, 1, 1 << 20, 1, outcomeWait},
+		"a few":         {time.Millisecond - time.Microsecond, 1000, 1 << 20, 6, outcomeWait},
+		"a rush":        {300 * time.Microsecond, 1000, 1 << 20, 167, outcomeWaitMost},
+		"its end":       {300 * time.Microsecond, 30, 1 << 20, 30, 3 * outcomeWait},
+		"a large rush":  {10 * time.Microsecond, 1000, 1 << 20, outcomeBatch, (outcomeBatch - 1) * 10 * time.Microsecond},
+		"small payload": {10 * time.Microsecond, 1000, 5120, 10, 90 * time.Microsecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pool := &Pool{outcomes: make(chan settled)}
+				over := make(chan struct{})
+				var handlers sync.WaitGroup
+				handlers.Go(func() {
+					for range c.most {
+						select {
+						case pool.outcomes <- settled{source: "outbox"}:
+						case <-over:
+							return
+						}
+						time.Sleep(c.every)
+					}
+				})
+				began := time.Now()
+				gathered, open := pool.collect(c.room)
+				if got, waited := len(gathered[batchKey{source: "outbox"}].outcomes), time.Since(began); got != c.want || waited != c.waits || !open {
+					t.Errorf("%d outcomes after %s, want %d after %s", got, waited, c.want, c.waits)
+				}
+				close(over)
+				handlers.Wait()
+			})
+		})
+	}
+}

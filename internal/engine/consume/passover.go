@@ -1,0 +1,134 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/meshtype"
+)
+
+// A passer decides which events a tap passes over: those of types that none of its processes has ever handled.
+type passer struct {
+	mu     sync.Mutex
+	types  taptypes.Types
+	readAt time.Time // when the read of types began
+	warned time.Time
+}
+
+// PassOver makes a tap pass over the event types that it has never handled.
+func (s *Subscription) PassOver() { s.passer = new(passer) }
+
+// typesEvery is how often a tap that works off a backlog looks for new handlers.
+const typesEvery = time.Second
+
+// passOver acks an event that the tap has no use for, and reports whether the message was dealt with. An event that has failed here,
+// or that an operator replays, keeps to its failure record.
+func (d *delivery) passOver(ctx context.Context) bool {
+	p := d.r.sub.passer
+	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
+		return false
+	}
+	if _, handled := d.r.sub.Handler(&d.event); handled {
+		return false
+	}
+	if d.r.gate.closed(ctx) {
+		d.putBack(ctx)
+		return true
+	}
+	switch pass, err := p.record(ctx, d); {
+	case err != nil:
+		d.finish(ctx, settled{answer: nakAfter(elsewhere)})
+	case pass:
+		d.passedOver = true
+		d.r.meters.passed.Inc()
+		d.finish(ctx, settled{answer: message.Ack})
+	default:
+		return false
+	}
+	return true
+}
+
+// record reports whether an event may be passed over. If so, a stored span covers it.
+func (p *passer) record(ctx context.Context, d *delivery) (pass bool, err error) {
+	r, e, stored := d.r, &d.event, d.meta.Timestamp
+	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
+	if d.publishedAt().IsZero() { // a refill
+		span.Since = taptypes.Beginning
+	}
+	asked := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.types.Handles(e.Consumer, e.Type) {
+		return false, nil
+	}
+	if p.types.Covers(span) && (p.readAt.After(asked) || r.pool.readSince(p.readAt, stored)) {
+		return true, nil
+	}
+	began, first := time.Now(), false
+	reading, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
+	defer cancel()
+	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
+		if first = false; t.Handles(e.Consumer, e.Type) || t.Covers(span) {
+			return false
+		}
+		if t.LearnFrom(r.pool.otherProcesses(reading, stored), r.sub.Name); !t.Handles(e.Consumer, e.Type) {
+			first = t.Pass(span, r.bus.Now())
+		}
+		return true
+	})
+	if err != nil {
+		if ctx.Err() == nil && time.Since(p.warned) > time.Minute {
+			p.warned = time.Now()
+			bus.LogFault(r.log, err).Str("type", e.Type).Msg("cannot record the event types that the tap passes over; their events wait")
+		}
+		return false, err
+	}
+	if first {
+		r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("the tap passes over this event type, which it has never handled")
+	}
+	p.types, p.readAt = types, began
+	return !types.Handles(e.Consumer, e.Type), nil
+}
+
+// readSince reports whether a read is recent, and has seen every handler that started before the stream stored an event.
+func (pool *Pool) readSince(read, stored time.Time) bool {
+	age := time.Since(read)
+	return age < typesEvery && pool.bus.Now().Add(-age).After(stored)
+}
+
+// otherProcesses returns the last known list if the bucket cannot be listed: an event that is passed over by mistake can be refilled.
+func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.Process {
+	h := &pool.handlers
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !pool.readSince(h.at, since) {
+		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
+			bus.LogRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
+		}
+	}
+	return slices.Clone(h.others)
+}
+
+// noteTypes adds a tap's handlers to its document, before the process takes events. A full bucket does not keep the tap from
+// starting: the list of processes has the handlers too.
+func (r *runner) noteTypes(ctx context.Context) error {
+	if !r.sub.Tap {
+		return nil
+	}
+	routes := taptypes.Routes{}
+	for route := range r.sub.Routes {
+		routes[route.Consumer] = append(routes[route.Consumer], route.EventType)
+	}
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, taptypes.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool { return t.Learn(routes, r.bus.Now()) })
+	if err != nil && !bus.Unreachable(err) {
+		bus.LogRare(r.log, err).Msg("cannot store the event types that the tap handles")
+		return nil
+	}
+	return err
+}

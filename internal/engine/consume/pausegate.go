@@ -1,0 +1,160 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+const (
+	gateTrust   = 1500 * time.Millisecond // how long news that the durable is not paused lets handlers start
+	gateRefresh = gateTrust / 3           // before the end of that time, a start asks again
+
+	// The time between two looks at a paused durable grows with the pause.
+	pausedLookMin = 250 * time.Millisecond
+	pausedLookMax = 5 * time.Second
+)
+
+// A pauseGate lets a runner start handlers only while it has recent news that its durable is not paused.
+//
+// A handler's NATS user is not told of a pause, but a paused durable delivers nothing, so each delivery is such news. The gate asks
+// the server only when a handler is to start and no message has come for a second. Idle and flowing subscriptions never ask.
+type pauseGate struct {
+	r         *runner
+	openUntil atomic.Int64 // nanoseconds after the runner began
+	paused    atomic.Bool  // by the latest news
+	ask       chan struct{}
+
+	mu       sync.Mutex
+	answered chan struct{} // closed and replaced after each look
+}
+
+func newPauseGate(r *runner) *pauseGate {
+	return &pauseGate{r: r, ask: make(chan struct{}, 1), answered: make(chan struct{})}
+}
+
+// notPaused notes news that has just arrived.
+func (g *pauseGate) notPaused() {
+	g.openUntil.Store(int64(time.Since(g.r.began) + gateTrust))
+	if g.paused.Load() {
+		g.paused.Store(false)
+	}
+}
+
+func (g *pauseGate) left() time.Duration {
+	return time.Duration(g.openUntil.Load()) - time.Since(g.r.began)
+}
+
+// open reports whether a handler may start now. If not, the gate starts the waiting deliveries when it opens.
+func (g *pauseGate) open() bool {
+	left := g.left()
+	if left < gateRefresh && !g.paused.Load() {
+		trySend(g.ask, struct{}{})
+	}
+	return left > 0
+}
+
+// closed is the opposite of open, but waits for the server's answer if the news is merely old.
+func (g *pauseGate) closed(ctx context.Context) bool {
+	if g.open() {
+		return false
+	}
+	g.mu.Lock()
+	answered := g.answered
+	g.mu.Unlock()
+	if !g.open() && !g.paused.Load() { // asks again: the first look may have ended before the channel was read
+		select {
+		case <-answered:
+		case <-ctx.Done():
+		}
+	}
+	return g.left() <= 0
+}
+
+// run looks at the durable on demand, and during a pause for as long as deliveries wait.
+func (g *pauseGate) run(ctx, handlers context.Context) {
+	var again <-chan time.Time
+	var since time.Time // when the pause was first seen
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-g.ask:
+		case <-again:
+			if again = nil; g.rest() {
+				continue
+			}
+		}
+		var err error
+		if g.left() < gateRefresh {
+			var until time.Time
+			switch until, err = g.look(ctx); {
+			case err != nil:
+				g.paused.Store(false) // unknown: the next waiting delivery asks again
+			case until.IsZero():
+				g.notPaused()
+			default:
+				if !g.paused.Swap(true) {
+					since = time.Now()
+				}
+				g.openUntil.Store(0) // last: a gate that is both open and paused would skip its next look, and never ask again
+				again = time.After(max(min(time.Since(since)/16, pausedLookMax, until.Sub(g.r.bus.Now())), pausedLookMin))
+				g.r.tellFreed()
+			}
+		}
+		g.mu.Lock()
+		close(g.answered)
+		g.answered = make(chan struct{})
+		g.mu.Unlock()
+		g.r.mu.Lock()
+		g.r.startLocked(handlers)
+		g.r.mu.Unlock()
+		if err != nil && ctx.Err() == nil {
+			if g.r.bus.Conn.IsConnected() { // a lost connection is logged once, elsewhere
+				bus.LogFault(g.r.log, err).Msg("cannot check whether the subscription is paused: handlers wait until the check succeeds")
+			}
+			retry.Sleep(ctx, pullRetry)
+		}
+	}
+}
+
+// rest stops watching a pause if no delivery waits for its end. The gate stays closed until there is news.
+func (g *pauseGate) rest() bool {
+	g.r.mu.Lock()
+	defer g.r.mu.Unlock()
+	idle := len(g.r.waiting) == 0 && len(g.r.suspects) == 0
+	if idle {
+		g.paused.Store(false)
+	}
+	return idle
+}
+
+// look returns the end of the pause, zero without one. For a durable that is missing, the checkpoint answers.
+func (g *pauseGate) look(ctx context.Context) (until time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
+	defer cancel()
+	r, durable := g.r, g.r.durableName()
+	info, err := r.registry.DurableInfo(ctx, durable)
+	switch {
+	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):
+		var checkpoint meshtype.Checkpoint
+		if _, _, err = r.registry.Checkpoints.Load(ctx, durable, &checkpoint); checkpoint.PausedUntil.After(r.bus.Now()) {
+			until = checkpoint.PausedUntil
+		}
+		if errors.Is(err, jetstream.ErrStreamNotFound) { // the pause was lost with the store
+			err = nil
+		}
+	case err == nil && info.Paused:
+		until = r.bus.Now().Add(info.PauseRemaining)
+	}
+	return until, err
+}

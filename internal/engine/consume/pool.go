@@ -1,0 +1,167 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh/meshtype"
+)
+
+// A Pool runs the subscriptions of one mesh, each with a runner, and holds what the runners share.
+type Pool struct {
+	bus      *bus.Bus
+	topology *topology.Manager
+	ledger   *ledger.Ledger
+	registry *registry.Registry
+	dead     *deadletter.Store
+	cfg      Config
+
+	flood        logging.Flood
+	decided      *ledger.DecisionWatcher
+	outcomes     chan settled
+	binding      *semaphore.Weighted // of bindMost
+	readingAhead *semaphore.Weighted // of readAheadMost
+	meters       meters
+	handlers     handlers
+	notices      map[string]chan struct{} // by subscription: told when its assignment may have changed
+
+	mu      sync.Mutex
+	runners []*runner // once Run has made them
+}
+
+// Config is the part of mesh.Config that a [Pool] needs, with the defaults filled in.
+type Config struct {
+	DrainTimeout       time.Duration
+	CheckpointInterval time.Duration
+	MetricEventTypes   int
+}
+
+// New makes a pool. It starts nothing.
+func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.Registry, dead *deadletter.Store, cfg Config) *Pool {
+	pool := &Pool{
+		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
+		decided:      ledger.NewDecisionWatcher(l),
+		outcomes:     make(chan settled, outcomeBatch),
+		binding:      semaphore.NewWeighted(bindMost),
+		readingAhead: semaphore.NewWeighted(readAheadMost),
+		meters:       newMeters(),
+	}
+	pool.flood.Log = b.Log
+	return pool
+}
+
+// Run runs the subscriptions until ctx ends, see mesh.Mesh.Run. It may be called once.
+func (pool *Pool) Run(ctx context.Context, subs []*Subscription) error {
+	defer pool.bus.LogDenials()()
+	defer pool.flood.Flush()
+	pool.meters.limit(subs, pool.cfg.MetricEventTypes)
+	runners := make([]*runner, len(subs))
+	pool.notices = make(map[string]chan struct{}, len(subs))
+	for i, s := range subs {
+		runners[i], pool.notices[s.Name] = newRunner(pool, s), make(chan struct{}, 1)
+	}
+	pool.mu.Lock()
+	pool.runners = runners
+	pool.mu.Unlock()
+	if err := pool.reach(ctx, "start", func() error { return pool.topology.VerifyOwn(ctx) }); err != nil || ctx.Err() != nil {
+		return err
+	}
+	if err := pool.checkSettling(ctx, subs); err != nil {
+		return err
+	}
+
+	// Handlers outlive ctx, outcomes outlive handlers.
+	settling, stopSettling := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopSettling()
+	var writer, running sync.WaitGroup
+	writer.Go(func() { pool.writeOutcomes(settling) })
+	following, stopFollowing := pool.bus.UntilClosed(settling)
+	writer.Go(func() { pool.decided.Follow(following, pool.notice) })
+	open, stopTaking := pool.bus.UntilClosed(ctx)
+	taking, refuse := context.WithCancel(open)
+	defer refuse()
+	refused := make([]error, len(runners))
+	for i, r := range runners {
+		running.Go(func() {
+			if refused[i] = pool.serve(taking, i, r); refused[i] != nil {
+				refuse()
+			}
+		})
+	}
+	running.Go(func() { pool.bus.KeepClock(taking) })
+	writer.Go(func() { pool.describe(following, subs, taking.Done()) })
+	running.Wait()
+	stopTaking()
+	stopFollowing()
+	close(pool.outcomes)
+	stop := time.AfterFunc(pool.cfg.DrainTimeout, stopSettling)
+	writer.Wait()
+	stop.Stop()
+	pool.flush()
+	pool.checkpoint(runners)
+	if err := errors.Join(refused...); err != nil {
+		return err
+	}
+	return pool.bus.ClosedError(ctx, "run subscriptions")
+}
+
+// reach runs a startup step, and retries while the server is unreachable. It returns why it was refused.
+func (pool *Pool) reach(ctx context.Context, what string, do func() error) (refused error) {
+	pool.persist(ctx, what, func() error {
+		err := do()
+		if bus.Unreachable(err) {
+			return err
+		}
+		refused = err
+		return nil
+	})
+	if ctx.Err() != nil {
+		return nil
+	}
+	return refused
+}
+
+// flush writes the client's buffer, which may hold the last acks.
+func (pool *Pool) flush() {
+	if !pool.bus.Conn.IsConnected() {
+		return
+	}
+	if err := pool.bus.Conn.FlushTimeout(5 * time.Second); err != nil {
+		pool.bus.Log.Warn().Err(err).Msg("last acks may not have reached the server; their events are delivered again")
+	}
+}
+
+// checkSettling refuses a user of the wrong role, who may neither store an owner's outcomes nor ack its events. Other missing rights
+// are only logged: the program's other subscriptions may work, and the server's operator can grant a right while it runs.
+func (pool *Pool) checkSettling(ctx context.Context, subs []*Subscription) error {
+	rights := pool.bus.JS.Rights(ctx, pool.bus.Log)
+	storing := pool.topology.Need(rights, meshtype.RoleHandler, pool.bus.Names.OutcomeSubject("*"))
+	var missing error
+	for _, s := range subs {
+		acking := pool.topology.Need(rights, meshtype.RoleHandler, topology.Consuming(pool.bus.Names.EventsStream(), wire.DurableName(pool.bus.Names, s.kind(), s.Name))...)
+		switch {
+		case s.Tap:
+			missing = cmp.Or(missing, acking)
+		case acking != nil && storing != nil:
+			return acking
+		default:
+			missing = cmp.Or(missing, acking, storing)
+		}
+	}
+	if missing != nil {
+		bus.LogFault(pool.bus.Log, missing).Msg("the NATS user lacks a permission")
+	}
+	return nil
+}

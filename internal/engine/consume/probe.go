@@ -1,0 +1,56 @@
+package consume
+
+import "jetmesh/internal/engine/bounds"
+
+// A Probe lets the end-to-end tests of package mesh wait for states of a pool that NATS does not show.
+type Probe struct{ Pool *Pool }
+
+// SetFaultPoint is for processes that a test kills in the middle of a delivery.
+func SetFaultPoint(fn func(name string)) { faultPoint = fn }
+
+// Unanswered counts the deliveries that a running mesh keeps alive.
+func (p Probe) Unanswered() (n int) {
+	p.Pool.mu.Lock()
+	defer p.Pool.mu.Unlock()
+	for _, r := range p.Pool.runners {
+		n += len(r.snapshot())
+	}
+	return n
+}
+
+// ofRunner returns what fn reads of the first runner, or zero before Run.
+func ofRunner[T any](p Probe, fn func(*runner) T) (value T) {
+	p.Pool.mu.Lock()
+	defer p.Pool.mu.Unlock()
+	if len(p.Pool.runners) > 0 {
+		value = fn(p.Pool.runners[0])
+	}
+	return value
+}
+
+// Taken counts the messages that the first subscription has received.
+func (p Probe) Taken() int { return ofRunner(p, func(r *runner) int { return int(r.taken.Load()) }) }
+
+// SawPause reports whether the first subscription knows that it is paused.
+func (p Probe) SawPause() bool {
+	return ofRunner(p, func(r *runner) bool { return r.gate.paused.Load() })
+}
+
+// AssumeNoPause lets the first subscription start handlers without news from NATS, until its next delivery.
+func (p Probe) AssumeNoPause() {
+	ofRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(bounds.MaxWait)) })
+}
+
+// AwaitingLimit counts the first subscription's deliveries that wait for its Limit.
+func (p Probe) AwaitingLimit() int {
+	return ofRunner(p, func(r *runner) int {
+		r.limiter.mu.Lock()
+		defer r.limiter.mu.Unlock()
+		return len(r.limiter.waiting)
+	})
+}
+
+// KnowsDecision reports whether the process has read an operator's decision about an event.
+func (p Probe) KnowsDecision(subscription, eventID string) bool {
+	return p.Pool.decided.Has(subscription, eventID)
+}

@@ -1,0 +1,147 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/obs/version"
+	"jetmesh/mesh/event"
+)
+
+func handles(s *roster.Subscribed, e *event.Event) bool {
+	types := s.Types
+	if s.Routes != nil {
+		types = s.Routes[e.Consumer]
+	}
+	return slices.Contains(types, e.Type) || slices.Contains(types, event.AnyType)
+}
+
+// errNotForProcesses: killed processes may have left many records, which only an admin server removes.
+var errNotForProcesses = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
+
+// describe tells operators of this process until ctx ends, which is after its last handler: a command that changes a
+// subscription waits for the processes that are listed.
+func (pool *Pool) describe(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
+	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true}
+	for _, s := range subs {
+		routes := map[string][]string{}
+		for r := range s.Routes {
+			routes[r.Consumer] = append(routes[r.Consumer], r.EventType)
+		}
+		for _, types := range routes {
+			slices.Sort(types)
+		}
+		p.Subscriptions = append(p.Subscriptions, roster.Subscribed{
+			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.Concurrency, Ordered: s.Ordered, Routes: routes,
+		})
+	}
+	key := roster.KeyPrefix + event.KeyToken(pool.bus.Instance)
+	tick := time.NewTicker(hungLook)
+	defer tick.Stop()
+	deployed := time.NewTimer(roster.Deploying + roster.Every)
+	defer deployed.Stop()
+	var written time.Time
+	for shown := false; ; {
+		hung, starved, every := pool.hungHandlers(), pool.starved(), roster.Every
+		if len(hung)+len(starved) > 0 {
+			every = roster.HungEvery
+		}
+		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
+			p.SeenAt, p.Hung, p.Starved, written = pool.bus.Now().UTC(), hung, starved, time.Now()
+			err := errNotForProcesses
+			if shown = shown || !pool.registry.Checkpoints.HalfFull(ctx); shown {
+				err = pool.registry.Checkpoints.Set(ctx, key, p)
+			}
+			if err != nil && ctx.Err() == nil {
+				pool.bus.Log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
+			}
+		}
+		select {
+		case <-tick.C:
+		case <-stopping:
+			p.Stopping, stopping, written = true, nil, time.Time{}
+		case <-deployed.C:
+			pool.warnOfClashes(ctx, p)
+			deployed.Reset(24 * time.Hour)
+		case <-ctx.Done():
+			if shown && pool.bus.Conn.IsConnected() {
+				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
+				_ = pool.registry.Checkpoints.Delete(ending, key) // or it is forgotten later
+				cancel()
+			}
+			return
+		}
+	}
+}
+
+// types that the subscription has handlers for.
+func (s *Subscription) types() []string {
+	var types []string
+	for r := range s.Routes {
+		types = append(types, r.EventType)
+	}
+	slices.Sort(types)
+	return slices.Compact(types)
+}
+
+// warnOfClashes logs when other processes run one of these subscriptions with another program or MaxRetries.
+func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
+	processes, err := pool.registry.Processes(ctx)
+	if err != nil {
+		pool.bus.Log.Debug().Err(err).Msg("cannot list the other processes of these subscriptions")
+		return
+	}
+	for _, c := range roster.Clashes(processes, pool.bus.Now()) {
+		if own.Subscription(c.Subscription) == nil {
+			continue
+		}
+		if c.Programs != nil {
+			pool.bus.Log.Warn().Str("subscription", c.Subscription).Strs("programs", c.Programs).
+				Msg("different services run one subscription and take each other's events: give each a consumer of its own")
+		}
+		if c.MaxRetries != nil {
+			pool.bus.Log.Warn().Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
+				Msg("processes of one subscription differ in MaxRetries: deploy them all with the same setting")
+		}
+	}
+}
+
+// hungLook is how often a process checks whether it has hung handlers to tell operators of.
+const hungLook = time.Second
+
+// noteHung lists or unlists a handler that has ignored its Timeout.
+func (r *runner) noteHung(d *delivery, hung bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if hung {
+		r.hung[d] = struct{}{}
+	} else {
+		delete(r.hung, d)
+	}
+}
+
+// hungHandlers describes the handlers that have ignored their Timeout and still run, by subscription.
+func (pool *Pool) hungHandlers() (list []roster.Hung) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for _, r := range pool.runners {
+		r.mu.Lock()
+		var oldest *delivery
+		for d := range r.hung {
+			if oldest = cmp.Or(oldest, d); d.startedAt.Before(oldest.startedAt) {
+				oldest = d
+			}
+		}
+		if oldest != nil {
+			list = append(list, roster.Hung{
+				Subscription: r.sub.Name, Handlers: len(r.hung), Limit: r.sub.Limit.Concurrency, EventID: oldest.event.ID, Since: oldest.startedAt.UTC(),
+			})
+		}
+		r.mu.Unlock()
+	}
+	return list
+}

@@ -1,0 +1,259 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+const (
+	pullExpiry = 5 * time.Second  // life of a pull request in a cluster, and of an ordered subscription
+	longPull   = 30 * time.Second // life of other pull requests
+	largePull  = time.Second      // life of a request that is large because of the distance
+	pullRetry  = 500 * time.Millisecond
+)
+
+// A puller requests as many messages as its runner has room for, one request at a time. All requests share one inbox, so a
+// message that arrives late is still taken.
+//
+// The client's Consume and Fetch do not fit. With a limit, they close their inbox and drop late messages, which then wait for
+// AckWait. Without a limit, Consume buffers messages that nobody keeps alive.
+type puller struct {
+	r                 *runner
+	subject, inbox    string
+	expiry, heartbeat time.Duration
+	requests          int
+	batch             int           // of the current request
+	oversized         bool          // the next message is larger than the last request allowed
+	silence           time.Duration // two heartbeats of the current request
+
+	sub       *nats.Subscription
+	closed    chan struct{}    // closed when receive is no longer called
+	connected chan nats.Status // reconnects
+	statuses  chan *nats.Msg   // the server's reasons for ending requests
+	filled    chan struct{}    // signalled when due reaches 0
+	due       atomic.Int64     // messages that the current request may still bring
+	heard     atomic.Int64     // when the last message or heartbeat arrived, in nanoseconds after the runner began
+}
+
+// pull takes messages from the bound durable. It returns an error if the durable must be bound again, and nil when ctx or the
+// term of an ordered subscription ends.
+func (r *runner) pull(ctx, handlers, term context.Context) error {
+	p, err := newPuller(r, handlers)
+	if err != nil {
+		return err
+	}
+	pulling, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	if term != nil {
+		defer context.AfterFunc(term, func() { stop(nil) })()
+	}
+	defer r.bus.OnDenied(func(e *meshtype.PermissionError) bool {
+		if !(*natsconn.Denial)(e).About(p.subject) {
+			return false
+		}
+		stop(fmt.Errorf("mesh: pull from %s: %w", r.durableName(), e))
+		return true
+	})()
+
+	err = p.run(pulling)
+	if ctx.Err() != nil {
+		r.stop() // messages still on their way are handed back too
+	}
+	termOver := term != nil && term.Err() != nil
+	p.close(!termOver)
+	if termOver || ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+func newPuller(r *runner, handlers context.Context) (*puller, error) {
+	p := &puller{
+		r: r, subject: jetstream.DefaultAPIPrefix + "CONSUMER.MSG.NEXT." + r.bus.Names.EventsStream() + "." + r.durableName(), inbox: r.bus.Conn.NewInbox(),
+		closed: make(chan struct{}), statuses: make(chan *nats.Msg, 16), filled: make(chan struct{}, 1),
+	}
+	switch {
+	case p.clustered(): // the durable's leader may die while the connection stands
+		p.expiry, p.heartbeat = pullExpiry, time.Second
+	case r.order != nil: // the request of a stopped process must expire before its lease does
+		p.expiry, p.heartbeat = pullExpiry, pullExpiry/2
+	default:
+		p.expiry, p.heartbeat = longPull, longPull/2
+	}
+	var err error
+	if p.sub, err = r.bus.Conn.Subscribe(p.inbox+".*", func(msg *nats.Msg) { p.receive(handlers, msg) }); err != nil {
+		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), err)
+	}
+	p.sub.SetClosedHandler(func(string) { close(p.closed) })
+	if !p.sub.IsValid() { // closed before the handler was set
+		return nil, fmt.Errorf("mesh: consume %s: %w", r.durableName(), nats.ErrConnectionClosed)
+	}
+	p.connected = r.bus.Conn.StatusChanged(nats.CONNECTED)
+	return p, nil
+}
+
+func (p *puller) clustered() bool {
+	c := p.r.consumer.CachedInfo().Cluster
+	return c != nil && c.Name != ""
+}
+
+// close gives up the inbox. With drain, messages that are on their way are taken first.
+func (p *puller) close(drain bool) {
+	p.r.bus.Conn.RemoveStatusListener(p.connected)
+	// Without a connection, a drain would wait 10 s for the server.
+	if !drain || !p.r.bus.Conn.IsConnected() || p.sub.Drain() != nil {
+		_ = p.sub.Unsubscribe() // fails only if it is closed already
+	}
+	<-p.closed
+}
+
+func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
+	p.hear()
+	switch {
+	case msg.Reply != "": // an event may have a header named Status, too
+		p.r.taken.Add(1)
+		p.r.gate.notPaused()
+		p.r.take(handlers, msg)
+		if p.due.Add(-1) == 0 {
+			trySend(p.filled, struct{}{})
+		}
+	case msg.Header.Get("Status") != "100": // not a heartbeat
+		trySend(p.statuses, msg) // if it is dropped, the missing heartbeats end the request
+	}
+}
+
+func (p *puller) hear() { p.heard.Store(int64(time.Since(p.r.began))) }
+
+// untilSilent is the time left until two heartbeats are missing.
+func (p *puller) untilSilent() time.Duration {
+	return time.Duration(p.heard.Load()) + p.silence - time.Since(p.r.began)
+}
+
+// run sends requests until it fails or ctx ends.
+func (p *puller) run(ctx context.Context) error {
+	r := p.r
+	for {
+		room := r.awaitPrefetch(ctx)
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		// Only after a filled request: otherwise a reconnect would have all idle subscriptions list their records at once.
+		if signs := r.signs(); p.due.Load() <= 0 && !r.failedIDs.of(signs) && r.bus.Conn.IsConnected() {
+			if err := r.failedIDs.load(ctx, r.ledger, r.sub.Name, signs); err != nil {
+				return err
+			}
+		}
+		if err := p.await(ctx, p.request(streamread.Batch(r.consumer, room))); err != nil {
+			return err
+		}
+	}
+}
+
+// request asks for messages and returns the subject on which the server reports the request's end.
+func (p *puller) request(batch int) (reply string) {
+	for len(p.connected) > 0 {
+		<-p.connected
+	}
+	p.requests++
+	reply = p.inbox + "." + strconv.Itoa(p.requests)
+	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
+	if batch > p.r.sub.nearWindow() { // later events may be slower or larger than those that it was sized for
+		expiry, heartbeat, maxBytes = largePull, largePull/2, prefetchBytes/2
+	}
+	batch, maxBytes = p.withinBudget(batch, maxBytes)
+	p.batch, p.oversized = batch, false
+	p.due.Store(int64(batch))
+	p.hear()
+	p.silence = 2 * heartbeat
+	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
+	if err := p.r.bus.Conn.PublishRequest(p.subject, reply, body); err != nil {
+		p.r.log.Debug().Err(err).Msg("pull request failed") // repeated after the reconnect
+	}
+	return reply
+}
+
+// await returns nil when the next request is due.
+func (p *puller) await(ctx context.Context, reply string) error {
+	silence := time.NewTimer(p.untilSilent())
+	defer silence.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case err := <-p.r.again:
+			return err
+		case <-p.connected:
+			return nil
+		case <-p.filled:
+			if p.due.Load() <= 0 {
+				return nil
+			}
+		case msg := <-p.statuses:
+			// After a shutdown no server would answer: the reconnect, or the silence, brings the next request.
+			if why := msg.Header.Get("Description"); msg.Subject == reply && !strings.EqualFold(why, "server shutdown") {
+				return p.ended(ctx, msg.Header.Get("Status"), why)
+			}
+		case <-silence.C:
+			// On a stalled line the request still stands, and more requests would bring more than there is room for.
+			if p.untilSilent() <= 0 && p.lineWorks(ctx) && p.untilSilent() <= 0 {
+				return p.missing(ctx)
+			}
+			silence.Reset(max(p.untilSilent(), pullRetry))
+		}
+	}
+}
+
+// ended interprets the status with which the server ended a request.
+func (p *puller) ended(ctx context.Context, status, why string) error {
+	name := p.r.durableName()
+	switch {
+	case status == "408", strings.EqualFold(why, "leadership change"):
+		return nil
+	case strings.EqualFold(why, "batch completed"), strings.EqualFold(why, "message size exceeds maxbytes"):
+		p.oversized = p.due.Swap(0) == int64(p.batch) // either way it is filled
+		return nil
+	case strings.EqualFold(why, "consumer deleted"):
+		return fmt.Errorf("mesh: durable %s was deleted", name)
+	case status != "503":
+		return fmt.Errorf("mesh: NATS refused a pull request to durable %s: %s %s", name, status, why)
+	}
+	if err := p.missing(ctx); err != nil {
+		return err
+	}
+	if !p.clustered() { // no election explains it: it may have been made anew
+		return fmt.Errorf("mesh: durable %s was unavailable: %w", name, nats.ErrNoResponders)
+	}
+	retry.Sleep(ctx, pullRetry)
+	return nil
+}
+
+// lineWorks reports whether the server answers a ping.
+func (p *puller) lineWorks(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, pullExpiry)
+	defer cancel()
+	return p.r.bus.Conn.IsConnected() && p.r.bus.Conn.FlushWithContext(ctx) == nil
+}
+
+// missing returns an error if the durable no longer exists. A durable without a leader does not answer, so the wait is short.
+func (p *puller) missing(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, p.heartbeat)
+	defer cancel()
+	_, err := p.r.consumer.Info(ctx)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
+		return fmt.Errorf("mesh: durable %s is gone: %w", p.r.durableName(), err)
+	}
+	return nil
+}

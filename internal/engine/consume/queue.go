@@ -1,0 +1,146 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// A queued is an event of a [Queue] with its handler.
+type queued struct {
+	*sibling.Queued
+	event   *event.Event
+	handle  Handler
+	backoff event.Backoff
+}
+
+const (
+	queueTimeout    = 10 * time.Minute // of a handler
+	unrecordedDelay = time.Minute      // before the retry of an event whose failure found no room in the bucket
+)
+
+// HandleQueued makes the next attempt at an event, if one is due. The failure record decides, as at any subscription.
+// After an error the event stays in its queue, and the result's Failed and Delay still apply.
+func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.Event, handle Handler, backoff event.Backoff) (sibling.QueueResult, error) {
+	d := queued{q, &e, handle, backoff}
+	if d.Malformed != nil {
+		e = event.Event{ID: fmt.Sprintf("seq-%d", d.Seq), Consumer: "unknown", Type: "unknown"}
+		return pool.buryQueued(ctx, d, &meshtype.Record{Subscription: d.Queue, ErrorCode: event.CodeMalformed, ErrorMessage: d.Malformed.Error(), UpdatedAt: pool.bus.Now()})
+	}
+	var rec *meshtype.Record
+	var revision uint64
+	if !d.Unrecorded {
+		var err error
+		if rec, revision, err = pool.ledger.Record(ctx, d.Queue, d.event.ID); err != nil {
+			return sibling.QueueResult{}, err
+		}
+	}
+	switch {
+	case rec == nil, rec.Generation < d.event.Generation:
+	case rec.Generation > d.event.Generation, rec.Closed():
+		return sibling.QueueResult{Done: true}, nil
+	case rec.Exhausted:
+		return pool.buryQueued(ctx, d, rec)
+	case rec.NextRetryAt.Sub(pool.bus.Now()) > retrySlack:
+		return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
+	}
+	if !d.MayStart() { // the lease may have run out during the reads
+		return sibling.QueueResult{}, nil
+	}
+
+	a := meshtype.Attempt{Number: 1, Generation: d.event.Generation, Instance: pool.bus.Instance, StartedAt: time.Now()}
+	if rec != nil {
+		a.Number = ledger.LastAttempt(rec) + 1
+	}
+	f := pool.callQueued(ctx, d, &a)
+	switch {
+	case f == nil && rec == nil:
+		return sibling.QueueResult{Done: true}, nil
+	case ctx.Err() != nil: // cut off: no attempt
+		return sibling.QueueResult{}, nil
+	case f != nil && f.Postponed:
+		return sibling.QueueResult{Postponed: true, Delay: f.Delay}, nil
+	}
+	outcome, err := pool.recordQueued(ctx, d, rec, revision, a, f)
+	outcome.Failed = f != nil
+	return outcome, err
+}
+
+// callQueued runs the handler, under a span if the mesh makes any.
+func (pool *Pool) callQueued(ctx context.Context, d queued, a *meshtype.Attempt) (f *invoke.Failure) {
+	ctx = d.event.TraceContext(ctx)
+	if tracer := pool.bus.Tracer(); tracer != nil {
+		var span trace.Span
+		ctx, span = pool.openSpan(ctx, tracer, d.event, d.Queue, a.Number, a.Number > 1)
+		defer func() {
+			invoke.RecordFailure(span, f)
+			span.End()
+		}()
+	}
+	note := ""
+	invoke.Try(ctx, queueTimeout, &f, func(ctx context.Context) error {
+		return d.handle(ctx, Call{
+			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping,
+		})
+	})
+	a.Duration, a.ErrorMessage = time.Since(a.StartedAt), bounds.Clip(note, bounds.MaxErrorText)
+	return f
+}
+
+// recordQueued stores an attempt and acts on it. rec is nil if the event has not failed here before.
+func (pool *Pool) recordQueued(ctx context.Context, d queued, rec *meshtype.Record, revision uint64, a meshtype.Attempt, f *invoke.Failure) (sibling.QueueResult, error) {
+	e := d.event
+	room := rec != nil || pool.ledger.TakesNew(ctx, pool.bus.Log)
+	if rec == nil {
+		rec = ledger.NewRecord(e, d.Queue, pool.bus.Now())
+	}
+	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.MaxRetries, pool.bus.Now()
+	ledger.Conclude(rec, a, f, d.backoff)
+	changed := false
+	stored := !room || d.Persist(ctx, func() error {
+		_, err := pool.ledger.Store(ctx, rec, revision)
+		if natsconn.StreamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
+			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
+			return err
+		}
+		if changed, room = errors.Is(err, meshtype.ErrConflict), !natsconn.StreamFull(err); changed || !room {
+			return nil
+		}
+		return err
+	})
+	switch {
+	case !stored, changed: // the next look reads what the record says now
+		return sibling.QueueResult{}, nil
+	case f == nil:
+		return sibling.QueueResult{Done: true}, nil
+	case rec.Exhausted:
+		outcome, err := pool.buryQueued(ctx, d, rec)
+		if !room {
+			outcome.Delay = unrecordedDelay
+		}
+		return outcome, err
+	case !room:
+		return sibling.QueueResult{Delay: unrecordedDelay}, nil
+	}
+	return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
+}
+
+func (pool *Pool) buryQueued(ctx context.Context, d queued, rec *meshtype.Record) (sibling.QueueResult, error) {
+	if err := pool.dead.Bury(ctx, d.event, rec, 0); err != nil {
+		return sibling.QueueResult{}, err
+	}
+	d.Log.Error().Str("subscription", d.Queue).Str("event_id", d.event.ID).Str("type", d.event.Type).Str("error", rec.ErrorMessage).
+		Msg("a webhook is exhausted and was stored as a dead letter")
+	return sibling.QueueResult{Done: true}, nil
+}

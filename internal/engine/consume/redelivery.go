@@ -1,0 +1,162 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// A redelivered event may already have a result in its failure record.
+
+// loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
+// If ctx ends first, it forgets the delivery and reports false.
+func (d *delivery) loadRecord(ctx context.Context) bool {
+	ok := d.r.pool.persist(ctx, "read failure record", func() error {
+		record, revision, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)
+		if err != nil {
+			return err
+		}
+		if d.revision = revision; record != nil || d.record == nil {
+			d.record = record
+		}
+		return nil
+	})
+	if !ok {
+		d.r.forget(d)
+	}
+	return ok
+}
+
+// decided acts on what the record already says, or reports false: the next attempt is due.
+func (d *delivery) decided(ctx context.Context) bool {
+	rec := d.record
+	switch {
+	case rec == nil:
+		return false
+	case rec.Generation > d.event.Generation:
+		// Replayed, skipped or marked since: this message is obsolete.
+		d.finish(ctx, settled{answer: message.Ack})
+	case rec.Generation < d.event.Generation:
+		return false
+	case rec.Status == meshtype.RecordDispatched:
+		d.finish(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
+	case rec.Exhausted:
+		d.dead(ctx)
+	case rec.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack:
+		d.retry(ctx)
+	default:
+		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
+		d.retell(ctx)
+		return false
+	}
+	return true
+}
+
+// retrySlack allows for clock differences between processes: a retry may arrive this much before its recorded time.
+const retrySlack = 100 * time.Millisecond
+
+// retell stores the last attempt's outcome once more if that attempt was another process's: it may
+// have been killed before it could, and the attempt would be missing in the delivery log.
+func (d *delivery) retell(ctx context.Context) {
+	rec := d.record
+	if rec.Status != meshtype.RecordFailed || len(rec.Attempts) == 0 {
+		return
+	}
+	last := rec.Attempts[len(rec.Attempts)-1]
+	if last.Instance == d.r.bus.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
+		return // told, or what failed since was no attempt
+	}
+	d.r.pool.tell(ctx, settled{source: d.source(), outcome: d.outcomeOf(rec)})
+}
+
+// crashLoop is the number of starts without an outcome after which a handler is taken to kill its
+// process. From crashSuspect on it may be one that only ran beside the culprit each time: of such
+// events a process runs one at a time, the others wait for their turn.
+const (
+	crashSuspect = 2
+	crashLoop    = 5
+)
+
+// begin records that the handler of a redelivered event starts. A handler that takes its process
+// with it leaves nothing but these.
+func (d *delivery) begin(ctx context.Context) bool {
+	for {
+		rec := d.base()
+		if rec.Starts >= crashLoop {
+			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
+			f.Permanent = true
+			d.settle(ctx, f)
+			return false
+		}
+		if rec.Starts >= crashSuspect && !d.awaitTurn(ctx) {
+			return false
+		}
+		if !d.awaitLimit(ctx) {
+			return false
+		}
+		rec = d.base()
+		rec.Starts++
+		switch d.put(ctx, rec) {
+		case putNever:
+			d.r.forget(d)
+			return false
+		case putStored:
+			return true
+		case putNoRoom:
+			// An event that never failed must not wait because the process before died. There were no more starts than deliveries.
+			if d.record == nil && d.meta.NumDelivered <= crashLoop {
+				return true
+			}
+			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.FillEvery)
+			d.finish(ctx, settled{answer: nakAfter(delay)})
+			return false
+		}
+		d.releasePermit() // a suspect must not wait for its turn with one
+		if !d.loadRecord(ctx) || d.decided(ctx) {
+			return false
+		}
+	}
+}
+
+// Results of [delivery.put].
+type putResult int
+
+const (
+	putNever   putResult = iota // ctx ended
+	putStored                   // and d.record is it
+	putChanged                  // somebody changed the record meanwhile
+	putNoRoom                   // the bucket is too full
+)
+
+// put stores the record, waiting out faults that end by themselves.
+func (d *delivery) put(ctx context.Context, rec *meshtype.Record) (result putResult) {
+	l := d.r.ledger
+	if d.record == nil && !l.TakesNew(ctx, d.r.bus.Log) {
+		return putNoRoom
+	}
+	d.r.pool.persist(ctx, "write failure record", func() error {
+		revision, err := l.Store(ctx, rec, d.revision)
+		switch {
+		case err == nil:
+			result, d.record, d.revision = putStored, rec, revision
+		case errors.Is(err, meshtype.ErrConflict):
+			result = putChanged
+		case natsconn.StreamFull(err) && len(rec.Attempts) > 1:
+			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:] // a full stream takes what is no larger than what it replaces
+			return err
+		case natsconn.StreamFull(err):
+			result = putNoRoom
+			l.Refused(d.r.bus.Log)
+		default:
+			return err
+		}
+		return nil
+	})
+	return result
+}

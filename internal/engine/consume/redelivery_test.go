@@ -1,0 +1,22 @@
+package consume
+
+import (
+	"context"
+	"testing"
+
+	"jetmesh/mesh/event"
+)
+
+// A delivery that stayed active would keep an ordered subscription from ending its next takeover.
+func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
+	t.Parallel()
+	pool := newPool(t)
+	r := newRunner(pool, &Subscription{Name: "orders"})
+	d := &delivery{r: r, event: event.Event{ID: "e1"}}
+	r.watchLocked(d)
+	ended, end := context.WithCancel(t.Context())
+	end()
+	if ok := d.loadRecord(ended); ok || len(r.active) > 0 {
+		t.Errorf("read: %v, active deliveries: %d", ok, len(r.active))
+	}
+}

@@ -1,0 +1,174 @@
+package consume
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+// errOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
+var errOutdated = errors.New("mesh: the subscription was changed")
+
+// waitLook is how often a subscription that cannot run looks whether it can again, should it miss the notice.
+const waitLook = time.Minute
+
+// serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
+func (pool *Pool) serve(ctx context.Context, slot int, r *runner) error {
+	code := r.sub
+	for started := false; ; {
+		err := pool.reach(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil:
+			started = true
+			r.runUntilOutdated(ctx)
+		case errors.Is(err, errOutdated):
+		case !started:
+			return err
+		default:
+			bus.LogFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
+			pool.awaitNotice(ctx, code.Name, 5*time.Second)
+		}
+		sub := pool.awaitTurn(ctx, code)
+		if sub == nil {
+			return nil
+		}
+		r = newRunner(pool, sub)
+		pool.mu.Lock()
+		pool.runners[slot] = r
+		pool.mu.Unlock()
+	}
+}
+
+// outdate has the runner drain and end.
+func (r *runner) outdate() error {
+	trySend(r.outdated, struct{}{})
+	return errOutdated
+}
+
+// follows reports whether the runner has the settings that a process takes from its durable.
+func (r *runner) follows(cfg jetstream.ConsumerConfig) bool {
+	return r.sub.AckWait == ackWaitOf(cfg, r.sub) && (r.sub.Ordered || cfg.Metadata[registry.MetaOrdered] != "true")
+}
+
+// ackWaitOf is the durable's, unless no process could keep it: then the durable is refused.
+func ackWaitOf(cfg jetstream.ConsumerConfig, s *Subscription) time.Duration {
+	if cfg.AckWait < time.Second || cfg.AckWait > bounds.MaxWait {
+		return s.AckWait
+	}
+	return cfg.AckWait
+}
+
+// runUntilOutdated returns when ctx ends, or when the runner is outdated and has answered all its messages.
+func (r *runner) runUntilOutdated(ctx context.Context) {
+	running, stop := context.WithCancel(ctx)
+	var watch sync.WaitGroup
+	watch.Go(func() { defer stop(); r.awaitOutdated(running) })
+	r.run(running)
+	stop()
+	watch.Wait()
+	answering, cancel := context.WithTimeout(ctx, r.pool.cfg.DrainTimeout)
+	defer cancel()
+	for len(r.snapshot()) > 0 && retry.Sleep(answering, 10*time.Millisecond) == nil {
+	}
+}
+
+func (r *runner) awaitOutdated(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.outdated:
+			return
+		case <-r.pool.notices[r.sub.Name]:
+		}
+		a, err := r.registry.Assignment(ctx, r.sub.Name)
+		if err == nil && a.Command != "" {
+			err = r.registry.Report(ctx, r.sub.Name, registry.StopReport{Assignment: a.ID})
+		}
+		if err != nil || a.ID != r.sub.assigned.ID {
+			return // after an error, awaitTurn asks again
+		}
+	}
+}
+
+// awaitTurn waits until the subscription can run, and returns it with the server's settings; nil if ctx ended.
+func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription) *Subscription {
+	log := pool.bus.Log.With().Str("subscription", code.Name).Logger()
+	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, code.Name, waitLook) {
+		var sub *Subscription
+		if !pool.persist(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = pool.inForce(ctx, code); return err }) {
+			return nil
+		}
+		again := seen == sub.assigned.ID
+		seen = sub.assigned.ID
+		switch command := sub.assigned.Command; {
+		case command != "" && again:
+			log.Warn().Str("command", command).Msg("the subscription waits for an operator's command: if that was interrupted, run it again")
+		case command != "":
+			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
+		case len(sub.Consumers()) > 0:
+			kept := sub.Consumers()
+			if lost := slices.DeleteFunc(code.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
+				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
+			}
+			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered {
+				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
+					Str("command", registry.SetCommand(meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}, code.Name)).
+					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
+			}
+			return sub
+		case !again:
+			log.Warn().Strs("consumers", sub.assigned.Lost).Msg("the subscription's consumers were moved to another one: remove it from this service")
+		}
+	}
+	return nil
+}
+
+// inForce is a subscription that has no runner, as the server wants it. A command that waits for it is told that it has stopped.
+func (pool *Pool) inForce(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
+	sub := *code
+	if sub.assigned, err = pool.registry.Assignment(ctx, sub.Name); err != nil {
+		return nil, err
+	}
+	if sub.assigned.Command != "" {
+		return &sub, pool.registry.Report(ctx, sub.Name, registry.StopReport{Assignment: sub.assigned.ID, Stopped: true})
+	}
+	switch info, err := pool.registry.DurableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
+	case err == nil:
+		cfg := info.Config
+		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
+	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
+		return nil, err
+	}
+	return &sub, nil
+}
+
+func (pool *Pool) awaitNotice(ctx context.Context, subscription string, most time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-pool.notices[subscription]:
+	case <-time.After(most):
+	}
+}
+
+// notice wakes a subscription of this process if the subject is that of its notices.
+func (pool *Pool) notice(subject string) {
+	name, _, _ := strings.Cut(pool.ledger.Key(subject), ".")
+	if subject == pool.ledger.DecisionSubject(name, registry.NoticeID) {
+		trySend(pool.notices[name], struct{}{})
+	}
+}

@@ -1,0 +1,24 @@
+package consume
+
+import (
+	"slices"
+
+	"jetmesh/internal/engine/sibling"
+)
+
+// skips reports whether a message was handled before a move, belongs to a consumer that has another owner now, or is for taps alone.
+func (d *delivery) skips() bool {
+	a := &d.r.sub.assigned
+	return d.forTaps() || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))
+}
+
+// forTaps reports whether an owner has met a message that was published before its consumer had one. The relay sends the event
+// again from its row, in order with older events that the stream no longer holds.
+func (d *delivery) forTaps() bool {
+	return !d.r.sub.Tap && d.msg.Headers().Get(sibling.HeaderUnowned) != ""
+}
+
+// queued reports whether the event is the queue's to deliver, see [engine.Until].
+func (d *delivery) queued() bool {
+	return !d.r.sub.Until.IsZero() && !d.publishedAt().Before(d.r.sub.Until)
+}

@@ -1,0 +1,188 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// storingMost bounds the deliveries of a runner that store their record without a slot. Further ones keep their slot.
+const storingMost = 512
+
+// A standing says which of its runner's counts a started delivery belongs to.
+type standing uint8
+
+const (
+	inSlot standing = iota
+	storingRecord
+	givenUp
+)
+
+// take holds a message, which from now on is kept alive until it is answered.
+func (r *runner) take(handlers context.Context, msg *nats.Msg) {
+	if r.order != nil {
+		r.order.take(handlers, msg)
+		return
+	}
+	d := &delivery{r: r, pulled: pulled{nc: r.bus.Conn, msg: msg}, startedAt: time.Now(), signs: r.disconnects()}
+	d.msg = &d.pulled
+	r.mu.Lock()
+	d.signs, d.stream = d.signs+r.lapsesLocked(), r.stream
+	r.prefetch.arrived(memoryOf(msg), d.startedAt)
+	// A request that was given up for lost may still be answered, and bring more than there is room for.
+	refused := r.stopped || len(r.waiting) >= r.sub.nearWindow()+r.prefetch.more
+	if !refused {
+		r.watchLocked(d)
+		r.waiting = append(r.waiting, d)
+		r.startLocked(handlers)
+	}
+	r.mu.Unlock()
+	if refused {
+		d.handBack()
+	}
+}
+
+// watchLocked keeps a delivery's message alive until [runner.forget].
+func (r *runner) watchLocked(d *delivery) {
+	r.active = append(r.active, d)
+	d.place = len(r.active)
+	r.chargeLocked(d, 1)
+}
+
+// startLocked starts handlers in the order of their messages, as far as there are slots.
+func (r *runner) startLocked(handlers context.Context) {
+	r.fillSlotsLocked(handlers)
+	r.wakeLocked()
+}
+
+// fillSlotsLocked turns waiting deliveries into tasks. The caller sees to a worker.
+func (r *runner) fillSlotsLocked(handlers context.Context) {
+	r.nextSuspectLocked()
+	for len(r.waiting) > 0 && r.hasSlotLocked() {
+		if r.order != nil && (r.order.takeover != nil || !r.order.liveLocked()) {
+			return
+		}
+		t := task{shift(&r.waiting), handlers}
+		if r.order != nil {
+			if t.handlers = r.order.readyLocked(t.d); t.handlers == nil {
+				continue
+			}
+		}
+		r.busy++
+		r.running.Add(1)
+		r.workers.tasks = append(r.workers.tasks, t)
+	}
+}
+
+// hasSlotLocked reports whether a delivery that waits may take a slot now.
+func (r *runner) hasSlotLocked() bool {
+	return r.busy < r.sub.Concurrency && !r.stopped && r.gate.open() && r.mayLoadLocked()
+}
+
+// leaveSlot frees the slot of a delivery whose handler has returned, while its record is stored. The message still counts as taken,
+// so a process that cannot store records stops fetching. An ordered subscription's aggregate waits for the record.
+func (r *runner) leaveSlot(handlers context.Context) standing {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.storing == storingMost {
+		return inSlot
+	}
+	r.storing++
+	r.busy--
+	r.startLocked(handlers)
+	return storingRecord
+}
+
+// release notes that a delivery's run has ended; passed says that its handler succeeded. It returns the worker's next task.
+// The worker is nil if the handler has ended its goroutine.
+func (r *runner) release(t task, s standing, passed bool, w worker) task {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if t.d.held != nil {
+		r.order.endedLocked(t.d, passed)
+	}
+	switch s {
+	case inSlot:
+		r.busy--
+	case storingRecord:
+		r.storing--
+	case givenUp:
+		r.abandoned--
+	}
+	r.prefetch.handled++
+	r.fillSlotsLocked(t.handlers)
+	if r.hasRoomLocked() {
+		r.tellFreed()
+	}
+	if w == nil {
+		r.wakeLocked()
+		return task{}
+	}
+	return r.nextTaskLocked(w)
+}
+
+// handBack returns waiting messages to the server: behind the first keep ones, those that were taken at least so long ago.
+func (r *runner) handBack(keep int, waited time.Duration) {
+	if r.order != nil {
+		return // it gives up what it holds when no handler runs any more
+	}
+	r.mu.Lock()
+	keep = min(keep, len(r.waiting))
+	end := keep
+	for end < len(r.waiting) && time.Since(r.waiting[end].startedAt) >= waited {
+		end++
+	}
+	back := slices.Clone(r.waiting[keep:end])
+	r.waiting = slices.Delete(r.waiting, keep, end)
+	r.mu.Unlock()
+	for _, d := range back {
+		d.handBack()
+	}
+	r.tellFreed()
+}
+
+// giveUp takes the slot from a handler that does not return, if no more than Concurrency run
+// without one; beyond that they keep it.
+func (r *runner) giveUp(handlers context.Context) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.abandoned == r.sub.Concurrency {
+		return false
+	}
+	r.abandoned++
+	r.busy--
+	r.startLocked(handlers)
+	r.tellFreed()
+	return true
+}
+
+// stop starts no more handlers and hands back the messages waiting for a slot.
+func (r *runner) stop() {
+	r.mu.Lock()
+	r.stopped = true
+	r.dismissLocked()
+	r.mu.Unlock()
+	r.handBack(0, 0)
+}
+
+// forget ends the watch over a delivery: its message was answered, or never will be.
+func (r *runner) forget(d *delivery) {
+	r.mu.Lock()
+	if d.place > 0 {
+		n := len(r.active) - 1
+		last := r.active[n]
+		r.active[d.place-1], last.place = last, d.place
+		r.active[n], r.active, d.place = nil, r.active[:n], 0
+		r.chargeLocked(d, -1)
+	}
+	if r.suspect == d {
+		r.suspect = nil
+		r.nextSuspectLocked()
+	}
+	if r.order != nil {
+		r.order.forgetLocked(d)
+	}
+	r.mu.Unlock()
+}

@@ -1,0 +1,47 @@
+package consume
+
+import (
+	"context"
+	"testing"
+
+	"go.opentelemetry.io/otel"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/mesh/event"
+)
+
+// idleDelivery is one whose handler is about to run, in a process that has set up no tracing.
+func idleDelivery() *delivery {
+	sub := Subscription{Name: "orders", Routes: map[Route]Handler{{"orders", event.AnyType}: nil}}
+	pool := &Pool{bus: new(bus.Bus), meters: newMeters()}
+	return &delivery{
+		r: &runner{pool: pool, bus: pool.bus, sub: &sub, meters: pool.meters.of(&sub)}, meta: metadata{NumDelivered: 1},
+		event: event.Event{Consumer: "orders", Type: "order.created", TraceParent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"},
+	}
+}
+
+func measure(ctx context.Context, d *delivery) {
+	d.r.meters.delivery(1)
+	d.startSpan(ctx)
+	d.ran()
+	d.count(attemptSucceeded)
+}
+
+// What counts and would trace takes no memory of its own.
+func TestMeasuringWithoutTracingAllocatesNothing(t *testing.T) {
+	if bus.Unset == nil || bus.Tracer(otel.GetTracerProvider()) != nil {
+		t.Fatal("the global provider, which nobody has set, is taken for one")
+	}
+	ctx, d := t.Context(), idleDelivery()
+	if n := testing.AllocsPerRun(1000, func() { measure(ctx, d) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+func BenchmarkMeasuringWithoutTracing(b *testing.B) {
+	ctx, d := b.Context(), idleDelivery()
+	b.ReportAllocs()
+	for b.Loop() {
+		measure(ctx, d)
+	}
+}

@@ -1,0 +1,97 @@
+package consume
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh/event"
+	"jetmesh/mesh/meshtype"
+)
+
+// A Subscription is a mesh.Subscription after those of its name were merged and checked, with the defaults filled in.
+type Subscription struct {
+	Name, Title  string
+	MaxRetries   int
+	Concurrency  int
+	Limit        meshtype.Limit
+	Timeout      time.Duration
+	AckWait      time.Duration
+	Backoff      event.Backoff
+	Start        meshtype.Start
+	Ordered      bool
+	AwaitHandler time.Duration
+
+	Tap       bool
+	passer    *passer         // nil unless it is a tap that passes over event types
+	Until     time.Time       // from then on a queue delivers the tap's events; zero: never
+	Budget    *sibling.Budget // nil: only counts bound the messages that it holds
+	Routes    map[Route]Handler
+	Databases map[Route]sibling.Database // of the handlers made with outbox.Once
+
+	assigned registry.Assignment // as its runner has read it
+}
+
+// A Route selects the events of one handler. Its type may be AnyType.
+type Route struct{ Consumer, EventType string }
+
+// A Handler is a mesh.Handler as the engine calls it.
+type Handler func(context.Context, Call) error
+
+// A Call is one attempt at an event. Package mesh makes the handler's Delivery from it.
+type Call struct {
+	Event        *event.Event
+	Subscription string
+	Attempt      int
+	Redelivered  bool
+	Note         *string // receives the handler's note
+	Stopping     <-chan struct{}
+	PublishedAt  time.Time // zero for a replay or a refill
+}
+
+// Handler finds the handler of an event, the type's own before the consumer's AnyType.
+func (s *Subscription) Handler(e *event.Event) (Handler, bool) {
+	if h, ok := s.Routes[Route{e.Consumer, e.Type}]; ok {
+		return h, true
+	}
+	h, ok := s.Routes[Route{e.Consumer, event.AnyType}]
+	return h, ok
+}
+
+func (s *Subscription) Consumers() []string {
+	var coded []string
+	for r := range s.Routes {
+		coded = append(coded, r.Consumer)
+	}
+	return s.assigned.Apply(coded)
+}
+
+// database is that of the event's handler, or nil if the handler was not made with outbox.Once.
+func (s *Subscription) database(e *event.Event) sibling.Database {
+	if s.Databases == nil {
+		return nil
+	}
+	r := Route{e.Consumer, e.Type}
+	if _, own := s.Routes[r]; !own {
+		r.EventType = event.AnyType
+	}
+	return s.Databases[r]
+}
+
+// kind of the subscription's durable.
+func (s *Subscription) kind() string {
+	if s.Tap {
+		return meshtype.KindTap
+	}
+	return meshtype.KindOwner
+}
+
+// retries that bind an event at this subscription: at its owner the event's own come first.
+func (s *Subscription) retries(e *event.Event) int {
+	n := e.MaxRetries
+	if n == 0 || s.Tap {
+		n = s.MaxRetries
+	}
+	return max(n, 0)
+}

@@ -1,0 +1,178 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh/meshtype"
+)
+
+// restLooks is how many checks of an idle durable are skipped in a row.
+const restLooks = 5
+
+// supervise looks at the durable every CheckpointInterval until ctx ends: it keeps the checkpoint,
+// and has the durable bound again when something is wrong with it that the client does not notice. A durable at rest is looked at more
+// rarely: nothing waits in it, and since the last look it has delivered nothing to this process, whose connection stood.
+func (r *runner) supervise(ctx context.Context) {
+	type moved struct{ taken, round, signs uint64 }
+	var last moved
+	left := 0 // looks that may be left out
+	for range retry.Every(ctx, r.pool.cfg.CheckpointInterval) {
+		now := moved{r.taken.Load(), r.round.Load(), r.signs()}
+		if left--; left >= 0 && now == last {
+			continue
+		}
+		last, left = now, 0
+		info, err := r.inspect(ctx)
+		if err == nil && info != nil && info.NumPending == 0 && info.NumAckPending == 0 {
+			left = restLooks
+		}
+		if err != nil && ctx.Err() == nil {
+			bus.LogRare(r.log, err).Msg("cannot inspect and checkpoint the durable")
+		}
+		if info != nil && r.idle.stalled(info, r.round.Load(), r.hasRoom(), time.Now()) {
+			r.bindAgain(fmt.Errorf("mesh: durable %s has %d messages and delivers none", r.durableName(), info.NumPending))
+		}
+	}
+}
+
+// inspect reads the checkpoint, then the durable, then the stream: in this order a durable that is
+// well is never behind its checkpoint nor ahead of its stream. It returns the durable's state, and
+// stores the new checkpoint.
+func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+	name := r.durableName()
+	var checkpoint meshtype.Checkpoint
+	revision, _, err := r.registry.Checkpoints.Load(ctx, name, &checkpoint)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := r.bus.Events(ctx)
+	if err != nil {
+		return nil, err
+	}
+	before := registry.RemovedMessages(stream)
+	c, err := stream.Consumer(ctx, name)
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		r.bindAgain(fmt.Errorf("mesh: durable %s is gone: %w", name, err))
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mesh: look up durable %s: %w", name, err)
+	}
+	if _, err := stream.Info(ctx); err != nil {
+		return nil, fmt.Errorf("mesh: look up stream %s: %w", r.bus.Names.EventsStream(), err)
+	}
+	info := c.CachedInfo()
+	d, ok := registry.DurableOf(info)
+	if !ok || checkpoint.RenamedTo != "" {
+		return info, nil // another client changed it; bind reports that
+	}
+	if !r.follows(info.Config) {
+		_ = r.outdate()
+	}
+	why, holds, err := registry.Misplaced(ctx, stream, d, &checkpoint)
+	if err != nil {
+		return info, err
+	}
+	if why != "" {
+		r.bindAgain(fmt.Errorf("mesh: durable %s is at a wrong position: %s", name, why))
+		return info, nil
+	}
+	next := checkpoint
+	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
+	if moved {
+		registry.SetPosition(&next, d, stream.CachedInfo())
+	}
+	var gap *meshtype.Gap
+	if r.sub.Tap {
+		if gap, err = registry.LookAhead(ctx, stream, r.sub.Name, before, info, &next, holds); err != nil {
+			return info, err
+		}
+	}
+	if !moved && next.Ahead == nil && checkpoint.Ahead == nil {
+		return info, nil
+	}
+	err = r.registry.Checkpoints.Save(ctx, name, next, revision)
+	switch {
+	case errors.Is(err, meshtype.ErrConflict): // another process has just done it
+		return info, nil
+	case err == nil && gap != nil:
+		registry.LogGap(r.bus, r.sub.Name, *gap)
+	}
+	return info, err
+}
+
+// bindAgain ends the present round of consuming.
+func (r *runner) bindAgain(why error) {
+	trySend(r.again, why)
+}
+
+// startRound drops a request to bind again that is left from the last round of consuming.
+func (r *runner) startRound() {
+	select {
+	case <-r.again:
+	default:
+	}
+	r.round.Add(1)
+}
+
+// hasRoom reports whether a message that the server delivers would be taken.
+func (r *runner) hasRoom() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.stopped && r.hasRoomLocked()
+}
+
+// idle watches over a durable that has messages and delivers none though there is room for them, as
+// pull consumers are known to do after faults of a cluster.
+type idle struct {
+	delivered uint64    // deliveries of the durable, when it was last seen to move
+	round     uint64    // of consuming, then
+	since     time.Time // zero: it had nothing to deliver
+}
+
+// stallAfter is the time without a delivery after which the runner pulls again: three times the life
+// of a short pull.
+const stallAfter = 3 * pullExpiry
+
+func (i *idle) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, now time.Time) bool {
+	if !room || info.NumPending == 0 || info.Paused || info.NumAckPending >= cmp.Or(info.Config.MaxAckPending, natsconn.MaxAckPending) {
+		*i = idle{}
+		return false
+	}
+	if info.Delivered.Consumer != i.delivered || round != i.round || i.since.IsZero() {
+		*i = idle{info.Delivered.Consumer, round, now}
+	}
+	return now.Sub(i.since) > stallAfter
+}
+
+// checkpointTimeout bounds the last checkpoint of a process that ends.
+const checkpointTimeout = 2 * time.Second
+
+// checkpoint stores where the durables stand at the end of Run.
+func (pool *Pool) checkpoint(runners []*runner) {
+	if !pool.bus.Conn.IsConnected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), checkpointTimeout)
+	defer cancel()
+	_ = bus.EachTogether(len(runners), func(i int) error {
+		r := runners[i]
+		if r.streamOf().IsZero() {
+			return nil // it never began
+		}
+		if _, err := r.inspect(ctx); err != nil {
+			r.log.Debug().Err(err).Msg("cannot store the final checkpoint")
+		}
+		return nil
+	})
+}

@@ -1,0 +1,98 @@
+package consume
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/event"
+)
+
+const (
+	// handlersEvery is how often a process asks which event types the others handle, while it meets one that it does not.
+	handlersEvery = 5 * time.Second
+	// elsewhere is when an event goes on that another process handles: this process may get it once more.
+	elsewhere = time.Second
+	// unhandledMemory is the least time that a process remembers a type without a handler. A waiting event may take much longer
+	// than a short AwaitHandler to return to this process, and would then begin its wait anew.
+	unhandledMemory = 10 * time.Minute
+)
+
+// handlers are those of all processes, as they describe themselves. During a deploy, and in services that share a subscription, one
+// process has handlers that another lacks.
+type handlers struct {
+	mu     sync.Mutex
+	at     time.Time
+	others []roster.Process
+	alone  map[string]unhandledType // types that nobody handles, by subscription and type
+
+	// unclaimed is when nobody took the lease that a subscription offered. Earlier announcements are those of killed processes.
+	unclaimed map[string]time.Time
+}
+
+// unhandledType is when this process met events of a type.
+type unhandledType struct{ first, last time.Time }
+
+// unhandledMost bounds the types that a process remembers. Beyond it all begin anew.
+const unhandledMost = 10_000
+
+// unhandled deals with an event whose type this process does not handle: it waits, without an attempt, for a process that does. It
+// fails when there was none for the subscription's AwaitHandler.
+func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event) *invoke.Failure {
+	h := &pool.handlers
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.at) > handlersEvery {
+		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
+			bus.LogRare(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
+		}
+	}
+	key := s.Name + " " + e.Type
+	if h.announced(s.Name, e, time.Time{}) {
+		delete(h.alone, key)
+		f := invoke.Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
+		f.Postponed, f.Delay = true, elsewhere
+		return f
+	}
+	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
+	now := time.Now()
+	met := h.alone[key]
+	if now.Sub(met.last) > max(s.AwaitHandler, unhandledMemory) {
+		met.first = now
+		pool.bus.Log.Warn().Str("subscription", s.Name).Str("consumer", e.Consumer).Str("type", e.Type).Dur("await_handler", s.AwaitHandler).
+			Msg("no process of the subscription handles this event type: its events fail unless a handler starts in time")
+	}
+	met.last = now
+	if h.alone == nil || len(h.alone) >= unhandledMost {
+		h.alone = map[string]unhandledType{}
+	}
+	h.alone[key] = met
+	if left := s.AwaitHandler - now.Sub(met.first); left > time.Millisecond {
+		f.Postponed, f.Delay = true, min(left, handlersEvery)
+	}
+	return f
+}
+
+func (h *handlers) read(ctx context.Context, pool *Pool) error {
+	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
+	defer cancel()
+	h.at = time.Now()
+	processes, err := pool.registry.Processes(ctx)
+	if err != nil {
+		return err
+	}
+	h.others = slices.DeleteFunc(processes, func(p roster.Process) bool { return p.Instance == pool.bus.Instance || p.Stopping })
+	return nil
+}
+
+// announced reports whether another process has said, after the given time, that it handles an event.
+func (h *handlers) announced(subscription string, e *event.Event, after time.Time) bool {
+	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
+		s := p.Subscription(subscription)
+		return s != nil && handles(s, e) && p.SeenAt.After(after)
+	})
+}

@@ -1,0 +1,91 @@
+package consume
+
+import (
+	"context"
+)
+
+// workers are the goroutines that run a runner's handlers. They are kept, since a new goroutine must grow its stack, and woken
+// one at a time: each wakes the next before it starts a handler. So slow handlers all run at once, while a few workers get
+// through a backlog of fast ones without a goroutine switch for each. The runner's mutex guards them.
+type workers struct {
+	tasks  []task   // have a slot, and no worker yet
+	idle   []worker // the last one was busy last
+	waking bool     // a worker is on its way to the tasks
+}
+
+// A worker sleeps on its channel, and ends when that is closed.
+type worker chan struct{}
+
+type task struct {
+	d        *delivery
+	handlers context.Context
+}
+
+// wakeLocked sends a worker to the tasks, unless one is on its way.
+func (r *runner) wakeLocked() {
+	ws := &r.workers
+	if ws.waking || len(ws.tasks) == 0 {
+		return
+	}
+	ws.waking = true
+	if last := len(ws.idle) - 1; last >= 0 {
+		ws.idle[last] <- struct{}{}
+		ws.idle = ws.idle[:last]
+	} else {
+		go r.work(make(worker, 1))
+	}
+}
+
+// work ends when the worker is dismissed, or with a handler that ends its goroutine.
+func (r *runner) work(w worker) {
+	for awake := true; awake; _, awake = <-w {
+		r.mu.Lock()
+		r.workers.waking = false
+		t := r.nextTaskLocked(w)
+		r.mu.Unlock()
+		for t.d != nil {
+			t = t.d.run(t.handlers, w)
+		}
+	}
+}
+
+// nextTaskLocked gives a worker the oldest task. Without one, the worker becomes idle or is dismissed.
+func (r *runner) nextTaskLocked(w worker) (t task) {
+	switch ws := &r.workers; {
+	case len(ws.tasks) > 0:
+		t = shift(&ws.tasks)
+		r.wakeLocked()
+	case r.stopped || len(ws.idle) >= r.sub.Concurrency:
+		close(w)
+	default:
+		ws.idle = append(ws.idle, w)
+	}
+	return t
+}
+
+// dismissLocked ends the idle workers.
+func (r *runner) dismissLocked() {
+	for _, w := range r.workers.idle {
+		close(w)
+	}
+	r.workers.idle = nil
+}
+
+// shift removes the first element of a queue. A queue that becomes empty keeps its room for the next element.
+func shift[T any](queue *[]T) T {
+	q := *queue
+	first := q[0]
+	clear(q[:1])
+	if *queue = q[1:]; len(q) == 1 {
+		*queue = q[:0]
+	}
+	return first
+}
+
+// trySend sends without blocking. If the channel is full, the value is dropped.
+func trySend[T any](ch chan<- T, value T) {
+	select {
+	case ch <- value:
+	default:
+	}
+}
