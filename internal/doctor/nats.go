@@ -29,7 +29,8 @@ func (e *examination) connect(ctx context.Context) (nc *nats.Conn, release func(
 	return e.Conn, func() {}, nil
 }
 
-// serverURL is the connected server's URL without secrets. A user without a password is a token, which the client does not redact.
+// serverURL returns the connected server's URL without secrets. A user without a password is a token, which the client
+// does not redact.
 func serverURL(nc *nats.Conn) string {
 	u, err := url.Parse(nc.ConnectedUrl())
 	if err != nil {

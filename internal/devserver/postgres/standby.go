@@ -13,7 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// Standby starts a hot standby of the server in the new folder cfg.Dir. It follows the server asynchronously until [Server.Promote].
+// Standby starts a hot standby of the server in the new folder cfg.Dir. It replicates asynchronously until
+// [Server.Promote].
 func (s *Server) Standby(ctx context.Context, cfg Config) (*Server, error) {
 	if err := s.copyTo(ctx, cfg.Dir); err != nil {
 		return nil, fmt.Errorf("postgres: copy the server for a standby: %w", err)

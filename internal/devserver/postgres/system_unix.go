@@ -26,8 +26,8 @@ func attributes(o *owner, death syscall.Signal) *syscall.SysProcAttr {
 // killWithChildren kills the postmaster and its children at once. It ignores errors, since signals fail only for
 // processes that have exited.
 func killWithChildren(postmaster *os.Process) {
-	// A stopped postmaster reaps no children, so no PID in the list can be reused. A child that was just starting exits when it finds
-	// the postmaster gone.
+	// A stopped postmaster reaps no children, so no PID in the list can be reused. A child that was just starting exits
+	// when it finds the postmaster gone.
 	_ = postmaster.Signal(syscall.SIGSTOP)
 	family := children(postmaster.Pid)
 	_ = postmaster.Kill()

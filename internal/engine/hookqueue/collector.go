@@ -22,7 +22,8 @@ var (
 // Scrapes query NATS at most once per collectInterval, and wait at most collectTimeout.
 const collectInterval, collectTimeout = 15 * time.Second, 3 * time.Second
 
-// A Collector exports the backlogs of all queues. It reads them from NATS, so it also reports a queue that no process delivers.
+// A Collector exports the backlogs of all queues. It reads them from NATS, so it also reports a queue that no process
+// delivers.
 type Collector struct {
 	Mesh *mesh.Mesh
 

@@ -29,7 +29,8 @@ func (s Store) Drained(ctx context.Context, tap *mesh.Durable, until time.Time) 
 	return true, nil
 }
 
-// RetireTap deletes the durable and the checkpoint of a tap that has become a queue. Failure records and dead letters stay.
+// RetireTap deletes the durable and the checkpoint of a tap that has become a queue. Failure records and dead letters
+// are kept.
 func (s Store) RetireTap(ctx context.Context, name string) error {
 	if err := s.m.RemoveSubscription(ctx, name, mesh.RemoveOptions{}); err != nil {
 		return err

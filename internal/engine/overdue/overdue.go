@@ -60,7 +60,8 @@ select distinct on (reason) reason, count(*) over same, max(counted) over same =
 	(extract(epoch from now() - not_before) * 1e9)::bigint, coalesce(holder_id::text, ''), coalesce(holder_consumer, ''), coalesce(holder_type, '')
 from explained where reason is not null window same as (partition by reason) order by reason, not_before, write_order`
 
-// Find returns one group for each reason that applies. The transaction should have enable_seqscan and enable_bitmapscan off.
+// Find returns one group for each reason that applies. The transaction should have enable_seqscan and enable_bitmapscan
+// off.
 func Find(ctx context.Context, tx pgx.Tx, schema outbox.Schema) ([]Group, error) {
 	rows, _ := tx.Query(ctx, schema.SQL(findSQL), maxCounted) // CollectRows returns the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {

@@ -9,8 +9,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// Keys of the lists of unfinished bulk jobs in the bucket mesh-admin. An admin server claims jobs only from the lists that its
-// release knows, so a job that older servers would run wrongly needs a new list.
+// These are the keys of the lists of unfinished bulk jobs in the bucket mesh-admin. An admin server claims jobs only
+// from the lists that its release knows, so a job that older servers would run wrongly needs a new list.
 const (
 	FirstJobList  = "jobs"
 	SecondJobList = "batches"

@@ -10,8 +10,8 @@ import (
 
 // Missing returns the path of the first required field that a payload lacks, or "". The payload must decode into t.
 //
-// A field is required unless its tag has omitempty or omitzero. A field whose value is null is present. But null has no fields, so
-// it does not suffice for a required struct, nor for the whole payload, even if t is a pointer.
+// A field is required unless its tag has omitempty or omitzero. A field whose value is null is present. But null has no
+// fields, so it does not suffice for a required struct, nor for the whole payload, even if t is a pointer.
 func Missing(t reflect.Type, payload []byte) (string, error) {
 	if decodesItself(reflect.PointerTo(t)) {
 		return "", nil

@@ -142,7 +142,8 @@ func (d *denials) currentInboxDenial(nc *nats.Conn) *Denial {
 	return d.inboxDenial
 }
 
-// OnDenied calls fn with every denial on the connection, until stop is called. fn reports whether it handles the denial.
+// OnDenied calls fn with every denial on the connection, until stop is called. fn reports whether it handled the
+// denial.
 func (g *JS) OnDenied(fn func(*Denial) bool) (stop func()) {
 	return g.denials.watch(&denialWatcher{handle: fn})
 }

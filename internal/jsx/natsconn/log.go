@@ -12,7 +12,8 @@ import (
 	"jetmesh/internal/obs/logging"
 )
 
-// connectGrace is how long the first connect may take without a warning. By then mesh.New has usually supplied the logger.
+// connectGrace is how long the first connect may take without a warning. By then mesh.New has usually supplied the
+// logger.
 const connectGrace = time.Second
 
 // A connLog logs each outage of a connection once, however many meshes share the connection.

@@ -49,7 +49,8 @@ func (p *Process) Subscription(name string) *Subscribed {
 	return nil
 }
 
-// List returns the processes that run subscriptions, the longest running first. A killed process stays listed for some minutes.
+// List returns the processes that run subscriptions, the longest running first. A killed process stays listed for a few
+// minutes.
 func List(ctx context.Context, floors *kv.Bucket, now time.Time) ([]Process, error) {
 	var list []Process
 	err := floors.All(ctx, KeyPrefix+"*", func(_ string, data []byte, _ uint64) {

@@ -16,7 +16,8 @@ import (
 // A Follower receives a source's stored messages, and then new ones. Its callbacks run one at a time and must return
 // quickly. Nil callbacks are skipped.
 type Follower struct {
-	// Begin is called before the first message, and again before the stream is reread because it was recreated or lost messages.
+	// Begin is called before the first message, and again before the stream is reread because it was recreated or lost
+	// messages.
 	Begin func()
 	// Take is called with each message, in stream order.
 	Take func(*Message)
@@ -59,8 +60,8 @@ type followState struct {
 	readDuration  time.Duration
 }
 
-// Follow reads the source's stored and new messages until ctx ends or the connection is closed permanently. It survives a lost
-// connection, a server restart and a recreated stream.
+// Follow reads the source's stored and new messages until ctx ends or the connection is closed permanently. It survives
+// a lost connection, a server restart and a recreated stream.
 func (s Source) Follow(ctx context.Context, f Follower) {
 	f.Every = cmp.Or(f.Every, 30*time.Second)
 	w := followState{Source: s, Follower: f}

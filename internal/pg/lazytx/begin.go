@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// The functions here send BEGIN and the first statement in one request. If BEGIN fails, Postgres skips the rest of the request, so
-// the statement never runs outside the transaction.
+// The functions in this file send BEGIN and the first statement in one request. If BEGIN fails, Postgres skips the rest
+// of the request, so the statement never runs outside the transaction.
 
 // beginPrefix precedes the first statement in the simple protocol. pgx joins the statements of a batch in the same way.
 const beginPrefix = "begin\n;"

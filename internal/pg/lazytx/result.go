@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A firstResult is the result of the statement that shared a batch with BEGIN. It closes the batch whenever pgx would free the
-// connection after a single statement.
+// A firstResult is the result of the statement that shared a batch with BEGIN. It closes the batch whenever pgx would
+// free the connection after a single statement.
 type firstResult struct {
 	results        pgx.BatchResults // nil once closed
 	simpleProtocol bool
